@@ -40,6 +40,15 @@ install_packages() {
   as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@"
 }
 
+# need PROGRAM:PACKAGE...: installs the Debian packages of those programs that are missing.
+need() {
+  local pair missing=()
+  for pair in "$@"; do
+    PATH="$PATH:/usr/sbin" command -v "${pair%:*}" >/dev/null || missing+=("${pair#*:}")
+  done
+  [ ${#missing[@]} -eq 0 ] || install_packages "${missing[@]}" >&2
+}
+
 # libclang-cpp, which other packages bring along, is another library.
 have_libclang() {
   [ -n "${LIBCLANG_PATH:-}" ] || compgen -G '/usr/lib/llvm-*/lib/libclang[.-][!c]*' >/dev/null ||
@@ -103,7 +112,7 @@ forget_other_checkouts() {
   local folder="${CARGO_BUILD_BUILD_DIR:-$CARGO_TARGET_DIR}" last
   last="$folder/checkout"
   [ "$(cat "$last" 2>/dev/null)" != "$ROOT" ] || return 0
-  rm -rf "$folder"/*/.fingerprint/keystead*
+  rm -rf "$folder"/{,*-linux-gnu/}*/.fingerprint/keystead*
   mkdir -p "$folder"
   printf '%s\n' "$ROOT" >"$last"
 }
@@ -118,6 +127,19 @@ build_tested() {
   [ -z "${KEYSTEAD_BIN:-}" ] || [ -z "${KEYSTEAD_HARNESS:-}" ] || return 0
   # It is the examples that bring in the features that the tests have.
   cargo build "${TESTED[@]}" --bins --examples
+}
+
+# build_checked: the same, but optimised, for long runs whose assertions are to notice errors. Exports
+# KEYSTEAD_BIN and KEYSTEAD_HARNESS: copies, which the next build does not replace under a run.
+build_checked() {
+  [ -z "${KEYSTEAD_BIN:-}" ] || [ -z "${KEYSTEAD_HARNESS:-}" ] || return 0
+  local levels folder="$CARGO_TARGET_DIR/checked"
+  mapfile -t levels < <(sed -n 's/^\(keystead.*opt-level\) = 0$/--config=profile.dev.package.\1=1/p' \
+    "$ROOT/Cargo.toml")
+  CARGO_INCREMENTAL=0 cargo build "${TESTED[@]}" --bins --examples "${levels[@]}"
+  install -D --target-directory="$folder" "$CARGO_TARGET_DIR"/debug/keystead{,-harness}
+  export KEYSTEAD_BIN="${KEYSTEAD_BIN:-$folder/keystead}"
+  export KEYSTEAD_HARNESS="${KEYSTEAD_HARNESS:-$folder/keystead-harness}"
 }
 
 # binary: the path of the program that is tested.

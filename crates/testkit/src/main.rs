@@ -12,7 +12,7 @@ use clap::{Args, Parser, Subcommand};
 use keystead_testkit::checks::{
     Outcome, audit, bench, bench_cluster, chaos, contention, fairness, listings, material,
     materials, memory, mutations, neighbour, retries, revocation, sim, slow_keys, slow_member,
-    syscalls, timing, tls, wycheproof,
+    soak, syscalls, timing, tls, wycheproof,
 };
 use keystead_testkit::proxy::DropFirstReply;
 
@@ -51,6 +51,8 @@ enum Check {
     Neighbour(neighbour::Options),
     /// Memory per key.
     Memory(memory::Options),
+    /// Memory of a cluster under a long mixed load.
+    Soak(soak::Options),
     /// How long Encrypt takes while RSA keys are made.
     SlowKeys(slow_keys::Options),
     /// How long Encrypt takes while one member of a cluster does not answer
@@ -103,6 +105,7 @@ async fn main() -> ExitCode {
         Check::Fairness(options) => fairness::run(&options).await,
         Check::Neighbour(options) => neighbour::run(&options).await,
         Check::Memory(options) => memory::run(&options).await,
+        Check::Soak(options) => soak::run(&options).await,
         Check::SlowKeys(options) => slow_keys::run(&options).await,
         Check::SlowMember(options) => slow_member::run(&options).await,
         Check::Contention(options) => contention::run(&options).await,

@@ -19,6 +19,7 @@ pub mod revocation;
 pub mod sim;
 pub mod slow_keys;
 pub mod slow_member;
+pub mod soak;
 pub mod syscalls;
 pub mod timing;
 pub mod tls;

@@ -110,6 +110,11 @@ impl Cluster {
         Target { address, tls: Some(tls.clone()), ..self.clients.target.clone() }
     }
 
+    /// Resident memory of a node, in bytes.
+    pub(crate) fn resident_bytes(&self, number: usize) -> Result<u64> {
+        self.nodes[number].process.resident_bytes()
+    }
+
     /// The network between the nodes.
     pub fn network(&mut self) -> &mut Network {
         &mut self.network

@@ -1,0 +1,135 @@
+//! Memory of three nodes under a long mixed load that leaves nothing behind: it must level off.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use clap::Args;
+use keystead_api::Wire;
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, Interval, interval};
+
+use super::{Common, Outcome};
+use crate::client::{Client, Target};
+use crate::cluster::{Cluster, NODES};
+use crate::node::ACCOUNT;
+
+const CALLERS: u32 = 12;
+/// Memory rises and falls with each flush and snapshot, so the peaks of periods are compared.
+const PERIODS: usize = 6;
+/// Rounds of a caller on one connection.
+const ROUNDS: usize = 10;
+
+/// Arguments of `soak`.
+#[derive(Debug, Args)]
+pub struct Options {
+    #[command(flatten)]
+    common: Common,
+    /// How long it lasts. Results for retries are kept for ten minutes, so much less shows nothing.
+    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
+    minutes: u64,
+    /// Calls per second, of which a quarter are changes.
+    #[arg(long, default_value_t = 330, value_parser = clap::value_parser!(u32).range(1..))]
+    rate: u32,
+    /// The greatest ratio of a node's peak in the last third to its peak before.
+    #[arg(long, default_value_t = 1.1)]
+    most: f64,
+}
+
+/// Runs the load, and samples the resident memory of each node every second.
+///
+/// # Errors
+/// The cluster does not form, or a call failed.
+pub async fn run(options: &Options) -> Result<Outcome> {
+    let folder = tempfile::Builder::new().prefix("keystead-soak-").tempdir()?;
+    let cluster = Cluster::form(&options.common.binary, folder.path()).await?;
+    let seconds = options.minutes * 60;
+    let end = Instant::now() + Duration::from_secs(seconds);
+    let mut callers = JoinSet::new();
+    for node in (0..NODES).cycle().take(CALLERS as usize) {
+        let pace = interval(Duration::from_secs(CALLERS.into()) / options.rate);
+        callers.spawn(call_until(end, cluster.target(node, Wire::AwsJson), pace));
+    }
+    let (mut peaks, mut calls) = ([[0; PERIODS]; NODES], 0);
+    let mut each_second = interval(Duration::from_secs(1));
+    for second in 0..seconds {
+        each_second.tick().await;
+        if let Some(ended) = callers.try_join_next() {
+            calls += ended??;
+        }
+        let period = usize::try_from(second * PERIODS as u64 / seconds)?;
+        for (node, peaks) in peaks.iter_mut().enumerate() {
+            peaks[period] = peaks[period].max(cluster.resident_bytes(node)? >> 20);
+        }
+    }
+    calls += callers.join_all().await.into_iter().sum::<Result<u64>>()?;
+
+    let ratio = peaks.iter().map(growth).fold(0.0, f64::max);
+    let shown = peaks.map(|peaks| peaks.map(|peak| peak.to_string()).join(", ")).join("; ");
+    let figures = format!(
+        "{calls} calls in {} minutes; peak MiB of each node in {PERIODS} periods: {shown} (greatest \
+         ratio of the last third to the time before {ratio:.2})",
+        options.minutes
+    );
+    let mut outcome = Outcome { figures, violations: Vec::new() };
+    outcome.require(ratio <= options.most, || format!("the ratio is above {}", options.most));
+    Ok(outcome)
+}
+
+fn growth(peaks: &[u64; PERIODS]) -> f64 {
+    let (before, last) = peaks.split_at(PERIODS * 2 / 3);
+    let peak = |peaks: &[u64]| peaks.iter().copied().max().unwrap_or_default() as f64;
+    peak(last) / peak(before)
+}
+
+/// Uses and changes one key; returns the number of calls.
+async fn call_until(end: Instant, target: Target, pace: Interval) -> Result<u64> {
+    let mut caller = Caller { client: Client::new(target.clone()), pace, calls: 0 };
+    let created = caller.call("CreateKey", json!({})).await?;
+    let key = created["KeyMetadata"]["KeyId"].as_str().context("a key without id")?;
+    while Instant::now() < end {
+        caller.client = Client::new(target.clone());
+        for _ in 0..ROUNDS {
+            caller.round(key).await?;
+        }
+    }
+    Ok(caller.calls)
+}
+
+struct Caller {
+    client: Client,
+    pace: Interval,
+    calls: u64,
+}
+
+impl Caller {
+    /// Names and contexts never repeat, so that a cache without a limit would show.
+    async fn round(&mut self, key: &str) -> Result<()> {
+        let name = format!("{key}-{}", self.calls);
+        let (alias, context) = (format!("alias/{name}"), json!({ "round": name }));
+        self.call("CreateAlias", json!({ "AliasName": alias, "TargetKeyId": key })).await?;
+        let grantee = format!("arn:aws:iam::{ACCOUNT}:root");
+        let grant = json!({ "KeyId": key, "GranteePrincipal": grantee, "Operations": ["Decrypt"] });
+        let grant = self.call("CreateGrant", grant).await?;
+        let tags = json!([{ "TagKey": "round", "TagValue": name }]);
+        self.call("TagResource", json!({ "KeyId": key, "Tags": tags })).await?;
+        for _ in 0..3 {
+            let input =
+                json!({ "KeyId": alias, "Plaintext": "AAAA", "EncryptionContext": context });
+            let blob = self.call("Encrypt", input).await?["CiphertextBlob"].take();
+            let input = json!({ "CiphertextBlob": blob, "EncryptionContext": context });
+            self.call("Decrypt", input).await?;
+            self.call("GenerateDataKey", json!({ "KeyId": key, "KeySpec": "AES_256" })).await?;
+            self.call("DescribeKey", json!({ "KeyId": alias })).await?;
+            self.call("ListGrants", json!({ "KeyId": key })).await?;
+        }
+        self.call("RevokeGrant", json!({ "KeyId": key, "GrantId": grant["GrantId"] })).await?;
+        self.call("DeleteAlias", json!({ "AliasName": alias })).await.map(drop)
+    }
+
+    async fn call(&mut self, operation: &str, input: Value) -> Result<Value> {
+        self.pace.tick().await;
+        self.calls += 1;
+        self.client.ok(operation, &input).await
+    }
+}
