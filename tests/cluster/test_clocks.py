@@ -26,6 +26,7 @@ LEAD = datetime.timedelta(seconds=4)
 KEYS = 2
 ROTATION = datetime.timedelta(days=90)
 WINDOW = datetime.timedelta(days=7)
+OFFSET = "keystead_raft_clock_offset_seconds"
 ALARM = "the clock of a node is wrong"
 
 
@@ -214,6 +215,7 @@ def test_one_wrong_clock(region, role, attack):
                 watch.look()
             for node in cluster.nodes:
                 off.append(abs(region.now() - replicated(node)))
+        eventually(lambda: leader.metric(OFFSET) > 2, 30, lambda: "no alert would fire")
     finally:
         region.turn(wrong, 0)
     fell = [after for watch in watches for after in watch.fell]
@@ -224,6 +226,7 @@ def test_one_wrong_clock(region, role, attack):
     assert cluster.await_leader() is leader, "an election because of a clock"
     alarms = [line for line in leader.output().splitlines() if ALARM in line]
     assert any(wrong.node_id in line for line in alarms)
+    eventually(lambda: leader.metric(OFFSET) == 0, 30, lambda: "the alert would never end")
 
 
 def test_a_cluster_of_the_future_is_told(tmp_path):

@@ -201,6 +201,15 @@ def blob_of_or_none(kms, key):
         return None
 
 
+def test_the_alerts_about_a_peer_end_with_its_removal(both, links):
+    node = both.here.nodes[0]
+    unreachable = f'keystead_region_unreachable_seconds{{peer="{OTHER_REGION}"}}'
+    links.cut()
+    eventually(lambda: node.metric(unreachable) > 0, WITHIN, lambda: status(both.here))
+    remove(both.here, both.there)
+    eventually(lambda: node.metric(unreachable) == 0, WITHIN, lambda: node.metric(unreachable))
+
+
 def test_what_is_known_of_a_region_that_is_out_of_reach(both, links):
     (here, there), node = both.clients(), both.here.nodes[0]
     key = replicated(here, there, OTHER_REGION)

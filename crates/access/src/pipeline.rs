@@ -155,7 +155,9 @@ async fn attempt<W: Way>(
     (is_first, deadline): (bool, Instant),
 ) -> Result<W::Answer, Failure<W::Fault>> {
     let _inside = region.throttle.enter().map_err(W::Fault::from)?;
+    let step = request.trace.step("read barrier");
     let view = region.barrier(deadline).await.map_err(W::Fault::from)?;
+    drop(step);
     record.index(view.applied());
     let caller = way.authenticate(&view)?;
     if let Some(caller) = &caller {
@@ -179,7 +181,7 @@ fn note_use(caller: &Caller, region: &RegionServer, request: &WireRequest, servi
 /// Writes the audit line, without which there is no answer.
 pub async fn conclude<T, F: ServiceError>(
     audit: &AuditTrail,
-    operation: &'static str,
+    request: &WireRequest,
     begun: Instant,
     mut record: Record,
     mut result: Result<T, F>,
@@ -194,10 +196,13 @@ pub async fn conclude<T, F: ServiceError>(
         );
         result = Err(F::unrecorded());
     }
-    metrics::request(operation, result.as_ref().err().map(F::name));
     if result.as_ref().err().is_some_and(F::is_denial) {
         hide_time(begun).await;
     }
+    // Only now: metrics and traces must not show the time that was hidden.
+    let error = result.as_ref().err().map(F::name);
+    metrics::request(record.operation(), error, begun.elapsed());
+    request.trace.end(record.service(), record.operation(), request.request_id, error);
     result
 }
 

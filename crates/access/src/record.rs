@@ -241,6 +241,11 @@ impl Record {
         self.event_source.split('.').next().unwrap_or_default()
     }
 
+    /// The operation that was called, or `Unknown`.
+    pub fn operation(&self) -> &'static str {
+        self.event_name
+    }
+
     pub fn read_only(&mut self, read_only: bool) {
         self.read_only = read_only;
     }

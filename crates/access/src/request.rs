@@ -13,6 +13,7 @@ use keystead_net::proxies::Client;
 use keystead_region::throttle::Connection;
 use keystead_region::{clock, sigv4};
 use keystead_state::View;
+use keystead_telemetry::RequestTrace;
 use keystead_types::{Principal, Region, RequestId, UnixMillis};
 use rustls::ServerConnection;
 
@@ -59,6 +60,7 @@ pub struct WireRequest {
     http2: bool,
     tls: Option<TlsDetails>,
     pub event_id: RequestId,
+    pub trace: RequestTrace,
 }
 
 /// The header by which AWS's SDKs mark the attempts of one call.
@@ -100,6 +102,7 @@ impl WireRequest {
             method: parts.method,
             uri: parts.uri,
             presigned: None,
+            trace: RequestTrace::start(&parts.headers),
             headers: parts.headers,
             body,
             broken,

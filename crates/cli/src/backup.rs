@@ -196,7 +196,7 @@ async fn schedule(region: &RegionArguments, shown: Output) -> Result<()> {
 async fn rehearse(arguments: &ConfigArguments, path: &Path) -> Result<()> {
     logging::install(false);
     serve::harden();
-    let config = Config::load(&arguments.config)?;
+    let config = Config::load(arguments.path())?;
     let scratch = path.with_added_extension("rehearsal");
     // Of one that was interrupted.
     drop(fs::remove_dir_all(&scratch));
@@ -229,7 +229,7 @@ fn open(path: &Path) -> Result<Backup<BufReader<File>>> {
 fn opened(opening: &OpeningArguments, path: &Path) -> Result<(Backup<BufReader<File>>, Seal)> {
     logging::install(false);
     serve::harden();
-    let config = Config::load(&opening.config.config)?;
+    let config = Config::load(opening.config.path())?;
     let backup = open(path)?;
     let about = backup.about();
     let seal = opening.secrets.open(&config.seals, &about.sealed_roots, about.cluster)?;
@@ -269,7 +269,7 @@ fn check_policies(opening: &OpeningArguments, path: &Path, shown: Output) -> Res
 async fn restore(opening: &OpeningArguments, path: &Path, yes: bool) -> Result<()> {
     logging::install(false);
     serve::harden();
-    let config = Config::load(&opening.config.config)?;
+    let config = Config::load(opening.config.path())?;
     fs::create_dir_all(&config.data_dir)?;
     let _hold = FolderHold::take(&config.data_dir)?;
     if boot::read_format(&Place::Folder(config.data_dir.clone()))?.is_some() {
@@ -298,7 +298,7 @@ pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
     logging::install(false);
     serve::harden();
     let RecoverArguments { opening, yes } = arguments;
-    let config = Config::load(&opening.config.config)?;
+    let config = Config::load(opening.config.path())?;
     let _hold = FolderHold::take(&config.data_dir)?;
     let format = boot::read_format(&Place::Folder(config.data_dir.clone()))?;
     let format = format.with_context(|| {

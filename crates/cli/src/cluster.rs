@@ -176,7 +176,7 @@ async fn init(
 ) -> Result<()> {
     logging::install(false);
     serve::harden();
-    let config = Config::load(&arguments.config)?;
+    let config = Config::load(arguments.path())?;
     let declared = match declared {
         Some(path) => {
             let state = declared::read(path)?;
@@ -266,7 +266,7 @@ async fn found(config: &Config, server: &RegionServer, account: AccountId) -> Re
 async fn join(arguments: JoinArguments) -> Result<()> {
     logging::install(false);
     serve::harden();
-    let config = Config::load(&arguments.config.config)?;
+    let config = Config::load(arguments.config.path())?;
     if boot::read_format(&Place::Folder(config.data_dir.clone()))?.is_some() {
         bail!("{} already belongs to a cluster; nothing was changed", config.data_dir.display());
     }
@@ -289,7 +289,7 @@ async fn join(arguments: JoinArguments) -> Result<()> {
         cluster::join(&config.region, &config.data_dir, &config.seals, seeds, &ticket).await?;
     }
     line(&format!("{} is ready. Start the node with", config.data_dir.display()))?;
-    line(&format!("  keystead server --config {}", arguments.config.config.display()))
+    line(&format!("  keystead server --config {}", arguments.config.path().display()))
 }
 
 async fn status(node: &NodeArguments, shown: Output) -> Result<()> {

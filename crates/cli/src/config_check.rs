@@ -8,6 +8,7 @@ use std::process::Command;
 use anyhow::Result;
 use clap::Subcommand;
 use keystead_server::{AutomaticSeals, IssuerConfig, Issuers};
+use keystead_telemetry::Otlp;
 
 use crate::config::Config;
 use crate::output::line;
@@ -25,7 +26,7 @@ pub enum ConfigCommand {
 pub fn config(command: ConfigCommand) -> Result<()> {
     match command {
         ConfigCommand::Check(arguments) => {
-            let config = Config::load(&arguments.config)?;
+            let config = Config::load(arguments.path())?;
             as_service(&config.data_dir);
             // What a token or another KMS has to do with it shows only with a cluster.
             let missing = |path: &&Path| !path.exists();
@@ -46,10 +47,11 @@ pub fn config(command: ConfigCommand) -> Result<()> {
             secret.map(ticket).transpose()?;
             Issuers::new(&config.issuers)?;
             config.issuers.iter().try_for_each(IssuerConfig::check_file)?;
+            config.otlp.iter().try_for_each(Otlp::check)?;
             for doubt in config.doubts() {
                 eprint_line(&format!("warning: {doubt}"));
             }
-            line(&format!("{} is valid", arguments.config.display()))
+            line(&format!("{} is valid", arguments.path().display()))
         }
     }
 }

@@ -1,6 +1,6 @@
 //! `keystead dev`: one process, no setup, well-known credentials, this machine only.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -109,7 +109,7 @@ async fn serve_all(
         ));
     }
     let operations =
-        serve::operations(SocketAddr::from(OPERATIONS), true, readiness.clone()).await?;
+        serve::operations(SocketAddr::from(OPERATIONS), true, readiness.clone(), None).await?;
     let options = FrontOptions { bearer_tokens: true, refuse_origin: true };
     let front = Arc::new(Front::new(regions.clone(), audit, readiness.clone(), options));
     if let (Some(account), Some(region)) = (accounts.first(), arguments.regions.first()) {
@@ -156,9 +156,13 @@ fn seal_file(path: &Path) -> Result<Seal> {
 fn announce(
     account: &NewAccount,
     region: &Region,
-    address: SocketAddr,
+    mut address: SocketAddr,
     operations: SocketAddr,
 ) -> Result<()> {
+    // In a container it listens on 0.0.0.0, to which not every system can connect.
+    if address.ip() == Ipv4Addr::UNSPECIFIED {
+        address.set_ip(Ipv4Addr::LOCALHOST.into());
+    }
     let endpoint = format!("http://{address}");
     line("# Keystead is ready. Paste these lines into the shell that you use:")?;
     let exports = [

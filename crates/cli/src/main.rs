@@ -13,6 +13,7 @@ mod credentials;
 mod declared;
 mod deletion;
 mod dev;
+mod diagnose;
 mod erasure;
 mod exchange;
 mod explain;
@@ -20,6 +21,7 @@ mod import;
 mod key;
 mod logging;
 mod login;
+mod manual;
 mod output;
 mod profile;
 mod region;
@@ -36,7 +38,7 @@ mod web_identity;
 
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 
 /// Memory is erased when it is given back.
 #[global_allocator]
@@ -97,6 +99,8 @@ enum Command {
     Apply(apply::ApplyArguments),
     /// Show the status of a node.
     Status(status::StatusArguments),
+    /// Print a report about a node on this machine for a bug report, without secrets.
+    Diagnose(diagnose::DiagnoseArguments),
     /// Explain whether a principal may perform an action on a key.
     Explain(explain::ExplainArguments),
     /// List all principals that may perform an action on a key.
@@ -111,6 +115,10 @@ enum Command {
     Token(token::TokenArguments),
     /// Sign in with an OIDC provider in a browser and save a role's credentials to an AWS profile.
     Login(login::LoginArguments),
+    /// Print a script that completes these commands in a shell.
+    Completions(manual::CompletionsArguments),
+    /// Write a man page for each command.
+    ManPages(manual::ManPagesArguments),
 }
 
 /// What exit codes mean.
@@ -171,6 +179,11 @@ fn main() -> ExitCode {
             Command::Credentials(arguments) => credentials::run(arguments).await,
             Command::Token(arguments) => token::run(arguments).await,
             Command::Login(arguments) => login::run(arguments).await,
+            Command::Diagnose(arguments) => diagnose::run(arguments, VERSION).await,
+            Command::Completions(arguments) => {
+                manual::completions(&arguments, Arguments::command())
+            }
+            Command::ManPages(arguments) => manual::man_pages(&arguments, Arguments::command()),
         }
         .map(|()| ExitCode::SUCCESS)
     });

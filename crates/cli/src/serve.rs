@@ -10,6 +10,7 @@ use keystead_server::{
     AuditTrail, Front, Listener, OperationsPort, Readiness, RegionServer, metrics,
     report_last_uses, upkeep,
 };
+use keystead_telemetry::{Exporters, Metrics};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
@@ -24,14 +25,12 @@ pub fn harden() {
     }
 }
 
-/// How often metrics are tidied up.
-const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
-
 /// The operations listener: on this address, or any free port of it where that is allowed.
 pub async fn operations(
     address: SocketAddr,
     any_port: bool,
     readiness: Arc<Readiness>,
+    exporters: Option<&Exporters>,
 ) -> Result<SocketAddr> {
     let listener = match TcpListener::bind(address).await {
         Err(error) if any_port && error.kind() == std::io::ErrorKind::AddrInUse => {
@@ -41,17 +40,10 @@ pub async fn operations(
     };
     let listener = listener.with_context(|| format!("listen on {address} for operations"))?;
     let address = listener.local_addr()?;
-    let recorder = metrics::install().ok();
-    if let Some(recorder) = recorder.clone() {
-        // Histograms are emptied by those who read them, and otherwise grow.
-        tokio::spawn(async move {
-            loop {
-                tokio::time::sleep(UPKEEP_INTERVAL).await;
-                recorder.run_upkeep();
-            }
-        });
-    }
+    let recorder = Metrics::install(exporters);
+    metrics::describe();
     let port = Arc::new(OperationsPort::new(readiness, recorder));
+    tokio::spawn(port.clone().keep_fresh());
     tokio::spawn(port.serve(listener));
     Ok(address)
 }
@@ -131,6 +123,7 @@ pub async fn until_stopped(
     mut signals: Signals,
     stopping: watch::Sender<bool>,
 ) -> Result<()> {
+    tokio::spawn(readiness.clone().report());
     for exchange in exchanges {
         tokio::spawn(upkeep::run(exchange, front.audit().clone()));
     }

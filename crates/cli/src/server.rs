@@ -25,18 +25,27 @@ use keystead_server::{
     AuditTrail, Front, FrontOptions, Gate, Issuers, Listener, Member, MinFree, Opened, Readiness,
     Workload, closed_until, run_seals,
 };
+use keystead_telemetry::Exporters;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::config::{BackupConfig, Config};
+use crate::config::{BackupConfig, Config, LOCAL_FILE, SYSTEM_FILE, is_there};
 use crate::{logging, serve};
 
 /// Arguments that name a configuration.
 #[derive(Args)]
 pub struct ConfigArguments {
-    /// Configuration file.
-    #[arg(long, default_value = "keystead.toml", value_name = "FILE")]
-    pub config: PathBuf,
+    /// Configuration file; default: ./keystead.toml, else /etc/keystead/keystead.toml.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+}
+
+impl ConfigArguments {
+    /// The file that is meant.
+    pub fn path(&self) -> &Path {
+        let default = || [LOCAL_FILE, SYSTEM_FILE].into_iter().find(|file| is_there(file));
+        self.config.as_deref().unwrap_or_else(|| Path::new(default().unwrap_or(LOCAL_FILE)))
+    }
 }
 
 /// Runs `keystead server`.
@@ -47,7 +56,7 @@ pub async fn run(arguments: ConfigArguments) -> Result<()> {
     let mut late = serve::Signals::watch()?;
     let hangups = serve::hangups()?;
     serve::harden();
-    let config = Config::load(&arguments.config)?;
+    let config = Config::load(arguments.path())?;
     for doubt in config.doubts() {
         tracing::warn!(%doubt, "the configuration may have a mistake");
     }
@@ -55,7 +64,15 @@ pub async fn run(arguments: ConfigArguments) -> Result<()> {
     let closing = gate.closing();
     let audit = open_audit(&config)?;
     tokio::spawn(serve::reopen_at_hangup(hangups, audit.clone()));
-    run_node((&config, &arguments.config), signals.or(closing.clone()), (gate, audit)).await?;
+    let exporters =
+        config.otlp.as_ref().map(|otlp| otlp.start(&config.name, config.region.as_str()));
+    let (exporters, signals) = (exporters.transpose()?, signals.or(closing.clone()));
+    let ran =
+        run_node((&config, arguments.path()), signals, (gate, audit), exporters.as_ref()).await;
+    if let Some(exporters) = exporters {
+        exporters.stop().await;
+    }
+    ran?;
     let told_to_end = tokio::select! {
         biased;
         () = late.received() => true,
@@ -79,6 +96,7 @@ async fn run_node(
     (config, config_file): (&Config, &Path),
     mut signals: serve::Signals,
     (gate, audit): (Arc<Gate>, Arc<AuditTrail>),
+    exporters: Option<&Exporters>,
 ) -> Result<()> {
     let clients =
         Listener::bind(config.clients, tls(config)?).await?.behind(config.proxies.clone());
@@ -88,7 +106,8 @@ async fn run_node(
     };
     let operators = bind_operators(config).await?;
     let readiness = Arc::new(Readiness::starting().behind(gate.clone()).recorded_in(audit.clone()));
-    let operations = serve::operations(config.operations, false, readiness.clone()).await?;
+    let operations =
+        serve::operations(config.operations, false, readiness.clone(), exporters).await?;
 
     let starting = async {
         let place = Place::Folder(config.data_dir.clone());
@@ -119,7 +138,6 @@ async fn run_node(
     let Started { exchange, peers, others } = started;
     let regions = vec![exchange.region().clone()];
     readiness.started(regions.clone());
-    tokio::spawn(readiness.clone().report());
     tracing::info!(
         region = %config.region,
         clients = %clients.address(),

@@ -9,18 +9,18 @@ use keystead_server::admin::{AdminClient, AdminSocket, RemoteNode};
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
-use crate::config::Config;
+use crate::config::{Config, LOCAL_FILE, SYSTEM_FILE, is_there};
 use crate::output::{self, Output};
 use crate::secret::eprint_line;
 
-/// Where `keystead server` looks for its configuration, and `keystead dev` puts its data.
-const DEFAULT_CONFIG: &str = "keystead.toml";
+/// Where `keystead dev` puts its data.
 const DEFAULT_DATA_DIR: &str = "keystead-data";
 
 /// Arguments that name a node: one on this machine by its data folder, any by its address.
 #[derive(Args)]
 pub struct NodeArguments {
-    /// Data directory of the node; default: that of ./keystead.toml, else ./keystead-data.
+    /// Data directory of the node; default: that of ./keystead.toml, else ./keystead-data, else that
+    /// of /etc/keystead/keystead.toml.
     #[arg(long, value_name = "DIR", conflicts_with = "config")]
     data_dir: Option<PathBuf>,
     /// Configuration file of the node.
@@ -68,13 +68,13 @@ impl NodeArguments {
         if let Some(folder) = &self.data_dir {
             return Ok(folder.clone());
         }
-        match &self.config {
-            Some(file) => Ok(Config::load(file)?.data_dir),
-            None if Path::new(DEFAULT_CONFIG).exists() => {
-                Ok(Config::load(Path::new(DEFAULT_CONFIG))?.data_dir)
-            }
-            None => Ok(DEFAULT_DATA_DIR.into()),
-        }
+        let file = match &self.config {
+            Some(file) => file,
+            None if is_there(LOCAL_FILE) => Path::new(LOCAL_FILE),
+            None if !is_there(DEFAULT_DATA_DIR) && is_there(SYSTEM_FILE) => Path::new(SYSTEM_FILE),
+            None => return Ok(DEFAULT_DATA_DIR.into()),
+        };
+        Ok(Config::load(file)?.data_dir)
     }
 }
 

@@ -81,7 +81,7 @@ async fn answer(
     let result = pipeline::run(way, region, request, &mut record).await;
     let index = record.evaluated_at();
     let leader = region.node().leader().map(|(_, member)| member.name);
-    let result = pipeline::conclude(audit, operation, begun, record, result).await;
+    let result = pipeline::conclude(audit, request, begun, record, result).await;
     Reply { result, index, leader, request_id: request.request_id }
 }
 

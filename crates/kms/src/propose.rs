@@ -30,6 +30,7 @@ pub async fn attempt(
     let author = Author { caller: &call.caller, view: &call.view };
     let mut command = author.command(call.idempotency()?, operation);
     call.region.quotas.resources.put_into(&mut command);
+    let _step = call.request.trace.step("commit");
     let applied = call.region.propose(command).await?;
     call.note_index(applied.index);
     match applied.outcome.result {

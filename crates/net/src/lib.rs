@@ -8,6 +8,7 @@ pub mod listener;
 pub mod patient;
 pub mod pem;
 pub mod proxies;
+pub mod roots;
 pub mod tls;
 pub mod tls_error;
 pub mod workloads;

@@ -113,6 +113,7 @@ impl TlsIdentity {
                 ticks.tick().await;
                 let looked = tokio::task::spawn_blocking(move || {
                     watcher.look();
+                    watcher.files.report_expiry();
                     watcher
                 });
                 match looked.await {
@@ -132,6 +133,19 @@ struct Files {
     key: PathBuf,
     provider: Arc<CryptoProvider>,
     current: ArcSwap<CertifiedKey>,
+}
+
+impl Files {
+    /// Of the certificate that is served, which is not that of the file if a replacement failed.
+    fn report_expiry(&self) {
+        let current = self.current.load();
+        let own = current.cert.first().map(|own| x509_parser::parse_x509_certificate(own));
+        if let Some(Ok((_, own))) = own {
+            let file = self.cert.display().to_string();
+            metrics::gauge!("keystead_certificate_expiry_timestamp_seconds", "file" => file)
+                .set(own.validity().not_after.timestamp() as f64);
+        }
+    }
 }
 
 impl ResolvesServerCert for Files {

@@ -11,11 +11,10 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use http::Uri;
+use keystead_net::roots;
 use keystead_state::View;
 use keystead_types::{Issuer, Region};
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
-use rustls::{ClientConfig, RootCertStore};
+use rustls::ClientConfig;
 use tokio::sync::{Notify, watch};
 use zeroize::Zeroizing;
 
@@ -155,7 +154,7 @@ impl Default for Issuers {
     fn default() -> Self {
         Self {
             configured: BTreeMap::new(),
-            system: system_roots().ok().map(Arc::new),
+            system: roots::trusting(roots::of_system()).ok().map(Arc::new),
             known: Mutex::default(),
             wanted: Notify::new(),
             over: watch::Sender::new(()),
@@ -169,15 +168,15 @@ impl Issuers {
     /// # Errors
     /// See [`IssuerConfigError`].
     pub fn new(configured: &[IssuerConfig]) -> Result<Self, IssuerConfigError> {
-        let system = Arc::new(system_roots()?);
+        let system = Arc::new(roots::trusting(roots::of_system())?);
         let origin = |config: &IssuerConfig| {
             let tls = match &config.ca_file {
                 None => system.clone(),
                 Some(path) => {
-                    let roots = roots_of(path);
+                    let roots = roots::of_file(path);
                     let failed =
                         || IssuerConfigError::Authorities(config.issuer.clone(), path.clone());
-                    Arc::new(trusting(roots.ok_or_else(failed)?)?)
+                    Arc::new(roots::trusting(roots.ok_or_else(failed)?)?)
                 }
             };
             let place = match &config.keys {
@@ -443,26 +442,4 @@ fn chain(error: fetch::FetchError) -> String {
         Some(source) => format!("{error}: {source}"),
         None => error.to_string(),
     }
-}
-
-fn system_roots() -> Result<ClientConfig, rustls::Error> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    trusting(roots)
-}
-
-fn roots_of(path: &Path) -> Option<RootCertStore> {
-    let mut roots = RootCertStore::empty();
-    let text = keystead_net::pem::tidy(&std::fs::read(path).ok()?);
-    for certificate in CertificateDer::pem_slice_iter(&text) {
-        roots.add(certificate.ok()?).ok()?;
-    }
-    (!roots.is_empty()).then_some(roots)
-}
-
-fn trusting(roots: RootCertStore) -> Result<ClientConfig, rustls::Error> {
-    Ok(ClientConfig::builder_with_provider(Arc::new(keystead_net::tls::provider()))
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
-        .with_no_client_auth())
 }

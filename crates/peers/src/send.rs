@@ -45,6 +45,9 @@ impl Exchange {
                 let stays = view.region_peer(region).is_some() && !teller.is_finished();
                 if !stays {
                     teller.abort();
+                    // Else the alerts about a lost peer would outlast its removal.
+                    metrics::region_lag(region, 0, 0);
+                    metrics::region_unreachable(region, 0);
                 }
                 stays
             });

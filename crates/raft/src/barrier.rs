@@ -171,6 +171,7 @@ async fn majority_follows(
         }
     }
     let took = core.clock.monotonic().saturating_duration_since(began);
+    metrics::histogram!("keystead_raft_confirm_duration_seconds").record(took);
     metrics::histogram!("keystead_raft_confirm_seconds").record(took);
     true
 }

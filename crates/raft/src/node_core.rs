@@ -129,16 +129,18 @@ impl Core {
     pub(crate) async fn compare_clocks(&self) -> u64 {
         let now = self.clock.unsuspended();
         self.time.observe(self.published.view().clock(), self.clock.shift_ms(), now);
+        let offset = metrics::gauge!("keystead_raft_clock_offset_seconds");
         if !self.leads() || self.is_stopping() {
+            offset.set(0);
             return 0;
         }
         // Whether it was confirmed is of no interest; the reports are noted on the way.
         let _ = self.read_index(self.clock.monotonic() + Duration::from_secs(1)).await;
         let membership = self.membership();
-        let mut all_agree = true;
+        let mut greatest_ms = 0;
         for voters in membership.membership().get_joint_config() {
             for (id, off) in self.time.astray(voters, self.clock.unsuspended()) {
-                all_agree = false;
+                greatest_ms = off.max(greatest_ms);
                 metrics::gauge!("keystead_raft_clock_offset_ms", "node" => id.to_string())
                     .set(off as f64);
                 tracing::error!(
@@ -147,7 +149,8 @@ impl Core {
                 );
             }
         }
+        offset.set(Duration::from_millis(greatest_ms));
         let time = self.published.view().clock().0.saturating_sub(self.clock.shift_ms());
-        if all_agree { time.saturating_sub(self.clock.unix_millis().0) } else { 0 }
+        if greatest_ms == 0 { time.saturating_sub(self.clock.unix_millis().0) } else { 0 }
     }
 }

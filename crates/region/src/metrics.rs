@@ -2,24 +2,72 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
+use std::time::Duration;
 
 use keystead_types::Region;
 use metrics::{
-    Counter, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge,
+    Counter, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge,
+    histogram,
 };
-use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 
-/// Installs the recorder and describes the metrics.
-///
-/// # Errors
-/// Another recorder is installed already.
-pub fn install() -> Result<PrometheusHandle, metrics_exporter_prometheus::BuildError> {
-    let handle = PrometheusBuilder::new().install_recorder()?;
-    describe();
-    Ok(handle)
+/// Describes the metrics to the recorder.
+pub fn describe() {
+    describe_node();
+    describe_work();
 }
 
-fn describe() {
+fn describe_node() {
+    describe_gauge!("keystead_build_info", "Always 1; the label is the version of the program.");
+    describe_gauge!("keystead_ready", "1 if the node passed its last check of readiness, else 0.");
+    describe_gauge!("keystead_sealed", "1 while the node waits to be unsealed, else 0.");
+    describe_gauge!("keystead_keys", "Keys of all accounts, in any state.");
+    describe_gauge!("keystead_cluster_version", "Version of the replicated data.");
+    describe_gauge!("keystead_raft_has_leader", "1 if the node knows a leader, else 0.");
+    describe_gauge!("keystead_raft_is_leader", "1 on the leader, else 0.");
+    describe_gauge!("keystead_raft_term", "Raft's term, which each election increases.");
+    describe_gauge!("keystead_raft_voters", "Members that have a vote.");
+    describe_gauge!(
+        "keystead_raft_unreachable_members",
+        "Members that do not answer the leader; 0 on other nodes."
+    );
+    describe_gauge!(
+        "keystead_raft_clock_offset_seconds",
+        Unit::Seconds,
+        "On the leader, the greatest offset of a voter's clock if it is above two seconds; else 0."
+    );
+    describe_gauge!(
+        "keystead_disk_full",
+        "1 while the data directory has less free space than `storage.min_free`, else 0."
+    );
+    describe_gauge!(
+        "keystead_disk_available_bytes",
+        Unit::Bytes,
+        "Free space of a file system, by volume (`data`, `audit`)."
+    );
+    describe_gauge!("keystead_disk_size_bytes", Unit::Bytes, "Size of a file system, by volume.");
+    describe_gauge!(
+        "keystead_certificate_expiry_timestamp_seconds",
+        Unit::Seconds,
+        "Unix time at which the certificate for clients or operators expires, by file."
+    );
+    describe_gauge!(
+        "keystead_backup_interval_seconds",
+        Unit::Seconds,
+        "The setting `backup.every`."
+    );
+    describe_gauge!(
+        "keystead_erasure_limit_seconds",
+        Unit::Seconds,
+        "The setting `keys.erase_within`."
+    );
+}
+
+fn describe_work() {
+    describe_histogram!(
+        "keystead_request_duration_seconds",
+        Unit::Seconds,
+        "Time from the end of a request's body to its response, by operation."
+    );
     describe_counter!(
         "keystead_requests_total",
         "Requests answered, by operation and error code (`none` for success)."
@@ -34,10 +82,20 @@ fn describe() {
     describe_histogram!(
         "keystead_raft_sync_seconds",
         Unit::Seconds,
+        "Quantiles of `keystead_raft_sync_duration_seconds`."
+    );
+    describe_histogram!(
+        "keystead_raft_sync_duration_seconds",
+        Unit::Seconds,
         "Duration of a sync of the write-ahead log."
     );
     describe_histogram!(
         "keystead_raft_sync_batch",
+        Unit::Count,
+        "Older name of `keystead_raft_sync_batch_entries`."
+    );
+    describe_histogram!(
+        "keystead_raft_sync_batch_entries",
         Unit::Count,
         "Number of appends per sync of the write-ahead log."
     );
@@ -77,6 +135,11 @@ fn describe() {
     );
     describe_histogram!(
         "keystead_raft_confirm_seconds",
+        Unit::Seconds,
+        "Quantiles of `keystead_raft_confirm_duration_seconds`."
+    );
+    describe_histogram!(
+        "keystead_raft_confirm_duration_seconds",
         Unit::Seconds,
         "Time until a majority confirmed the leader: one round trip."
     );
@@ -119,23 +182,32 @@ fn describe() {
     describe_gauge!(
         "keystead_raft_clock_offset_ms",
         Unit::Milliseconds,
-        "Last offset of a voter's clock that was greater than two seconds."
+        "Last offset of a voter's clock that was greater than two seconds, by node. It never returns \
+         to 0: use `keystead_raft_clock_offset_seconds` for alerts."
     );
 }
 
+/// The values of two labels.
+type Labels = (&'static str, &'static str);
+
 thread_local! {
     // Looking a counter up by its labels costs more than counting.
-    static THROTTLED: RefCell<HashMap<(&'static str, &'static str), Counter>> = RefCell::default();
-    static REQUESTS: RefCell<HashMap<(&'static str, &'static str), Counter>> = RefCell::default();
+    static THROTTLED: RefCell<HashMap<Labels, Counter>> = RefCell::default();
+    static REQUESTS: RefCell<HashMap<Labels, (Counter, Histogram)>> = RefCell::default();
 }
 
 /// Counts one answered request, by the code of its error if it had one.
-pub fn request(operation: &'static str, error: Option<&'static str>) {
+pub fn request(operation: &'static str, error: Option<&'static str>, took: Duration) {
     let code = error.unwrap_or("none");
-    REQUESTS.with_borrow_mut(|counters| {
-        let register =
-            || counter!("keystead_requests_total", "operation" => operation, "code" => code);
-        counters.entry((operation, code)).or_insert_with(register).increment(1);
+    REQUESTS.with_borrow_mut(|known| {
+        let (count, duration) = known.entry((operation, code)).or_insert_with(|| {
+            (
+                counter!("keystead_requests_total", "operation" => operation, "code" => code),
+                histogram!("keystead_request_duration_seconds", "operation" => operation),
+            )
+        });
+        count.increment(1);
+        duration.record(took);
     });
 }
 

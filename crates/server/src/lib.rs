@@ -7,6 +7,7 @@
 pub mod admin;
 mod explain;
 mod front;
+mod gauges;
 mod operations_port;
 mod readiness;
 pub mod upkeep;

@@ -12,21 +12,31 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use metrics_exporter_prometheus::PrometheusHandle;
+use keystead_telemetry::Metrics;
 use tokio::net::TcpListener;
+use tokio::sync::Mutex;
 
+use crate::gauges;
 use crate::readiness::Readiness;
+
+/// How often metrics are refreshed without a scrape: for OTLP, and to sum up histograms.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long a scrape waits for fresh values before it takes the last ones.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What the operations listener tells of.
 pub struct OperationsPort {
     readiness: Arc<Readiness>,
-    metrics: Option<PrometheusHandle>,
+    metrics: Option<Metrics>,
+    /// Held during a refresh, so that a disk that hangs costs one thread.
+    refreshing: Arc<Mutex<()>>,
 }
 
 impl OperationsPort {
     /// For this process, with the recorder's metrics if there is one.
-    pub fn new(readiness: Arc<Readiness>, metrics: Option<PrometheusHandle>) -> Self {
-        Self { readiness, metrics }
+    pub fn new(readiness: Arc<Readiness>, metrics: Option<Metrics>) -> Self {
+        Self { readiness, metrics, refreshing: Arc::default() }
     }
 
     /// Serves until dropped.
@@ -43,6 +53,25 @@ impl OperationsPort {
         })
     }
 
+    /// Refreshes the metrics at intervals, until dropped.
+    pub async fn keep_fresh(self: Arc<Self>) {
+        loop {
+            self.clone().refresh().await;
+            tokio::time::sleep(REFRESH_INTERVAL).await;
+        }
+    }
+
+    async fn refresh(self: Arc<Self>) {
+        let turn = self.refreshing.clone().lock_owned().await;
+        let refreshing = tokio::task::spawn_blocking(move || {
+            self.metrics.iter().for_each(Metrics::refresh);
+            gauges::refresh(&self.readiness);
+            drop(turn);
+        });
+        // It fails only while the runtime shuts down.
+        let _ = refreshing.await;
+    }
+
     async fn connection(self: Arc<Self>, stream: tokio::net::TcpStream, peer: SocketAddr) {
         let service = service_fn(move |request: Request<Incoming>| {
             let port = self.clone();
@@ -57,7 +86,7 @@ impl OperationsPort {
         }
     }
 
-    async fn answer(&self, path: &str) -> Response<Full<Bytes>> {
+    async fn answer(self: Arc<Self>, path: &str) -> Response<Full<Bytes>> {
         match path {
             // Alive means that this answers; it never depends on a quorum.
             "/healthz" => text(StatusCode::OK, "ok\n".into()),
@@ -66,7 +95,10 @@ impl OperationsPort {
                 Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")),
             },
             "/metrics" => match &self.metrics {
-                Some(metrics) => text(StatusCode::OK, metrics.render()),
+                Some(metrics) => {
+                    let _ = tokio::time::timeout(REFRESH_TIMEOUT, self.clone().refresh()).await;
+                    text(StatusCode::OK, metrics.render())
+                }
                 None => text(StatusCode::NOT_FOUND, "metrics are off\n".into()),
             },
             _ => text(StatusCode::NOT_FOUND, "try /healthz, /readyz or /metrics\n".into()),

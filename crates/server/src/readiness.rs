@@ -93,6 +93,10 @@ impl Readiness {
         self.regions.get().map(Vec::as_slice)
     }
 
+    pub(crate) fn audit(&self) -> Option<&AuditTrail> {
+        self.audit.as_deref()
+    }
+
     /// Where its node gets its root key.
     pub(crate) fn gate(&self) -> Option<&Arc<Gate>> {
         self.gate.as_ref()
@@ -119,6 +123,12 @@ impl Readiness {
 
     /// Whether it is ready now.
     pub(crate) async fn check(&self) -> Result<(), NotReady> {
+        let checked = self.probe().await;
+        metrics::gauge!("keystead_ready").set(u8::from(checked.is_ok()));
+        checked
+    }
+
+    async fn probe(&self) -> Result<(), NotReady> {
         if *self.draining.borrow() {
             return Err(NotReady::Draining);
         }

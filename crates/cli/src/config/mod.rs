@@ -5,10 +5,13 @@
 
 mod callers;
 mod oidc;
+mod otlp;
 mod proxies;
 mod quotas;
 mod read;
+mod redacted;
 mod seals;
+mod settings;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -19,111 +22,18 @@ use keystead_server::backup::CopyPlace;
 use keystead_server::{
     AutomaticSeals, ClientAuthority, IssuerConfig, ProxyOptions, Quotas, Reads, secure_url,
 };
+use keystead_telemetry::Otlp;
 use keystead_types::Region;
-use read::{Key, Reader, from_home, misspelt, size, unquoted};
+use read::{Reader, from_environment, from_home, misspelt, size};
+use settings::{KEYS, LISTS};
 
 pub use read::duration;
+pub use redacted::{Redacted, is_path};
 
-/// All settings: section, name, description. `scripts/reference` makes the manual's page of them.
-const KEYS: &[Key] = &[
-    ("", "region", "Region that this node serves; required"),
-    ("", "data_dir", "data directory; required"),
-    ("", "name", "name of this node; default: the host name"),
-    ("", "shutdown_grace", "how long requests may take to finish after SIGTERM; default: 10s"),
-    ("listen", "clients", "address for clients; default: 127.0.0.1:9470"),
-    ("listen", "operations", "address for health, readiness and metrics; default: 127.0.0.1:9472"),
-    ("listen", "peers", "address for other members; required for a cluster of several nodes"),
-    ("listen", "regions", "address for other Regions; default: none"),
-    ("listen", "allow_plain_http", "accept clients on other machines without TLS; default: false"),
-    ("cluster", "advertise", "host and port at which other members reach this node"),
-    ("cluster", "seeds", "hosts and ports of members to join"),
-    ("cluster", "join_secret", "file with at least 32 random characters, the same on all nodes"),
-    ("cluster", "expect", "number of new nodes that create a cluster automatically"),
-    ("cluster", "learner", "join without a vote; default: false"),
-    (
-        "cluster",
-        "unseal_members",
-        "let operators unseal other members with tokens of this node; default: false",
-    ),
-    ("reads", "mode", "strict (default) or bounded"),
-    ("reads", "bound", "maximum age of the state in bounded reads; default: 100ms"),
-    ("proxies", "trusted", "addresses and CIDR ranges of trusted proxies"),
-    ("proxies", "protocol", "trusted proxies send the PROXY protocol, version 2; default: false"),
-    ("proxies", "forwarded", "trusted proxies send X-Forwarded-For; default: false"),
-    ("tls", "certificate", "PEM file with the certificate chain for clients"),
-    ("tls", "key", "PEM file with its private key"),
-    ("admin", "listen", "address for operators on other machines; default: none"),
-    ("admin", "client_ca", "PEM file with the CA of the operators' certificates"),
-    (
-        "admin",
-        "certificate",
-        "PEM file with the certificate chain for operators; default: tls.certificate",
-    ),
-    ("admin", "key", "PEM file with its private key"),
-    ("seal", "path", "seal files: 32 bytes each, mode 0400"),
-    ("seal", "pkcs11_module", "library of a PKCS#11 token (HSM)"),
-    ("seal", "pkcs11_token", "label of the token"),
-    ("seal", "pkcs11_key", "label of an AES key in the token"),
-    ("seal", "pkcs11_pin_file", "file with the token's user PIN"),
-    ("seal", "kms_key", "id or ARN of a key in another KMS"),
-    ("seal", "kms_region", "Region of that key"),
-    ("seal", "kms_endpoint", "endpoint of that KMS; default: AWS"),
-    ("backup", "folder", "directory for scheduled backups; default: no scheduled backups"),
-    ("backup", "every", "interval between backups; default: 24h"),
-    ("backup", "keep", "number of backups to keep; default: 7"),
-    ("backup", "copy_to", "directories and s3://BUCKET/PREFIX that get copies"),
-    ("backup", "s3_region", "Region of the buckets; default: as AWS SDKs find it"),
-    ("backup", "s3_endpoint", "endpoint of the object storage; default: AWS"),
-    ("audit", "path", "file for the audit trail; required"),
-    (
-        "storage",
-        "min_free",
-        "free space below which changes are refused; default: 1GiB or 5 %, whichever is less",
-    ),
-    ("keys", "use_interval", "interval of key usage reports, 1s to 24h; default: 60s"),
-    (
-        "keys",
-        "erase_within",
-        "time to erase deleted key material from the disk, 4s to 24h; default: 1h",
-    ),
-    ("quotas", "keys_per_account", "keys per account; default: 100000"),
-    ("quotas", "aliases_per_key", "aliases per key; default and maximum: 50"),
-    ("quotas", "grants_per_key", "grants per key; default and maximum: 50000"),
-    ("quotas", "tags_per_key", "tags per key; default and maximum: 50"),
-    ("quotas", "policy_size", "bytes per key policy; default and maximum: 32768"),
-];
-
-/// Settings in lists of tables, which variables cannot set.
-const LISTS: &[Key] = &[
-    ("client_ca", "file", "PEM file with a CA of gRPC callers' certificates; required"),
-    ("client_ca", "accounts", "accounts of these callers; required"),
-    ("client_ca", "spiffe", "SPIFFE ids and the role of each"),
-    ("oidc.issuer", "url", "issuer URL, exactly as in the iss claim; required"),
-    ("oidc.issuer", "jwks_file", "file with the key set, read again when it changes"),
-    ("oidc.issuer", "jwks_url", "URL of the key set; default: from the discovery document"),
-    ("oidc.issuer", "ca_file", "PEM file with the CA of the issuer's certificate"),
-    ("oidc.issuer", "token_file", "file with a bearer token to fetch the key set with"),
-    ("request_quota", "account", "account to limit; default: all other accounts"),
-    ("request_quota", "symmetric", "cryptography with symmetric and HMAC keys"),
-    ("request_quota", "rsa", "cryptography with RSA keys"),
-    ("request_quota", "ecc", "cryptography with elliptic curves"),
-    ("request_quota", "ml_dsa", "cryptography with ML-DSA keys"),
-    ("request_quota", "ml_kem", "cryptography with ML-KEM keys"),
-    ("request_quota", "ecc_key_pairs", "data key pairs on elliptic curves"),
-    ("request_quota", "rsa_2048_key_pairs", "data key pairs of RSA_2048"),
-    ("request_quota", "rsa_3072_key_pairs", "data key pairs of RSA_3072"),
-    ("request_quota", "rsa_4096_key_pairs", "data key pairs of RSA_4096"),
-    ("request_quota", "describe", "DescribeKey, GetPublicKey, ListResourceTags"),
-    ("request_quota", "policies", "GetKeyPolicy, GetKeyRotationStatus"),
-    ("request_quota", "lists", "ListAliases, ListKeys"),
-    ("request_quota", "key_lists", "ListGrants, ListRetirableGrants, ListKeyPolicies, …"),
-    ("request_quota", "grants", "CreateGrant, RetireGrant, RevokeGrant"),
-    ("request_quota", "changes", "DeleteAlias, PutKeyPolicy, ScheduleKeyDeletion, …"),
-    ("request_quota", "tags", "TagResource"),
-    ("request_quota", "import_parameters", "GetParametersForImport"),
-    ("request_quota", "keys", "CreateKey, CreateAlias and all other KMS operations"),
-    ("request_quota", "iam", "all operations of IAM and STS"),
-];
+/// Where commands look for the configuration first.
+pub const LOCAL_FILE: &str = "keystead.toml";
+/// Where packages put it.
+pub const SYSTEM_FILE: &str = "/etc/keystead/keystead.toml";
 
 const DEFAULT_GRACE: Duration = Duration::from_secs(10);
 const DEFAULT_USE_INTERVAL: Duration = Duration::from_secs(60);
@@ -179,6 +89,8 @@ pub struct Config {
     pub quotas: Quotas,
     /// Issuers of tokens whose keys come from where it says.
     pub issuers: Vec<IssuerConfig>,
+    /// The collector of metrics and traces.
+    pub otlp: Option<Otlp>,
 }
 
 /// The backups that a node makes by itself.
@@ -227,8 +139,7 @@ impl Config {
     pub fn load(path: &Path) -> Result<Self> {
         let read = || format!("read configuration {}", path.display());
         let text = std::fs::read_to_string(path).with_context(read)?;
-        let variable = |name: &str| std::env::var(name).ok().and_then(|value| unquoted(&value));
-        Self::parse(&text, variable).with_context(read)
+        Self::parse(&text, from_environment).with_context(read)
     }
 
     /// What may be a mistake, though the node can start with it.
@@ -291,8 +202,14 @@ impl Config {
             min_free: read.parsed("storage", "min_free", size)?,
             quotas: quotas::quotas(&read)?,
             issuers: oidc::issuers(&read)?,
+            otlp: otlp::otlp(&read)?,
         })
     }
+}
+
+/// Whether a default path is in use. A broken link counts: the next default may be another node.
+pub fn is_there(path: &str) -> bool {
+    std::fs::symlink_metadata(path).is_ok()
 }
 
 fn backups(read: &Reader) -> Result<Option<BackupConfig>> {

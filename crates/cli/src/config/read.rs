@@ -22,7 +22,7 @@ impl Reader {
         lists: &[Key],
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Self> {
-        let mut table: Table = text.trim_start_matches('\u{feff}').parse()?;
+        let mut table = table(text)?;
         refuse_unknown(&table, keys, lists)?;
         overlay(&mut table, keys, variable);
         Ok(Self(table))
@@ -109,6 +109,11 @@ impl Reader {
     }
 }
 
+/// The table of a file's text.
+pub fn table(text: &str) -> Result<Table> {
+    Ok(text.trim_start_matches('\u{feff}').parse()?)
+}
+
 /// A path; `~` stands for the home directory.
 pub fn from_home(text: &str) -> Result<PathBuf> {
     let Some(rest) = text.strip_prefix("~/") else { return Ok(text.into()) };
@@ -118,7 +123,8 @@ pub fn from_home(text: &str) -> Result<PathBuf> {
 }
 
 /// What a variable says: without the quotes that some tools leave around it, and nothing if it is empty.
-pub fn unquoted(value: &str) -> Option<String> {
+pub fn from_environment(name: &str) -> Option<String> {
+    let value = std::env::var(name).ok()?;
     let value = value.trim();
     let inner = ['"', '\'']
         .into_iter()
@@ -155,7 +161,8 @@ pub fn texts(value: &Value, name: &str) -> Result<Vec<String>> {
     }
 }
 
-fn full(section: &str, name: &str) -> String {
+/// The name of a setting with its section.
+pub fn full(section: &str, name: &str) -> String {
     if section.is_empty() { name.to_owned() } else { format!("{section}.{name}") }
 }
 
@@ -195,7 +202,8 @@ fn check_name(name: &str, known: &[String]) -> Result<()> {
     }
 }
 
-fn overlay(table: &mut Table, keys: &[Key], value: impl Fn(&str) -> Option<String>) {
+/// Replaces settings by the values of their variables.
+pub fn overlay(table: &mut Table, keys: &[Key], value: impl Fn(&str) -> Option<String>) {
     for (section, name, _) in keys {
         let Some(value) = value(&variable(section, name)) else { continue };
         let target = if section.is_empty() {

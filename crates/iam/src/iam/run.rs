@@ -43,6 +43,7 @@ pub(super) fn change<'a, O: Change>(
         let request_id =
             request.request.idempotency(principal, O::OPERATION).map_err(Fault::from)?;
         let command = author.command(request_id, operation);
+        let _step = request.request.trace.step("commit");
         let applied = request.region.propose(command).await.map_err(Fault::from)?;
         record.index(applied.index);
         match applied.outcome.result {

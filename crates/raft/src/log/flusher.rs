@@ -129,6 +129,8 @@ impl Syncer {
             .and_then(|()| self.health.run("noting what is promised", || self.note(&waiting)));
         let took = self.clock.monotonic().duration_since(began);
         let entries: usize = waiting.iter().map(Done::entries).sum();
+        metrics::histogram!("keystead_raft_sync_duration_seconds").record(took);
+        metrics::histogram!("keystead_raft_sync_batch_entries").record(entries as f64);
         metrics::histogram!("keystead_raft_sync_seconds").record(took.as_secs_f64());
         metrics::histogram!("keystead_raft_sync_batch").record(entries as f64);
         for done in waiting {

@@ -46,10 +46,14 @@ impl LineFile {
 
     /// Whether its disk has room for a line.
     pub(super) fn has_room(&self) -> bool {
-        let folder = self.path.parent().filter(|folder| !folder.as_os_str().is_empty());
-        let stat = rustix::fs::statvfs(folder.unwrap_or(Path::new(".")));
+        let stat = rustix::fs::statvfs(self.folder());
         // What cannot be found out shows when a line is written.
         stat.map_or(true, |stat| stat.f_bavail > 0)
+    }
+
+    pub(super) fn folder(&self) -> &Path {
+        let folder = self.path.parent().filter(|folder| !folder.as_os_str().is_empty());
+        folder.unwrap_or(Path::new("."))
     }
 
     /// Opens whatever has the name now.

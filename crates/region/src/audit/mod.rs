@@ -49,6 +49,14 @@ impl AuditTrail {
         }
     }
 
+    /// The directory of its file, if it has one.
+    pub fn folder(&self) -> Option<&Path> {
+        match &self.sink {
+            Sink::File(file) => Some(file.folder()),
+            Sink::StandardError => None,
+        }
+    }
+
     /// Opens the file once more, under the name that it was given.
     ///
     /// # Errors

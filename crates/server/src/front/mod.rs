@@ -202,7 +202,7 @@ impl Front {
 async fn refuse(front: &Front, request: &WireRequest, region: &Region, error: Error) -> Reply {
     let record = request.record("Unknown", region);
     let refused = Err::<Bytes, _>(error);
-    let result = pipeline::conclude(&front.audit, "Unknown", Instant::now(), record, refused).await;
+    let result = pipeline::conclude(&front.audit, request, Instant::now(), record, refused).await;
     Reply { result, index: None, leader: None, request_id: request.request_id }
 }
 

@@ -209,7 +209,7 @@ pub(super) async fn answer(
         }
         Err(fault) => Err(fault),
     };
-    pipeline::conclude(&front.audit, name, begun, record, result).await
+    pipeline::conclude(&front.audit, request, begun, record, result).await
 }
 
 /// The way of an action.

@@ -1,0 +1,40 @@
+//! The collector that gets metrics and traces.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use http::Uri;
+use keystead_server::secure_url;
+use keystead_telemetry::Otlp;
+
+use super::read::{Reader, duration};
+
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(30);
+const DEFAULT_TRACE_ONE_IN: usize = 100;
+
+/// `[otlp]`, if it has an endpoint.
+pub fn otlp(read: &Reader) -> Result<Option<Otlp>> {
+    let (ca_file, headers_file) =
+        (read.path("otlp", "ca_file")?, read.path("otlp", "headers_file")?);
+    let interval = read.parsed("otlp", "interval", duration)?.unwrap_or(DEFAULT_INTERVAL);
+    ensure!((1..=3600).contains(&interval.as_secs()), "otlp.interval must be between 1s and 1h");
+    let trace_one_in = read.number("otlp", "trace_one_in")?.unwrap_or(DEFAULT_TRACE_ONE_IN);
+    let Some(endpoint) = read.text("otlp", "endpoint")? else { return Ok(None) };
+    // The value is not shown: it may contain a password.
+    ensure!(
+        !endpoint.contains(['@', '?', '#']),
+        "otlp.endpoint must have no user, query or fragment; put credentials into otlp.headers_file"
+    );
+    let endpoint = endpoint.trim().trim_end_matches('/');
+    ensure!(
+        endpoint.parse().is_ok_and(|url: Uri| matches!(url.scheme_str(), Some("http" | "https"))),
+        "otlp.endpoint = {endpoint:?} is not a URL such as http://collector:4318"
+    );
+    ensure!(
+        headers_file.is_none() || secure_url(endpoint).is_some(),
+        "otlp.headers_file requires an otlp.endpoint with https, or http on the loopback address"
+    );
+    // Other programs are configured with the URL of one signal.
+    let endpoint = endpoint.trim_end_matches("/v1/traces").trim_end_matches("/v1/metrics").into();
+    Ok(Some(Otlp { endpoint, ca_file, headers_file, interval, trace_one_in }))
+}

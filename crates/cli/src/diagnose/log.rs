@@ -1,0 +1,85 @@
+//! The end of a node's log.
+
+use std::collections::VecDeque;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use serde_json::Value;
+use tokio::process::Command;
+
+use super::program::output_of;
+use crate::config::is_path;
+
+const LINES: usize = 1000;
+
+/// How the line before the message of a panic begins.
+const PANIC: &str = "thread '";
+
+/// How the lines begin that are not JSON: of a node that fails or panics, and of systemd about it.
+const LAST_WORDS: [&str; 3] = ["keystead: ", PANIC, "keystead.service: "];
+
+/// A word of this length may be a secret.
+const LONG_WORD: usize = 24;
+
+/// From a file, or from standard input for `-`.
+pub fn of_file(path: &Path) -> Result<Value> {
+    let lines = if path == Path::new("-") {
+        last_lines(io::stdin().lock())
+    } else {
+        File::open(path).map(BufReader::new).and_then(last_lines)
+    };
+    lines.with_context(|| format!("read the log {}", path.display()))
+}
+
+/// From systemd's journal.
+pub async fn of_journal() -> Result<Value> {
+    let mut command = Command::new("journalctl");
+    command.args(["--unit=keystead.service", "--output=cat", &format!("--lines={LINES}")]);
+    let text = output_of(&mut command).await.context("run journalctl (or use --log)")?;
+    Ok(last_lines(&text[..])?)
+}
+
+/// Leaves out all that a node did not log: the same file may hold audit records, or the access key that
+/// `cluster init` printed.
+fn last_lines(log: impl BufRead) -> io::Result<Value> {
+    let (mut last, mut after_panic) = (VecDeque::new(), false);
+    for line in log.split(b'\n') {
+        let line = String::from_utf8_lossy(&line?).into_owned();
+        let line = without_prefix(line.trim_start_matches('\u{feff}').trim());
+        if line.starts_with('{') {
+            let is_entry = |it: &Value| it["level"].is_string() && it["fields"].is_object();
+            last.extend(serde_json::from_str(line).ok().filter(is_entry));
+        } else if after_panic || is_last_words(line) {
+            last.push_back(without_long_words(line).into());
+        }
+        after_panic = line.starts_with(PANIC);
+        if last.len() > LINES {
+            last.pop_front();
+        }
+    }
+    Ok(last.into_iter().collect())
+}
+
+fn is_last_words(line: &str) -> bool {
+    LAST_WORDS.iter().any(|start| line.starts_with(start))
+}
+
+/// Compose and syslog put a name before each line.
+fn without_prefix(line: &str) -> &str {
+    if line.starts_with('{') || is_last_words(line) {
+        return line;
+    }
+    let rests = [" | ", "]: "].into_iter().filter_map(|end| Some(line.split_once(end)?.1));
+    rests.max_by_key(|rest| rest.len()).unwrap_or(line)
+}
+
+/// An earlier start may have quoted a secret that is no longer in the configuration.
+fn without_long_words(line: &str) -> String {
+    let is_plain = |word: &str| {
+        word.len() < LONG_WORD || word.contains(".rs:") || is_path(word.trim_end_matches(':'))
+    };
+    let words = line.split(' ').map(|word| if is_plain(word) { word } else { "(redacted)" });
+    words.collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,69 @@
+//! The machine of a node, and the owners and sizes of its files. No file of the node is opened.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
+
+use keystead_types::UnixMillis;
+use serde_json::{Value, json};
+
+use crate::config::Config;
+
+/// Files that are listed of one directory.
+const MOST_FILES: usize = 200;
+
+/// Operating system, processors, memory and clock.
+pub fn facts() -> Value {
+    let after = |file: &str, start: &str| {
+        let text = fs::read_to_string(file).ok()?;
+        let rest = text.lines().find_map(|line| line.strip_prefix(start))?;
+        Some(rest.trim_matches([' ', '\t', ':', '"']).to_owned())
+    };
+    let now = UNIX_EPOCH.elapsed().ok().and_then(|time| u64::try_from(time.as_millis()).ok());
+    json!({
+        "Time": now.map(|now| UnixMillis(now).to_string()),
+        "System": after("/etc/os-release", "PRETTY_NAME="),
+        "Kernel": after("/proc/sys/kernel/osrelease", ""),
+        "Architecture": std::env::consts::ARCH,
+        "Processor": after("/proc/cpuinfo", "model name"),
+        "Cores": std::thread::available_parallelism().ok(),
+        "Load": after("/proc/loadavg", ""),
+        "Memory": after("/proc/meminfo", "MemTotal"),
+        "AvailableMemory": after("/proc/meminfo", "MemAvailable"),
+        "Swap": after("/proc/meminfo", "SwapTotal"),
+    })
+}
+
+/// One line for each file that the configuration names or that its directories contain.
+pub fn files(config: &Config) -> Vec<String> {
+    let mut paths = vec![config.audit.clone()];
+    paths.extend(config.seals.files.iter().chain(&config.cluster.join_secret).cloned());
+    paths.extend(config.tls.iter().flat_map(|(chain, key)| [chain.clone(), key.clone()]));
+    let backups = config.backups.iter().map(|backups| &backups.folder);
+    for folder in backups.chain([&config.data_dir]) {
+        paths.push(folder.clone());
+        paths.extend(
+            within(folder).iter().flat_map(|path| [vec![path.clone()], within(path)].concat()),
+        );
+    }
+    paths.iter().map(|path| describe(path)).collect()
+}
+
+fn within(folder: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten().take(MOST_FILES);
+    let mut paths: Vec<_> = entries.map(|entry| entry.path()).collect();
+    paths.sort();
+    paths
+}
+
+fn describe(path: &Path) -> String {
+    let name = path.display();
+    match fs::metadata(path) {
+        Ok(file) => {
+            let (mode, user, group) = (file.mode() & 0o7777, file.uid(), file.gid());
+            format!("{name}: mode {mode:04o}, owner {user}:{group}, {} bytes", file.len())
+        }
+        Err(error) => format!("{name}: {error}"),
+    }
+}

@@ -1,0 +1,119 @@
+//! `keystead diagnose`: one JSON document about a node, for a bug report. It is needed most when the node
+//! is down or hangs, so each part fails alone and within a time limit.
+
+mod log;
+mod machine;
+mod program;
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use clap::Args;
+use http::{Request, Uri, header};
+use http_body_util::Full;
+use serde_json::{Value, json};
+use tokio::process::Command;
+
+use crate::config::{Config, Redacted};
+use crate::exchange::exchange;
+use crate::output;
+use crate::server::ConfigArguments;
+use program::{TIMEOUT, output_of};
+
+/// Arguments of `keystead diagnose`.
+#[derive(Args)]
+pub struct DiagnoseArguments {
+    #[command(flatten)]
+    config: ConfigArguments,
+    /// File with the node's log, or - for standard input; default: the journal of keystead.service.
+    #[arg(long, value_name = "FILE")]
+    log: Option<PathBuf>,
+}
+
+/// Runs `keystead diagnose`.
+pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
+    let path = arguments.config.path();
+    // Without it there is nothing to report: the caller is the wrong user or in the wrong place.
+    std::fs::read(path).with_context(|| format!("read configuration {}", path.display()))?;
+    let log = match &arguments.log {
+        Some(file) => Ok(log::of_file(file)?),
+        None => log::of_journal().await,
+    };
+    let node = match Config::load(path) {
+        Ok(config) => Ok(node(&config).await),
+        Err(error) => Err(error),
+    };
+    let (settings, redacted, log) = match Redacted::load(path) {
+        Ok(redacted) => (Ok(json!(redacted.settings)), redacted, log),
+        Err(error) => {
+            let why = "left out: it may quote settings that cannot be read to redact them";
+            (Err(error), Redacted::default(), Err(anyhow::anyhow!(why)))
+        }
+    };
+    let mut report = json!({
+        "Version": version,
+        "Machine": machine::facts(),
+        "Settings": part(settings),
+        "Node": part(node),
+        "Log": part(log),
+    });
+    scrub(&mut report, &redacted);
+    output::object(true, &report)
+}
+
+async fn node(config: &Config) -> Value {
+    let ask = |command| ask(command, &config.data_dir);
+    let (status, cluster, seals, root, regions, ready, metrics) = tokio::join!(
+        ask("status"),
+        ask("cluster status"),
+        ask("seal status"),
+        ask("root status"),
+        ask("region status"),
+        page(config.operations, "/readyz"),
+        page(config.operations, "/metrics"),
+    );
+    json!({
+        "Warnings": config.doubts(),
+        "Files": machine::files(config),
+        "Status": part(status),
+        "Cluster": part(cluster),
+        "Seals": part(seals),
+        "RootKey": part(root),
+        "Regions": part(regions),
+        "Ready": part(ready),
+        "Metrics": part(metrics),
+    })
+}
+
+/// What another command of this program prints, so that the report has the form that users know.
+async fn ask(command: &str, data_dir: &Path) -> Result<Value> {
+    let mut own = Command::new("/proc/self/exe");
+    own.args(command.split(' ')).args(["--output", "json", "--data-dir"]).arg(data_dir);
+    Ok(serde_json::from_slice(&output_of(&mut own).await?)?)
+}
+
+/// The lines of a page of the operations port, without comments.
+async fn page(address: SocketAddr, path: &str) -> Result<Value> {
+    let endpoint: Uri = format!("http://{address}").parse()?;
+    let request = Request::get(path).header(header::HOST, address.to_string());
+    let answer = tokio::time::timeout(TIMEOUT, exchange(&endpoint, request.body(Full::default())?));
+    let (_, body) =
+        answer.await.ok().with_context(|| format!("no answer within {TIMEOUT:?}"))??;
+    let text = String::from_utf8_lossy(&body);
+    Ok(text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect())
+}
+
+fn part(found: Result<Value>) -> Value {
+    // The further lines of a syntax error quote the configuration.
+    found.unwrap_or_else(|error| json!({ "Error": format!("{error:#}").lines().next() }))
+}
+
+fn scrub(value: &mut Value, redacted: &Redacted) {
+    match value {
+        Value::String(text) => *text = redacted.scrub(text),
+        Value::Array(items) => items.iter_mut().for_each(|item| scrub(item, redacted)),
+        Value::Object(members) => members.values_mut().for_each(|item| scrub(item, redacted)),
+        _ => {}
+    }
+}

@@ -1,0 +1,17 @@
+//! Runs the programs whose output is part of a report.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use tokio::process::Command;
+
+/// How long one part of a report may take.
+pub const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The standard output of a command that succeeds in time.
+pub async fn output_of(command: &mut Command) -> Result<Vec<u8>> {
+    let output = tokio::time::timeout(TIMEOUT, command.kill_on_drop(true).output()).await;
+    let output = output.ok().with_context(|| format!("no answer within {TIMEOUT:?}"))??;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(output.stdout)
+}

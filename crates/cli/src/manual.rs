@@ -1,0 +1,38 @@
+//! `keystead completions` and `keystead man-pages`: the help of all commands, for shells and `man`.
+
+use std::io::Write;
+use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+use clap::{Args, Command};
+use clap_complete::Shell;
+
+/// Arguments of `keystead completions`.
+#[derive(Args)]
+pub struct CompletionsArguments {
+    /// Shell to print the script for.
+    shell: Shell,
+}
+
+/// Arguments of `keystead man-pages`.
+#[derive(Args)]
+pub struct ManPagesArguments {
+    /// Directory for the pages, such as /usr/local/share/man/man1.
+    #[arg(value_name = "DIR")]
+    folder: PathBuf,
+}
+
+/// Runs `keystead completions`.
+pub fn completions(arguments: &CompletionsArguments, mut program: Command) -> Result<()> {
+    // The library panics if it cannot write, as into a closed pipe.
+    let mut script = Vec::new();
+    clap_complete::generate(arguments.shell, &mut program, "keystead", &mut script);
+    Ok(std::io::stdout().write_all(&script)?)
+}
+
+/// Runs `keystead man-pages`.
+pub fn man_pages(ManPagesArguments { folder }: &ManPagesArguments, program: Command) -> Result<()> {
+    std::fs::create_dir_all(folder)
+        .and_then(|()| clap_mangen::generate_to(program, folder))
+        .with_context(|| format!("write man pages to {}", folder.display()))
+}

@@ -1,0 +1,58 @@
+//! Gauges that are read from the state of a node, for which no event would set them.
+
+use std::path::Path;
+
+use keystead_raft::Role;
+use keystead_region::region::RegionServer;
+use metrics::{counter, gauge};
+
+use crate::readiness::{NotReady, Readiness};
+
+/// Sets them to what is true now. It may wait for a disk.
+pub(crate) fn refresh(readiness: &Readiness) {
+    gauge!("keystead_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1);
+    let is_sealed = matches!(readiness.not_started(), NotReady::Sealed);
+    gauge!("keystead_sealed").set(u8::from(is_sealed));
+    if let Some(folder) = readiness.audit().and_then(|audit| audit.folder()) {
+        disk("audit", folder);
+    }
+    match readiness.regions() {
+        Some(regions) => regions.iter().for_each(|server| region(server)),
+        // Each check of readiness sets it, but none runs before the node has started.
+        None => gauge!("keystead_ready").set(0),
+    }
+}
+
+fn region(server: &RegionServer) {
+    let (status, view) = (server.node().status(), server.view());
+    let voters = status.members.iter().filter(|member| member.voter);
+    let unreachable = status.members.iter().filter(|member| member.answers == Some(false));
+    for (name, value) in [
+        ("keystead_raft_has_leader", u64::from(status.leader.is_some())),
+        ("keystead_raft_is_leader", u64::from(status.role == Role::Leader)),
+        ("keystead_raft_term", status.term),
+        ("keystead_raft_voters", voters.count() as u64),
+        ("keystead_raft_unreachable_members", unreachable.count() as u64),
+        ("keystead_cluster_version", u64::from(view.cluster_version())),
+        ("keystead_keys", view.key_count() as u64),
+        ("keystead_disk_full", u64::from(status.disk_full)),
+        ("keystead_erasure_limit_seconds", server.erase_within.as_secs()),
+    ] {
+        gauge!(name, "region" => server.name().to_string()).set(value as f64);
+    }
+    if let Some(folder) = &server.folder {
+        disk("data", folder);
+    }
+    if let Some(schedule) = &server.backups {
+        gauge!("keystead_backup_interval_seconds").set(schedule.every);
+        // Prometheus sees no increase in a counter that begins with 1.
+        counter!("keystead_backup_failures_total").increment(0);
+    }
+}
+
+fn disk(volume: &'static str, folder: &Path) {
+    let Ok(found) = rustix::fs::statvfs(folder) else { return };
+    let bytes = |blocks: u64| blocks as f64 * found.f_frsize as f64;
+    gauge!("keystead_disk_available_bytes", "volume" => volume).set(bytes(found.f_bavail));
+    gauge!("keystead_disk_size_bytes", "volume" => volume).set(bytes(found.f_blocks));
+}

@@ -1,0 +1,103 @@
+//! The connection to an OTLP collector.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
+use hyper_rustls::HttpsConnectorBuilder;
+use keystead_net::cause::first_cause;
+use keystead_net::roots;
+use opentelemetry_http::hyper::HyperClient;
+use opentelemetry_http::{HttpClient, HttpError};
+use tokio::runtime::Handle;
+
+/// How long the collector may take for one batch.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Why nothing can be sent to a collector.
+#[derive(Debug, thiserror::Error)]
+pub enum CollectorError {
+    /// The file of the CA.
+    #[error("otlp.ca_file: cannot read PEM certificates from {}", .0.display())]
+    Authorities(PathBuf),
+    /// The file of the headers, which is not named: the setting may hold a header by mistake.
+    #[error("cannot read the file that otlp.headers_file names")]
+    Headers(#[source] std::io::Error),
+    /// One of its lines, which is not shown: it may be a secret.
+    #[error("otlp.headers_file: line {1} of {path} is not `Name: value`", path = .0.display())]
+    Header(PathBuf, usize),
+    /// The library of TLS.
+    #[error("cannot set up TLS for the OTLP collector")]
+    Tls(#[from] rustls::Error),
+    /// The library of OTLP.
+    #[error("cannot set up OTLP; check the variables that begin with OTEL_")]
+    Exporter(#[from] opentelemetry_otlp::ExporterBuildError),
+}
+
+/// An HTTP client for one of the exporters, whose threads have no runtime.
+#[derive(Debug)]
+pub(crate) struct Collector {
+    client: Arc<dyn HttpClient>,
+    /// All are marked as sensitive, so `Debug` does not show them.
+    headers: HeaderMap,
+    runtime: Handle,
+    is_failing: AtomicBool,
+}
+
+impl Collector {
+    /// Reads the files. It connects when there is something to send.
+    pub(crate) fn new(ca: Option<&Path>, headers: Option<&Path>) -> Result<Self, CollectorError> {
+        let of_file = |path| roots::of_file(path).ok_or(CollectorError::Authorities(path.into()));
+        let roots = ca.map(of_file).transpose()?.unwrap_or_else(roots::of_system);
+        let connector = HttpsConnectorBuilder::new().with_tls_config(roots::trusting(roots)?);
+        let connector = connector.https_or_http().enable_http1().build();
+        Ok(Self {
+            client: Arc::new(HyperClient::new(connector, TIMEOUT, None)),
+            headers: headers.map(read_headers).transpose()?.unwrap_or_default(),
+            runtime: Handle::current(),
+            is_failing: AtomicBool::new(false),
+        })
+    }
+}
+
+#[async_trait::async_trait]
+impl HttpClient for Collector {
+    async fn send_bytes(&self, mut request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
+        request.headers_mut().extend(self.headers.clone());
+        let (client, url) = (self.client.clone(), request.uri().clone());
+        let response = self.runtime.spawn(async move { client.send_bytes(request).await }).await?;
+        let failure = match &response {
+            Ok(response) if response.status().is_success() => None,
+            Ok(response) => Some(format!("status {}", response.status())),
+            Err(error) => first_cause(&**error).or_else(|| Some(error.to_string())),
+        };
+        match (self.is_failing.swap(failure.is_some(), Ordering::Relaxed), failure) {
+            (false, Some(error)) => tracing::warn!(
+                %url, error,
+                "cannot send to the OTLP collector; check it and otlp.endpoint"
+            ),
+            (true, None) => tracing::info!(%url, "the OTLP collector accepts data again"),
+            _ => {}
+        }
+        response
+    }
+}
+
+fn read_headers(path: &Path) -> Result<HeaderMap, CollectorError> {
+    let text = std::fs::read_to_string(path).map_err(CollectorError::Headers)?;
+    let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
+    lines
+        .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
+        .map(|(number, line)| header(line).ok_or(CollectorError::Header(path.into(), number)))
+        .collect()
+}
+
+fn header(line: &str) -> Option<(HeaderName, HeaderValue)> {
+    let (name, value) = line.split_once(':')?;
+    let mut value = HeaderValue::from_str(value.trim()).ok()?;
+    value.set_sensitive(true);
+    Some((name.trim().parse().ok()?, value))
+}

@@ -1,0 +1,54 @@
+//! Where metrics and traces go: to Prometheus, which fetches them, and to an OTLP collector.
+#![forbid(unsafe_code)]
+
+mod bridge;
+mod buckets;
+mod collector;
+mod otlp;
+mod trace;
+
+use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
+use metrics_util::layers::FanoutBuilder;
+
+pub use collector::CollectorError;
+pub use otlp::{Exporters, Otlp};
+pub use trace::RequestTrace;
+
+/// The metrics of this process.
+pub struct Metrics {
+    prometheus: PrometheusHandle,
+    process: metrics_process::Collector,
+}
+
+impl Metrics {
+    /// Records metrics from now on, also for these exporters. `None` if the process has a recorder
+    /// already.
+    pub fn install(exporters: Option<&Exporters>) -> Option<Self> {
+        let recorder = PrometheusBuilder::new()
+            .set_buckets_for_metric(Matcher::Suffix(buckets::SUFFIX.into()), &buckets::SECONDS)
+            .expect("invariant: there are buckets")
+            .build_recorder();
+        let prometheus = recorder.handle();
+        match exporters {
+            None => metrics::set_global_recorder(recorder).ok()?,
+            Some(exporters) => {
+                let both = FanoutBuilder::default().add_recorder(recorder);
+                metrics::set_global_recorder(both.add_recorder(exporters.bridge()).build()).ok()?;
+            }
+        }
+        let process = metrics_process::Collector::default();
+        process.describe();
+        Some(Self { prometheus, process })
+    }
+
+    /// Measures the process, and sums up the samples of histograms, which otherwise pile up.
+    pub fn refresh(&self) {
+        self.process.collect();
+        self.prometheus.run_upkeep();
+    }
+
+    /// All metrics in the text format of Prometheus.
+    pub fn render(&self) -> String {
+        self.prometheus.render()
+    }
+}

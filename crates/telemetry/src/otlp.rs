@@ -1,0 +1,117 @@
+//! Export by OTLP over HTTP. It runs on threads of its own, behind a queue that drops spans when it is
+//! full: no request waits for the collector.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use opentelemetry::KeyValue;
+use opentelemetry::metrics::MeterProvider;
+use opentelemetry::trace::TracerProvider;
+use opentelemetry_otlp::{
+    MetricExporter, Protocol, SpanExporter, WithExportConfig, WithHttpConfig,
+};
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::metrics::{PeriodicReader, SdkMeterProvider};
+use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
+use tokio::task::spawn_blocking;
+
+use crate::bridge::Bridge;
+use crate::collector::{Collector, CollectorError};
+use crate::trace;
+
+const SERVICE: &str = "keystead";
+
+/// How long a node that stops waits for the collector.
+const LAST_EXPORT: Duration = Duration::from_secs(1);
+
+/// The settings of `[otlp]`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Otlp {
+    /// The collector's URL, before `/v1/traces` and `/v1/metrics`.
+    pub endpoint: String,
+    /// The CA of its certificate, if the system does not trust it.
+    pub ca_file: Option<PathBuf>,
+    /// Headers for each export, one on each line.
+    pub headers_file: Option<PathBuf>,
+    /// Time between two exports of the metrics.
+    pub interval: Duration,
+    /// Of requests without a `traceparent`, one in so many is traced; none if it is 0.
+    pub trace_one_in: usize,
+}
+
+impl Otlp {
+    /// Reads the files that the settings name.
+    ///
+    /// # Errors
+    /// One of them cannot be used.
+    pub fn check(&self) -> Result<(), CollectorError> {
+        self.collector().map(drop)
+    }
+
+    /// Starts the exporters of a node, and traces requests from now on.
+    ///
+    /// # Errors
+    /// A file or a variable cannot be used.
+    pub fn start(&self, node: &str, region: &str) -> Result<Exporters, CollectorError> {
+        let resource = Resource::builder()
+            .with_service_name(SERVICE)
+            .with_attributes([
+                KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
+                KeyValue::new("service.instance.id", node.to_owned()),
+                KeyValue::new("cloud.region", region.to_owned()),
+            ])
+            .build();
+        let spans = self.sending(SpanExporter::builder().with_http(), "traces")?.build()?;
+        let metrics = self.sending(MetricExporter::builder().with_http(), "metrics")?.build()?;
+        let sampler = match self.trace_one_in {
+            0 => Sampler::AlwaysOff,
+            requests => Sampler::TraceIdRatioBased(1.0 / requests as f64),
+        };
+        let traces = SdkTracerProvider::builder()
+            .with_resource(resource.clone())
+            .with_sampler(Sampler::ParentBased(Box::new(sampler)))
+            .with_batch_exporter(spans)
+            .build();
+        trace::enable(traces.tracer(SERVICE));
+        let metrics = SdkMeterProvider::builder()
+            .with_resource(resource)
+            .with_reader(PeriodicReader::builder(metrics).with_interval(self.interval).build())
+            .build();
+        Ok(Exporters { traces, metrics })
+    }
+
+    fn collector(&self) -> Result<Collector, CollectorError> {
+        Collector::new(self.ca_file.as_deref(), self.headers_file.as_deref())
+    }
+
+    fn sending<B>(&self, builder: B, signal: &str) -> Result<B, CollectorError>
+    where
+        B: WithExportConfig + WithHttpConfig,
+    {
+        Ok(builder
+            .with_protocol(Protocol::HttpBinary)
+            .with_endpoint(format!("{}/v1/{signal}", self.endpoint))
+            .with_http_client(self.collector()?))
+    }
+}
+
+/// The running exporters of traces and metrics.
+pub struct Exporters {
+    traces: SdkTracerProvider,
+    metrics: SdkMeterProvider,
+}
+
+impl Exporters {
+    /// Sends what is left, if the collector is quick.
+    pub async fn stop(self) {
+        let Self { traces, metrics } = self;
+        let traces = spawn_blocking(move || traces.shutdown());
+        let metrics = spawn_blocking(move || metrics.shutdown());
+        // The client logs failures.
+        let _ = tokio::time::timeout(LAST_EXPORT, async { tokio::join!(traces, metrics) }).await;
+    }
+
+    pub(crate) fn bridge(&self) -> Bridge {
+        Bridge::new(self.metrics.meter(SERVICE))
+    }
+}

@@ -1,0 +1,70 @@
+//! The spans of a request. They take constants and the request's id only, so no text of a caller and no
+//! secret can reach the collector.
+
+use std::collections::HashMap;
+use std::sync::OnceLock;
+
+use http::HeaderMap;
+use keystead_types::RequestId;
+use opentelemetry::propagation::TextMapPropagator;
+use opentelemetry::trace::{Span, SpanKind, Status, TraceContextExt, Tracer};
+use opentelemetry::{Context, KeyValue};
+use opentelemetry_sdk::propagation::TraceContextPropagator;
+use opentelemetry_sdk::trace::SdkTracer;
+
+/// The header of W3C Trace Context. Its companion `tracestate` is free text, and is not read.
+const PARENT: &str = "traceparent";
+
+static TRACER: OnceLock<SdkTracer> = OnceLock::new();
+
+pub(crate) fn enable(tracer: SdkTracer) {
+    TRACER.get_or_init(|| tracer);
+}
+
+/// The span of a request, if it is traced.
+#[derive(Debug)]
+pub struct RequestTrace(Option<Context>);
+
+impl RequestTrace {
+    /// Starts it, as a child of the caller's span if the headers name one.
+    pub fn start(headers: &HeaderMap) -> Self {
+        let Some(tracer) = TRACER.get() else { return Self(None) };
+        let parent = headers.get(PARENT).and_then(|value| value.to_str().ok());
+        let carrier: HashMap<_, _> =
+            parent.map(|value| (PARENT.to_owned(), value.to_owned())).into_iter().collect();
+        let parent = TraceContextPropagator::new().extract_with_context(&Context::new(), &carrier);
+        let builder = tracer.span_builder("request").with_kind(SpanKind::Server);
+        let span = builder.start_with_context(tracer, &parent);
+        Self(span.is_recording().then(|| parent.with_span(span)))
+    }
+
+    /// A child span, which ends when the value is dropped.
+    #[must_use]
+    pub fn step(&self, name: &'static str) -> impl Send + use<> {
+        let traced = self.0.as_ref().zip(TRACER.get());
+        traced.map(|(request, tracer)| Box::new(tracer.start_with_context(name, request)))
+    }
+
+    /// Ends it, with the code of the request's error if it had one.
+    pub fn end(
+        &self,
+        service: &'static str,
+        operation: &'static str,
+        id: RequestId,
+        error: Option<&'static str>,
+    ) {
+        let Some(span) = self.0.as_ref().map(Context::span) else { return };
+        span.update_name(format!("{service}/{operation}"));
+        span.set_attributes([
+            KeyValue::new("rpc.system", "aws-api"),
+            KeyValue::new("rpc.service", service),
+            KeyValue::new("rpc.method", operation),
+            KeyValue::new("aws.request_id", id.to_string()),
+        ]);
+        if let Some(code) = error {
+            span.set_attribute(KeyValue::new("error.type", code));
+            span.set_status(Status::error(code));
+        }
+        span.end();
+    }
+}

@@ -1,0 +1,215 @@
+# Alert rules for Prometheus. They expect one job for each cluster, with "keystead" in its name.
+groups:
+  - name: keystead-availability
+    rules:
+      - alert: KeysteadNodeDown
+        expr: up{job=~".*keystead.*"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus cannot reach {{ $labels.instance }}.
+          runbook: >-
+            Read the last lines of the node's log, which say why it stopped, and start it. If it runs, check that
+            listen.operations is reachable from Prometheus. Restart no other member meanwhile.
+
+      - alert: KeysteadNodeNotReady
+        expr: keystead_ready == 0 unless keystead_sealed == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} runs but serves no requests."
+          runbook: >-
+            `keystead status` and /readyz name the reason: no quorum, a full disk of the audit trail, or a node that
+            has not joined or was removed. A restart mends none of these.
+
+      - alert: KeysteadNodeSealed
+        expr: keystead_sealed == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is sealed and takes no part in the cluster."
+          runbook: >-
+            Run `keystead unseal` on the node. If it has an automatic seal, its log says why the HSM or the other
+            KMS did not open it.
+
+      - alert: KeysteadNoLeader
+        expr: keystead_raft_has_leader == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} knows no leader."
+          runbook: >-
+            The node reaches no majority. Start the missing members with their disks, and check the network on port
+            9471. Use `keystead cluster recover` only if a majority of the disks is lost for good.
+
+      - alert: KeysteadMemberUnreachable
+        expr: keystead_raft_unreachable_members > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The leader {{ $labels.instance }} gets no answer from {{ $value }} of the members.
+          runbook: >-
+            The cluster tolerates fewer failures now. `keystead cluster status` on the leader names the members.
+            Start them; remove those that will not return, as after scaling down, with `keystead cluster remove`.
+
+      - alert: KeysteadFrequentElections
+        expr: changes(keystead_raft_term[15m]) > 5
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} saw more than five elections in 15 minutes."
+          runbook: >-
+            Each election delays requests. Look for members that restart, for CPU limits that throttle them, for
+            slow disks, and for packet loss between them.
+
+      - alert: KeysteadInternalErrors
+        expr: >-
+          sum without (operation, code)
+          (rate(keystead_requests_total{code=~"KMSInternalException|InternalFailure|ServiceFailure"}[5m]))
+          > 0.01 * sum without (operation, code) (rate(keystead_requests_total[5m]))
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: More than 1 % of the requests to {{ $labels.instance }} fail with internal errors.
+          runbook: >-
+            The log and errorMessage in the audit trail name the cause; most often it is a lost quorum or a full
+            disk. If it is neither, report it with the output of `keystead diagnose`.
+
+      - alert: KeysteadThrottling
+        expr: rate(keystead_throttled_total[5m]) > 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} throttles requests ({{ $labels.reason }})."
+          runbook: >-
+            Search the audit trail for ThrottlingException to find the caller. For the reason "quota", raise its
+            [[request_quota]]; for the others, give the nodes more processors.
+
+  - name: keystead-machines
+    rules:
+      - alert: KeysteadDiskLow
+        expr: keystead_disk_available_bytes < 0.15 * keystead_disk_size_bytes
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The {{ $labels.volume }} volume of {{ $labels.instance }} has less than 15 % free.
+          runbook: >-
+            Enlarge the volume, or move the audit file to an archive: the node then creates a new one. With a full
+            audit volume all requests fail, with a full data volume all changes.
+
+      - alert: KeysteadDiskFull
+        expr: keystead_disk_full == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has too little free space to take changes."
+          runbook: >-
+            Enlarge the data volume, or delete other files on it; never delete files of the database. The node
+            continues without a restart when more than storage.min_free is free.
+
+      - alert: KeysteadSlowDisk
+        expr: histogram_quantile(0.99, rate(keystead_raft_sync_duration_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of {{ $labels.instance }} needs more than 100 ms for a sync.
+          runbook: >-
+            Every change waits for the disks of a majority. Move other work off this disk, or use a faster one. If
+            the node leads, run `keystead cluster transfer-leader` on it meanwhile.
+
+      - alert: KeysteadClockOffset
+        expr: keystead_raft_clock_offset_seconds > 2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of a member is off by {{ $value | humanizeDuration }}.
+          runbook: >-
+            The leader's log names the node. Repair its time synchronisation: at five minutes it rejects the
+            signatures of all clients.
+
+      - alert: KeysteadCertificateExpires
+        # One that was renewed in the last week is short-lived, and counts only in its last two hours.
+        expr: >-
+          keystead_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+          unless changes(keystead_certificate_expiry_timestamp_seconds[7d]) > 0
+          or keystead_certificate_expiry_timestamp_seconds - time() < 7200
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.file }} on {{ $labels.instance }} expires in less than a week."
+          runbook: >-
+            Replace the certificate and its key; the node loads them without a restart. If the files are new
+            already, the log says why it could not load them.
+
+  - name: keystead-data
+    rules:
+      - alert: KeysteadSealLost
+        expr: keystead_automatic_seals == 0 and max_over_time(keystead_automatic_seals[7d]) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has lost its last automatic seal."
+          runbook: >-
+            Do not restart the node. Restore its seal file, or run `keystead seal add` while it still has the root
+            key. If you changed to shares or a passphrase on purpose, silence this alert for a week.
+
+      - alert: KeysteadBackupFails
+        expr: increase(keystead_backup_failures_total[30m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not create, test or copy a backup."
+          runbook: >-
+            `keystead backup schedule` shows the last error of the backup and of each place for copies. The node
+            retries within ten minutes.
+
+      - alert: KeysteadBackupOld
+        # Also if there has never been one.
+        expr: >-
+          keystead_backup_interval_seconds
+          unless keystead_backup_restored_age_seconds <= 2 * keystead_backup_interval_seconds
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no recent backup that passed its test restore."
+          runbook: >-
+            Run `keystead backup create` now. Then fix the error that `keystead backup schedule` shows; the test
+            restore needs free space and an automatic seal.
+
+      - alert: KeysteadBackupCopyOld
+        expr: keystead_backup_copied_age_seconds > ignoring (place) group_left 2 * keystead_backup_interval_seconds
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.place }} has no recent backup of {{ $labels.instance }}."
+          runbook: >-
+            `keystead backup schedule` shows the error. Check that the bucket or directory exists, and that the
+            node's credentials are valid.
+
+      - alert: KeysteadErasureLate
+        expr: keystead_erasure_pending_seconds > keystead_erasure_limit_seconds
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Deleted key material is on the disk of {{ $labels.instance }} for longer than keys.erase_within.
+          runbook: >-
+            The log names the reason, such as too little space to rewrite the database. The material cannot be used
+            through the API; `keystead key erasure-status` shows which nodes still have it.
+
+      - alert: KeysteadRegionUnreachable
+        expr: keystead_region_unreachable_seconds > 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach the Region {{ $labels.peer }}."
+          runbook: >-
+            `keystead region status` shows the last error. Check the network on port 9474, and whether the peer has
+            a new card. Changes wait and are not lost. Fail over only if the peer will not return.
+
+      - alert: KeysteadRegionLags
+        expr: keystead_region_lag_seconds > 300 unless keystead_region_unreachable_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Changes of multi-Region keys wait for {{ $labels.peer }} for more than five minutes.
+          runbook: >-
+            `keystead region status` on the leader shows the peer's last error, such as no quorum or a full disk
+            there.

@@ -1,0 +1,100 @@
+"""Each alert fires for its fault, and no other one does; promtool evaluates the rules."""
+
+import subprocess
+
+import pytest
+import yaml
+from node import ROOT
+
+FILE = ROOT / "deploy/monitoring/alerts.yaml"
+RULES = [rule for group in yaml.safe_load(FILE.read_text())["groups"] for rule in group["rules"]]
+R, PEER = 'region="eu-west-1"', 'peer="us-east-1"'
+ERRORS = 'requests_total operation="Encrypt",code="KMSInternalException"'
+QUICK_SYNCS = 'raft_sync_duration_seconds_bucket le="0.1"'
+# A metric with its labels, and its values in each of 30 minutes: FIRST+STEPxMORE.
+HEALTHY = {
+    "up": "1x30",
+    "ready": "1x28 0 0",
+    "sealed": "0x30",
+    f"raft_has_leader {R}": "1x29 0",
+    f"raft_unreachable_members {R}": "0x27 1x2",
+    f"raft_term {R}": "1x20 2 3 4x7",
+    'requests_total operation="Encrypt",code="none"': "0+1000x30",
+    'requests_total operation="Encrypt",code="AccessDeniedException"': "0+500x30",
+    ERRORS: "0+1x30",
+    'throttled_total reason="quota"': "0+5x30",
+    'disk_available_bytes volume="audit"': "20x30",
+    'disk_size_bytes volume="audit"': "100x30",
+    f"disk_full {R}": "0x30",
+    QUICK_SYNCS: "0+999x30",
+    'raft_sync_duration_seconds_bucket le="1"': "0+1000x30",
+    'raft_sync_duration_seconds_bucket le="+Inf"': "0+1000x30",
+    "raft_clock_offset_seconds": "0x30",
+    'certificate_expiry_timestamp_seconds file="tls.crt"': "700000x30",
+    'certificate_expiry_timestamp_seconds file="daily.crt"': "30000x5 90000x24",
+    # People unseal this node.
+    "automatic_seals": "0x30",
+    "backup_failures_total": "3x30",
+    "backup_interval_seconds": "3600x30",
+    "backup_restored_age_seconds": "7000x30",
+    'backup_copied_age_seconds place="s3://b"': "7000x30",
+    f"erasure_pending_seconds {R}": "3000x30",
+    f"erasure_limit_seconds {R}": "3600x30",
+    f"region_unreachable_seconds {PEER}": "0x30",
+    f"region_lag_seconds {PEER}": "1x30",
+}
+LAG = {f"region_lag_seconds {PEER}": "0+60x30"}
+FAULTS = [
+    ("NodeDown", {"up": "0x30"}),
+    ("NodeNotReady", {"ready": "0x30"}),
+    ("NodeSealed", {"ready": "0x30", "sealed": "1x30"}),
+    ("NoLeader", {f"raft_has_leader {R}": "0x30"}),
+    ("MemberUnreachable", {f"raft_unreachable_members {R}": "1x30"}),
+    ("FrequentElections", {f"raft_term {R}": "1+1x30"}),
+    ("InternalErrors", {ERRORS: "0+30x30"}),
+    ("Throttling", {'throttled_total reason="quota"': "0+100x30"}),
+    ("DiskLow", {'disk_available_bytes volume="audit"': "10x30"}),
+    ("DiskFull", {f"disk_full {R}": "1x30"}),
+    ("SlowDisk", {QUICK_SYNCS: "0+900x30"}),
+    ("ClockOffset", {"raft_clock_offset_seconds": "3x30"}),
+    ("CertificateExpires", {'certificate_expiry_timestamp_seconds file="tls.crt"': "500000x30"}),
+    ("CertificateExpires", {'certificate_expiry_timestamp_seconds file="daily.crt"': "1 5000x29"}),
+    ("SealLost", {"automatic_seals": "1x10 0x19"}),
+    ("BackupFails", {"backup_failures_total": "0x20 1x9"}),
+    ("BackupOld", {"backup_restored_age_seconds": "7300x30"}),
+    ("BackupOld", {"backup_restored_age_seconds": "_x30"}),
+    ("BackupCopyOld", {'backup_copied_age_seconds place="s3://b"': "7300x30"}),
+    ("ErasureLate", {f"erasure_pending_seconds {R}": "3700x30"}),
+    ("RegionUnreachable", LAG | {f"region_unreachable_seconds {PEER}": "0+60x30"}),
+    ("RegionLags", LAG),
+]
+
+
+def promtool(*arguments):
+    done = subprocess.run(["promtool", *arguments], capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def series(metric, values):
+    name, _, labels = metric.partition(" ")
+    name = name if name == "up" else f"keystead_{name}"
+    return {"series": f'{name}{{job="keystead",instance="kms-0",{labels}}}', "values": values}
+
+
+def test_each_rule_has_a_runbook_and_a_test():
+    promtool("check", "rules", "--lint-fatal", FILE)
+    assert all(rule["annotations"].keys() == {"summary", "runbook"} for rule in RULES)
+    assert {rule["alert"] for rule in RULES} == {f"Keystead{name}" for name, _ in FAULTS}
+
+
+@pytest.mark.parametrize(("alert", "fault"), [(None, {}), *FAULTS])
+def test_only_this_fires(alert, fault, tmp_path):
+    expected = [{"labels": f'{{alertname="Keystead{alert}"}}', "value": 1}] if alert else []
+    firing = 'count by (alertname) (ALERTS{alertstate="firing"})'
+    case = {
+        "interval": "1m",
+        "input_series": [series(*each) for each in (HEALTHY | fault).items()],
+        "promql_expr_test": [{"expr": firing, "eval_time": "30m", "exp_samples": expected}],
+    }
+    (tmp_path / "test.yaml").write_text(yaml.dump({"rule_files": [str(FILE)], "tests": [case]}))
+    promtool("test", "rules", tmp_path / "test.yaml")
