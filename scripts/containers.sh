@@ -1,0 +1,49 @@
+# shellcheck shell=bash
+# Helpers of the scripts that run containers. Sourced after lib.sh.
+
+# The Debian packages of the images that are tested.
+IMAGE_DEBS="$CACHE/image-debs"
+
+# fetch_image_debs: downloads them for the tests, which have no network.
+fetch_image_debs() {
+  compgen -G "$IMAGE_DEBS/*.deb" >/dev/null || as_root apt-get update -qq
+  PYTHONPATH="$ROOT/scripts" python3 -c \
+    'import pathlib, sys, packager.base as base; base.packages(pathlib.Path(sys.argv[1]))' "$IMAGE_DEBS"
+}
+
+# clean_root: prints the path of an archive of a small Debian with systemd, rpm and Python.
+clean_root() {
+  local include=systemd,dbus,sudo,rpm,python3-venv file
+  file="$CACHE/root-$(sha256sum <<<"$include" | cut -c1-12).tar"
+  (
+    locked "$file.lock"
+    [ ! -e "$file" ] || exit 0
+    say "making a clean Debian with debootstrap, once"
+    as_root rm -rf "$file.d"
+    # Its mounts end with it, also if it fails.
+    as_root unshare --mount debootstrap --variant=minbase --include="$include" bookworm "$file.d" \
+      >"$file.log" 2>&1 || fail "debootstrap failed: $file.log"
+    as_root tar --create --exclude='*.deb' -C "$file.d" . >"$file.new"
+    as_root rm -rf "$file.d"
+    mv "$file.new" "$file"
+  )
+  printf '%s\n' "$file"
+}
+
+# with_engine PACKAGES ARGUMENT...: runs Python in tests/packages, beside a Docker engine that has no
+# network but its own. The status is 3 if the engine cannot run containers here.
+with_engine() {
+  local packages="$1" venv clean
+  shift
+  need dockerd:docker.io docker-compose:docker-compose debootstrap:debootstrap gpg-agent:gnupg
+  # A package of its own since Debian 13.
+  need docker:docker-cli
+  venv="$(python_venv "$ROOT/tests/packages/requirements.txt")"
+  clean="$(clean_root)"
+  (
+    cd "$ROOT/tests/packages" || exit
+    in_own_network env HOME="$HOME" PATH="$venv/bin:$PATH:/usr/sbin" KEYSTEAD_CACHE="$CACHE" \
+      KEYSTEAD_PACKAGES="$packages" KEYSTEAD_IMAGE_DEBS="$IMAGE_DEBS" PYTHONDONTWRITEBYTECODE=1 \
+      PYTHONPATH=../conformance:../cluster:../manual:../../scripts ./engine "$clean" python "$@"
+  )
+}

@@ -1,0 +1,1 @@
+"""Makes the packages of one program: see scripts/package."""

@@ -1,0 +1,46 @@
+"""The program of the packages, and packages of the first release."""
+
+import fcntl
+import os
+import pathlib
+
+import pytest
+import releases
+from containers import file_of, run
+from packager import base, formats, image
+from packager.release import Release, help_files
+
+
+@pytest.fixture(scope="session")
+def program(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("archive")
+    run("tar", "-xf", file_of("tar.gz"), "--strip-components=1", cwd=folder)
+    return folder / "bin/keystead"
+
+
+@pytest.fixture(scope="session")
+def debs():
+    return pathlib.Path(os.environ["KEYSTEAD_IMAGE_DEBS"])
+
+
+@pytest.fixture(scope="session")
+def old(tmp_path_factory, program, debs):
+    """A folder with all forms of it. It had no packages, and cannot write its own man pages."""
+    if not releases.PACKED:
+        pytest.skip("there is no released program beside this checkout")
+    folder = tmp_path_factory.mktemp("old")
+    folder.chmod(0o755)
+    first = releases.unpacked(releases.PACKED[0])
+    release = Release(first, "0.0.1", 1_700_000_000, help_files(program), level=1)
+    for make in (formats.archive, formats.deb, formats.rpm, formats.wheel):
+        make(release, folder)
+    image.image(release, base.system(base.packages(debs)), folder)
+    return folder
+
+
+@pytest.fixture
+def alone():
+    """For tests that use the published ports or the tag `latest`. /run is that of this run."""
+    with open("/run/ports.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
