@@ -12,6 +12,7 @@ from volumes import Volumes
 
 TICK_SECONDS = 0.05
 READY_SECONDS = 90
+MOST_PODS = 5
 # How long the Services take to hear that a pod came or went.
 ENDPOINT_LAG_SECONDS = 1
 # Of Kubernetes, for what a probe does not say.
@@ -129,7 +130,7 @@ class Pod:
         return Container(
             name=self.name,
             command=["keystead", *spec.get("args", [])],
-            environment=environment_of(spec, {"metadata.name": self.name}),
+            environment=environment_of(spec, {"metadata.name": self.name}, self.volumes.secrets),
             translate=Translation(self.translate.replacements | paths),
             programs=self.programs,
             log=self.log,
@@ -172,18 +173,29 @@ class Pod:
 
 
 class StatefulSet:
-    """The pods of deploy/kubernetes, by name, and the volumes that outlive them."""
+    """The pods of deploy/kubernetes or of other manifests, by name, and the volumes that outlive them."""
 
-    def __init__(self, folder, programs, secrets):
+    def __init__(self, folder, programs, secrets, manifests=None):
         self.folder, self.programs, self.secrets = folder, programs, secrets
-        self.manifests = Manifests.read()
-        self.object = self.manifests.one("StatefulSet", "keystead")
-        self.spec = self.object["spec"]
         self.addresses = Addresses()
-        base = self.object["metadata"]["name"]
-        self.names = [f"{base}-{ordinal}" for ordinal in range(self.spec["replicas"])]
-        self.address_of = {name: self.addresses.take() for name in self.names}
+        self.address_of = {f"keystead-{n}": self.addresses.take() for n in range(MOST_PODS)}
         self.pods = {}
+        self.apply(manifests or Manifests.read())
+
+    def apply(self, manifests):
+        """Takes these manifests for the pods that it creates from now on."""
+        self.manifests = manifests
+        self.spec = manifests.one("StatefulSet", "keystead")["spec"]
+        self.names = list(self.address_of)[: self.spec["replicas"]]
+
+    def scale(self):
+        """Creates and deletes pods until there are as many as the manifests say."""
+        for name in set(self.names) - set(self.pods):
+            self.create(name)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            gone = [self.pods.pop(name) for name in set(self.pods) - set(self.names)]
+            list(pool.map(Pod.delete, gone))
+        self.await_ready()
 
     def start(self):
         """Creates all pods: together, or each when the one before is ready."""

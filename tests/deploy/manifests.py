@@ -51,9 +51,11 @@ def port_of(container, port):
     return found["containerPort"]
 
 
-def environment_of(container, fields):
+def environment_of(container, fields, secrets):
     """The variables of a container; `fields` are those of its pod that they may refer to."""
     values = {}
+    for source in container.get("envFrom", []):
+        values |= {key: data.decode() for key, data in secrets[source["secretRef"]["name"]].items()}
     for variable in container.get("env", []):
         if "valueFrom" in variable:
             value = fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]

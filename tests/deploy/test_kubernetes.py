@@ -2,122 +2,22 @@
 
 import shutil
 import time
-from dataclasses import dataclass
 
 import pytest
-import trustme
-from kubelet import StatefulSet
+from deployment import PATIENCE_SECONDS, deployed
 from load import Load
 from node import eventually
-from region import client, create_account, join_secret, members, opens, seal, seal_key
-from service import Service
+from region import opens, seal
 
-PATIENCE_SECONDS = 60
 # Longer than the time from one liveness probe to the next.
 NO_QUORUM_SECONDS = 12
-CLIENTS = "clients"
-
-
-@dataclass
-class Deployment:
-    """The pods, the address of the Service in front of them, and who may call them."""
-
-    pods: StatefulSet
-    authority: str
-    credentials: tuple = None
-    address: str = ""
-
-    def run_in(self, name):
-        return self.pods.pods[name].run
-
-    def members(self, name=None):
-        """The members, as the pod of this name sees them."""
-        return members(self.run_in(name or self.pods.names[0]))
-
-    def leader(self):
-        """The name of the pod that leads."""
-        found = []
-
-        def is_led():
-            found[:] = [each.name for each in self.members().values() if each.role == "leader"]
-            return len(found) == 1
-
-        eventually(is_led, PATIENCE_SECONDS, lambda: f"leaders: {found}")
-        return found[0]
-
-    def follower(self):
-        """The name of a pod that follows."""
-        leader = self.leader()
-        return next(name for name in self.pods.names if name != leader)
-
-    def client_of(self, name):
-        """A client that calls this pod and does not retry."""
-        pod = self.pods.pods[name]
-        endpoint = f"https://{pod.address}:{pod.port(CLIENTS)}"
-        retries = {"total_max_attempts": 1}
-        return client(endpoint, self.credentials, self.authority, retries=retries)
-
-    def client(self):
-        """A client that calls the Service, with boto3's default retries."""
-        return client(self.endpoint, self.credentials, self.authority)
-
-    @property
-    def endpoint(self):
-        [port] = self.pods.manifests.one("Service", "keystead")["spec"]["ports"]
-        return f"https://{self.address}:{port['port']}"
-
-    def await_voters(self):
-        """Waits until all pods, and nobody else, are voters."""
-        seen = {}
-
-        def are_voters():
-            seen.clear()
-            seen.update(self.members())
-            return set(seen) == set(self.pods.names) and all(
-                member.is_voter for member in seen.values()
-            )
-
-        eventually(are_voters, PATIENCE_SECONDS, lambda: f"members: {seen}")
-        return seen
-
-
-def tls_secret(names, folder):
-    """A certificate for these names, as in a Secret, and the file of who signed it."""
-    authority = trustme.CA()
-    issued = authority.issue_cert(*names)
-    bundle = folder / "ca.pem"
-    authority.cert_pem.write_to_path(bundle)
-    chain = b"".join(part.bytes() for part in issued.cert_chain_pems)
-    return {"tls.crt": chain, "tls.key": issued.private_key_pem.bytes()}, str(bundle)
 
 
 @pytest.fixture(scope="module")
-def secrets():
-    """What people make before the first start."""
-    return {
-        "keystead-seal": {"seal.key": seal_key()},
-        "keystead-join": {"join.secret": join_secret()},
-    }
-
-
-@pytest.fixture(scope="module")
-def deployment(folder, programs, secrets):
-    """Three pods behind a Service, started for the first time, and an account."""
-    pods = StatefulSet(folder, programs, secrets)
-    address = pods.addresses.take()
-    names = [address, *pods.address_of.values()]
-    secrets["keystead-tls"], authority = tls_secret(names, folder)
-    [port] = pods.manifests.one("Service", "keystead")["spec"]["ports"]
-    try:
-        pods.start()
-        deployment = Deployment(pods, authority, address=address)
-        deployment.credentials = create_account(deployment.run_in(pods.names[0]))
-        with Service(address, port["port"], lambda: pods.endpoints(port["targetPort"])):
-            yield deployment
-        assert set(pods.delete().values()) == {(0, 0)}
-    finally:
-        for pod in pods.pods.values():
-            pod.vanish()
+def deployment(folder, programs):
+    with deployed(folder, programs) as deployment:
+        yield deployment
+        assert set(deployment.pods.delete().values()) == {(0, 0)}
 
 
 class TestFirstStart:

@@ -24,7 +24,7 @@ class Volumes:
     def paths(self, container):
         """The folder for each path at which a container mounts something."""
         mounts = container["volumeMounts"]
-        return {mount["mountPath"]: self._path(mount["name"]) for mount in mounts}
+        return {mount["mountPath"]: self._mounted(mount) for mount in mounts}
 
     def make(self, translate):
         """Fills them for a new pod; texts of a ConfigMap are translated."""
@@ -35,12 +35,22 @@ class Volumes:
             path.mkdir(parents=True)
             if "projected" in volume:
                 self._project(volume["projected"], path, translate)
-            else:
+            elif "persistentVolumeClaim" not in volume:
                 assert "emptyDir" in volume, f"nothing stands for the volume {volume}"
 
     def remove(self):
         """Removes all that a pod leaves no trace of."""
         shutil.rmtree(self.folder, ignore_errors=True)
+
+    def _mounted(self, mount):
+        if "subPathExpr" not in mount:
+            return self._path(mount["name"])
+        # A claim that all pods share; `folder` has the name of the pod.
+        [volume] = [each for each in self.spec["volumes"] if each["name"] == mount["name"]]
+        claim = self.folder.parent / volume["persistentVolumeClaim"]["claimName"]
+        path = claim / mount["subPathExpr"].replace("$(KEYSTEAD_NAME)", self.folder.name)
+        path.mkdir(parents=True, exist_ok=True)
+        return path
 
     def _path(self, name):
         return self.claims.get(name, self.folder / name)

@@ -1,0 +1,30 @@
+{{- if .Values.networkPolicy.enabled }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "keystead.name" . }}
+  {{- include "keystead.metadata" . | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "keystead.selector" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: 9471}]
+      from:
+        - podSelector:
+            matchLabels:
+              {{- include "keystead.selector" . | nindent 14 }}
+    {{- /* A rule with an empty list would admit everybody. */}}
+    {{- with .Values.networkPolicy.clients }}
+    - ports: [{port: 9470}]
+      from: {{ toJson . }}
+    {{- end }}
+    {{- with .Values.networkPolicy.monitoring }}
+    - ports: [{port: 9472}]
+      from: {{ toJson . }}
+    {{- end }}
+    {{- range .Values.networkPolicy.extraIngress }}
+    - {{ toJson . }}
+    {{- end }}
+{{- end }}

@@ -1,0 +1,114 @@
+# Part of every ARN. It cannot change after the first start.
+region: eu-central-1
+# 3, 5 or 7. After you have lowered it, remove the stopped members with `keystead cluster remove`.
+replicas: 3
+
+image:
+  repository: keystead
+  # Required: the version of the image that you pushed.
+  tag: ""
+  pullSecrets: []
+
+# Secret with the key join.secret, which admits new members.
+joinSecret: keystead-join
+
+# The seals that the pods open automatically; the first start needs at least one. The chart creates no
+# secrets: a seal that Helm generated could be lost with the release.
+seal:
+  file:
+    # Secret with seal files; empty for none.
+    secret: keystead-seal
+    # Its keys: two while you rotate the seal.
+    keys: [seal.key]
+  pkcs11:
+    # Path of the HSM's library, in your image or in one of extraVolumes; empty for none.
+    module: ""
+    token: keystead
+    key: seal
+    # Secret with the key pin.
+    pinSecret: keystead-pin
+  kms:
+    # Id or ARN of a key in another KMS; empty for none. Give credentials by envFrom or serviceAccount.
+    key: ""
+    region: ""
+    # Default: AWS.
+    endpoint: ""
+  # True if people unseal each pod with shares or a passphrase, so that none of the above is needed.
+  manual: false
+
+tls:
+  # Secret with the certificate that clients see: from your own CA, or written by cert-manager.
+  secret: keystead-tls
+  certManager:
+    # Such as {kind: ClusterIssuer, name: internal}; empty without cert-manager.
+    issuerRef: {}
+    # Names besides those of the Service.
+    dnsNames: []
+    clusterDomain: cluster.local
+
+# Each pod keeps its backups on its data volume, and copies them to a directory of its own name.
+backup:
+  enabled: false
+  every: 24h
+  keep: 7
+  s3:
+    # s3://BUCKET/PREFIX. Give credentials by envFrom or serviceAccount.
+    url: ""
+    region: ""
+    endpoint: ""
+  # A PersistentVolumeClaim that all pods can write to.
+  claim: ""
+
+# Kubernetes does not let these change after the installation.
+storage:
+  className: ""
+  data: 10Gi
+  audit: 10Gi
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+serviceAccount:
+  annotations: {}
+  # True if Kubernetes is an OIDC issuer: nodes fetch its keys with this token.
+  mountToken: false
+
+networkPolicy:
+  enabled: false
+  # Who may connect, as in `from` of a NetworkPolicy. Default: the pods of this namespace.
+  clients: [{podSelector: {}}]
+  monitoring: [{podSelector: {}}]
+  # Further rules, such as for operators or other Regions.
+  extraIngress: []
+
+podDisruptionBudget:
+  enabled: true
+
+monitoring:
+  # A ServiceMonitor and a PrometheusRule, for the Prometheus Operator. The rules cover all clusters that a
+  # Prometheus scrapes: enable them in one release.
+  serviceMonitor: false
+  alerts: false
+  # Labels by which Prometheus selects them.
+  labels: {}
+  # A ConfigMap for Grafana's sidecar.
+  dashboard: false
+
+# False allows fewer than three machines, for trials: the loss of one can then stop the cluster.
+requireThreeMachines: true
+# No CPU limit: the other members would consider a throttled member dead.
+resources:
+  requests: {cpu: 500m, memory: 1Gi}
+  limits: {memory: 1Gi}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+
+# Further sections of keystead.toml, such as [otlp] or [[oidc.issuer]]. Use env for single settings.
+extraConfig: ""
+env: []
+envFrom: []
+extraVolumes: []
+extraVolumeMounts: []

@@ -1,0 +1,160 @@
+"""What the Helm chart renders, and which values it refuses."""
+
+import json
+import tomllib
+
+import kubernetes_validate
+import pytest
+import yaml
+from chart import helm, needs_helm, render
+from container import DEPLOY
+from manifests import Manifests, container_of, environment_of
+
+pytestmark = needs_helm
+
+ODD = 'a "token"\\ é\n[tls]'
+PROMETHEUS = [{"namespaceSelector": {"matchLabels": {"team": "monitoring"}}}]
+EVERYTHING = {
+    "replicas": 5,
+    "image": {"repository": "registry.example/kms", "tag": "1", "pullSecrets": [{"name": "pull"}]},
+    "seal": {
+        "file": {"keys": ["old.key", "new.key"]},
+        "pkcs11": {"module": "/hsm/module.so", "token": ODD},
+        "kms": {"key": "1234", "region": "eu-west-1", "endpoint": "https://kms.example"},
+    },
+    "tls": {"certManager": {"issuerRef": {"name": "ca"}, "dnsNames": ["*.kms.example"]}},
+    "backup": {"enabled": True, "claim": "nfs", "s3": {"url": "s3://b/p/", "region": "eu-west-1"}},
+    "storage": {"className": "fast"},
+    "service": {"type": "LoadBalancer", "annotations": {"internal": "true"}},
+    "serviceAccount": {"annotations": {"role": "kms"}, "mountToken": True},
+    "networkPolicy": {"enabled": True, "monitoring": PROMETHEUS},
+    "monitoring": {"serviceMonitor": True, "alerts": True, "dashboard": True, "labels": {"a": "b"}},
+    "requireThreeMachines": False,
+    "nodeSelector": {"hsm": "yes"},
+    "tolerations": [{"operator": "Exists"}],
+    "priorityClassName": "high",
+    "podAnnotations": {"a": "1"},
+    "extraConfig": '[otlp]\r\nendpoint = "http://collector:4318"\r\n',
+    "env": [{"name": "KEYSTEAD_LOG", "value": "warn"}],
+    "envFrom": [{"secretRef": {"name": "aws"}}],
+    "extraVolumes": [{"name": "hsm", "emptyDir": {}}],
+    "extraVolumeMounts": [{"name": "hsm", "mountPath": "/hsm"}],
+}
+# Kubernetes does not have their schemas.
+CUSTOM = {"Certificate", "PrometheusRule", "ServiceMonitor"}
+
+
+@pytest.fixture(scope="module")
+def everything():
+    return render(**EVERYTHING)
+
+
+def settings(manifests, name="keystead"):
+    return tomllib.loads(manifests.config_maps[name]["keystead.toml"])
+
+
+def pod(manifests):
+    return manifests.one("StatefulSet", "keystead")["spec"]["template"]
+
+
+def assert_contains(whole, part, path=""):
+    if isinstance(part, dict):
+        # Kustomize adds the tag of the image.
+        for name in part.keys() - {"image"}:
+            assert_contains(whole[name], part[name], f"{path}.{name}")
+    elif isinstance(part, list):
+        assert len(whole) >= len(part), path
+        for at, item in enumerate(part):
+            assert_contains(whole[at], item, f"{path}[{at}]")
+    else:
+        assert whole == part, path
+
+
+@pytest.mark.parametrize("values", [{}, EVERYTHING], ids=["defaults", "everything"])
+def test_helm_and_kubernetes_would_take_it(values):
+    linted = helm("lint", "--strict", values=values)
+    assert linted.returncode == 0, linted.stdout + linted.stderr
+    for each in render(**values).objects:
+        if each["kind"] not in CUSTOM:
+            kubernetes_validate.validate(each, "1.37", strict=True)
+
+
+def test_the_defaults_are_the_tested_manifests():
+    chart, plain = render(), Manifests.read()
+    expected = settings(plain)
+    assert settings(chart) == expected | {"seal": {"path": [expected["seal"]["path"]]}}
+    for each in plain.objects:
+        if each["kind"] != "Namespace":
+            assert_contains(chart.one(each["kind"], each["metadata"]["name"]), each)
+
+
+def test_settings_restart_the_pods_and_scaling_does_not():
+    assert pod(render(replicas=5)) == pod(render()) != pod(render(backup={"enabled": True}))
+
+
+def test_another_release_has_its_own_members():
+    other = render("blue")
+    assert other.one("StatefulSet", "blue-keystead")["spec"]["serviceName"] == "blue-keystead-peers"
+    seeds = settings(other, "blue-keystead")["cluster"]["seeds"]
+    assert seeds[2] == "blue-keystead-2.blue-keystead-peers:9471"
+    selector = other.one("Service", "blue-keystead-peers")["spec"]["selector"]
+    assert not selector.items() <= pod(render())["metadata"]["labels"].items()
+
+
+def test_values_stay_text(everything):
+    assert settings(everything)["seal"]["pkcs11_token"] == ODD
+    assert settings(everything)["otlp"] == {"endpoint": "http://collector:4318"}
+
+
+def test_each_pod_has_its_own_places_for_copies(everything):
+    server = container_of(pod(everything)["spec"])
+    variables = environment_of(server, {"metadata.name": "keystead-1"}, {"aws": {}})
+    assert variables["KEYSTEAD_BACKUP_COPY_TO"] == "s3://b/p/keystead-1,/var/backups/keystead"
+
+
+def test_cert_manager_writes_the_secret_that_pods_mount(everything):
+    certificate = everything.one("Certificate", "keystead")["spec"]
+    assert {"keystead.keystead.svc", "*.kms.example"} <= set(certificate["dnsNames"])
+    sources = pod(everything)["spec"]["volumes"][0]["projected"]["sources"]
+    assert sources[1]["secret"]["name"] == certificate["secretName"]
+
+
+def test_the_network_policy_admits_only_those_named():
+    chart = render(networkPolicy={"enabled": True, "clients": [], "monitoring": PROMETHEUS})
+    rules = chart.one("NetworkPolicy", "keystead")["spec"]["ingress"]
+    members = [{"podSelector": {"matchLabels": pod(chart)["metadata"]["labels"]}}]
+    assert {it["ports"][0]["port"]: it["from"] for it in rules} == {9471: members, 9472: PROMETHEUS}
+
+
+def test_monitoring_sees_pods_that_are_not_ready(everything):
+    monitor = everything.one("ServiceMonitor", "keystead")["spec"]
+    service = everything.one("Service", "keystead-peers")
+    assert monitor["selector"]["matchLabels"].items() <= service["metadata"]["labels"].items()
+    assert monitor["endpoints"][0]["port"] in [port["name"] for port in service["spec"]["ports"]]
+    assert service["spec"]["publishNotReadyAddresses"]
+
+
+def test_it_has_the_tested_alerts_and_dashboard(everything):
+    rules = yaml.safe_load((DEPLOY / "monitoring/alerts.yaml").read_text())
+    assert everything.one("PrometheusRule", "keystead")["spec"] == rules
+    dashboard = json.loads((DEPLOY / "monitoring/dashboard.json").read_text())
+    assert json.loads(everything.config_maps["keystead-dashboard"]["keystead.json"]) == dashboard
+
+
+@pytest.mark.parametrize(
+    ("values", "cause"),
+    [
+        ({"replicas": 4}, "replicas"),
+        ({"image": {"tag": ""}}, "set image.tag"),
+        ({"replica": 5}, "replica"),
+        ({"region": "Frankfurt"}, "region"),
+        ({"seal": {"file": {"secret": ""}}}, "no seal"),
+        ({"seal": {"kms": {"key": "1234"}}}, "requires seal.kms.region"),
+        ({"backup": {"claim": "nfs"}}, "require backup.enabled"),
+        ({"backup": {"every": "1d"}}, "every"),
+        ({"tls": {"certManager": {"issuerRef": {"kind": "Issuer"}}}}, "name"),
+    ],
+)
+def test_mistakes_are_named(values, cause):
+    done = helm("template", values=values)
+    assert done.returncode != 0 and cause in done.stderr.partition("Error")[2], done.stderr
