@@ -19,18 +19,18 @@ def checkout(machines):
     return machine
 
 
-@pytest.mark.runs(PAGE, "Quick start")
+@pytest.mark.runs(PAGE, "Quick start", "A production node")
 def test_quick_start(configured, text):
     [machine] = configured("kms-0")
-    machine.environment = {"CARGO_TARGET_DIR": str(PROGRAM.parents[1])}
-    development, other_terminal, production = text(PAGE, "Quick start")
+    development, other_terminal, aws = text(PAGE, "Quick start")
     node = machine.follow(development)
     machine.environment |= machine.exports()
     assert "hello\n" in machine.run(other_terminal)
+    assert "CiphertextBlob" in machine.run(aws)
     node.terminate()
     node.wait()
-    machine.write("/etc/keystead/keystead.toml", text(PAGE, "Quick start", "toml")[0])
-    machine.follow(production)
+    machine.write("/etc/keystead/keystead.toml", text(PAGE, "A production node", "toml")[0])
+    machine.follow(*text(PAGE, "A production node"))
 
 
 @pytest.mark.runs(PAGE, "Three nodes")
