@@ -189,6 +189,7 @@ async fn snapshot(world: &World, target: Target) {
 /// A fourth node comes and goes. It is gone only once a leader has said so: a node that may still
 /// have a vote must not lose its disk.
 async fn guest(world: &World, lasts: Duration) {
+    let Ok(_turn) = world.hosting.try_lock() else { return };
     if world.hosts[GUEST].running().is_some() {
         return;
     }

@@ -37,6 +37,8 @@ pub(super) struct World {
     pub(super) replacing: tokio::sync::Mutex<()>,
     /// One clock may be wrong at a time.
     pub(super) attacking: tokio::sync::Mutex<()>,
+    /// One guest comes at a time, also while its host is down.
+    pub(super) hosting: tokio::sync::Mutex<()>,
     cluster: Arc<Cluster>,
     began: Instant,
     ledger: Mutex<Ledger>,
@@ -69,6 +71,7 @@ impl World {
             network,
             replacing: tokio::sync::Mutex::default(),
             attacking: tokio::sync::Mutex::default(),
+            hosting: tokio::sync::Mutex::default(),
             cluster,
             began,
             ledger: Mutex::default(),
