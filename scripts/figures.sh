@@ -13,8 +13,8 @@ build_optimised() {
   export KEYSTEAD_HARNESS="${KEYSTEAD_HARNESS:-$CARGO_TARGET_DIR/release/keystead-harness}"
 }
 
-# record MEASUREMENT VALUE: puts what was measured of the program into docs/performance.md.
+# record MEASUREMENT VALUE [BUILD]: puts what was measured of the program into docs/performance.md.
 record() {
   # Cargo names the folder of a program after its profile.
-  "$ROOT/scripts/record-figure" --build "$(basename "$(dirname "$(binary)")")" -- "$1" "$2"
+  "$ROOT/scripts/record-figure" --build "${3:-$(basename "$(dirname "$(binary)")")}" -- "$1" "$2"
 }

@@ -1,6 +1,6 @@
 """Measures released packages against their limits: see scripts/long packages.
 
-measure.py FOLDER, where FOLDER has `moto_server` and `bao`. Prints names, tabs and figures.
+measure.py FOLDER, where FOLDER has `moto_server` and `bao`. Prints three lines of figures.
 """
 
 import contextlib
@@ -46,7 +46,7 @@ def installations():
     seconds["image"] = timed(first_encryption_by_image)
     stop_image()
     figure = ", ".join(f"{form} {took:.1f} s" for form, took in seconds.items())
-    return "from a package to the first encryption", figure, max(seconds.values()) <= 10
+    return figure, max(seconds.values()) <= 10
 
 
 def sizes(program):
@@ -55,7 +55,7 @@ def sizes(program):
     archive = file_of("tar.gz").stat().st_size / 1e6
     figure = f"image {image:.1f} MB, archive {archive:.1f} MB; needs glibc {release.glibc}"
     is_portable = int(release.glibc.removeprefix("2.")) <= 28 and not release.needs_libstdcxx
-    return "size of the packages", figure, image <= 60 and is_portable
+    return figure, image <= 60 and is_portable
 
 
 def start(command, request):
@@ -98,13 +98,13 @@ def starts(program, peers):
     }
     figure = "; ".join(f"{name} {ms:.0f} ms, {mb:.0f} MB" for name, (ms, mb) in medians.items())
     ms, mb = medians["Keystead"]
-    return "first answer and idle memory", figure, ms <= 150 and mb <= 40
+    return figure, ms <= 150 and mb <= 40
 
 
 with tempfile.TemporaryDirectory() as folder:
     run("tar", "-xf", file_of("tar.gz"), "--strip-components=1", cwd=folder)
     unpacked = pathlib.Path(folder, "bin/keystead")
     results = [installations(), sizes(unpacked), starts(unpacked, pathlib.Path(sys.argv[1]))]
-for measurement, figure, _ in results:
-    print(measurement, figure, sep="\t")
-sys.exit("\n".join(f"beyond its limit: {name}" for name, _, good in results if not good) or 0)
+for figure, _ in results:
+    print(figure)
+sys.exit("\n".join(f"beyond its limit: {figure}" for figure, good in results if not good) or 0)
