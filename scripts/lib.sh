@@ -129,7 +129,7 @@ build_tested() {
   cargo build "${TESTED[@]}" --bins --examples
 }
 
-# build_checked: the same, but optimised, for long runs whose assertions are to notice errors. Exports
+# build_checked: builds the program and the checks for long runs: optimised, with assertions. Exports
 # KEYSTEAD_BIN and KEYSTEAD_HARNESS: copies, which the next build does not replace under a run.
 build_checked() {
   [ -z "${KEYSTEAD_BIN:-}" ] || [ -z "${KEYSTEAD_HARNESS:-}" ] || return 0

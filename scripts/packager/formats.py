@@ -88,14 +88,14 @@ def rpm(release: Release, output: Path) -> None:
         "Requires(pre): /usr/sbin/useradd, /usr/bin/install",
         f"%description\n{DESCRIPTION}",
         *(f"%{name} -f {ROOT}/deploy/packages/{file}" for file, _, name in SCRIPTS),
-        "%install\ncp -a %{_topdir}/root/. %{buildroot}",
+        "%install\ncp -a %{_topdir}/files/. %{buildroot}",
         "%files",
         "%defattr(-,root,root)",
         "%dir /usr/share/doc/keystead",
         *("%config(noreplace) " * (path == CONFIGURATION) + f"/{path}" for path in sorted(files)),
     ]
     with tempfile.TemporaryDirectory() as work:
-        root, spec = Path(work, "root"), Path(work, "keystead.spec")
+        root, spec = Path(work, "files"), Path(work, "keystead.spec")
         write(files, root, release.time)
         spec.write_text("\n".join(lines) + "\n")
         macros = {
