@@ -6,7 +6,7 @@ from cluster import running
 pytest_plugins = ["share"]
 
 # The files that take longest, in this order: begun last, they would keep everybody waiting.
-LONG = ["upgrade", "root", "canaries", "services", "materials", "damage", "backups", "revocation"]
+LONG = ["upgrade", "root", "services", "materials", "damage", "backups", "revocation"]
 
 
 def pytest_collection_modifyitems(items):
