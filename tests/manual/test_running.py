@@ -100,7 +100,8 @@ def test_seals(cluster, text):
     by_people, by_member = text("docs/seals.md", "Unseal a node")
 
     def is_sealed():
-        return "sealed" in sealed.run("curl --silent http://127.0.0.1:9472/readyz")
+        # The port is closed while the node starts again.
+        return "sealed" in sealed.run("curl --silent http://127.0.0.1:9472/readyz || true")
 
     eventually(is_sealed)
     sealed.run(by_people, ["open sesame, please"])
