@@ -174,6 +174,8 @@ class TestSimulation:
             )
 
 
+# Other nodes learn of a use only with the next report.
+@pytest.mark.one_node
 def test_when_an_access_key_and_a_role_were_last_used(node, iam):
     begun = time.time() - 1
     user, name = new_user(node, allow("*")), unique_name("role")
