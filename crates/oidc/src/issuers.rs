@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
@@ -100,8 +100,8 @@ pub enum IssuerConfigError {
 /// All issuers whose tokens may be asked about.
 pub struct Issuers {
     configured: BTreeMap<Issuer, Origin>,
-    /// For the issuers that only the state knows.
-    system: Option<Arc<ClientConfig>>,
+    /// For the issuers that only the state knows. Reading the system's CAs takes some 10 ms.
+    system: OnceLock<Option<Arc<ClientConfig>>>,
     known: Mutex<BTreeMap<Issuer, IssuerState>>,
     wanted: Notify,
     /// Changes whenever an attempt to get keys is over.
@@ -154,7 +154,7 @@ impl Default for Issuers {
     fn default() -> Self {
         Self {
             configured: BTreeMap::new(),
-            system: roots::trusting(roots::of_system()).ok().map(Arc::new),
+            system: OnceLock::new(),
             known: Mutex::default(),
             wanted: Notify::new(),
             over: watch::Sender::new(()),
@@ -191,7 +191,7 @@ impl Issuers {
             Ok((config.issuer.clone(), Origin { place, tls, token }))
         };
         let configured = configured.iter().map(origin).collect::<Result<_, IssuerConfigError>>()?;
-        Ok(Self { configured, system: Some(system), ..Self::default() })
+        Ok(Self { configured, system: Some(system).into(), ..Self::default() })
     }
 
     /// The keys of an issuer, as last fetched.
@@ -264,7 +264,9 @@ impl Issuers {
         for issuer in all {
             let entry = known.entry(issuer.clone()).or_default();
             let origin = self.configured.get(&issuer).cloned().or_else(|| {
-                Some(Origin { place: Place::Discovery, tls: self.system.clone()?, token: None })
+                let system = || roots::trusting(roots::of_system()).ok().map(Arc::new);
+                let tls = self.system.get_or_init(system).clone()?;
+                Some(Origin { place: Place::Discovery, tls, token: None })
             });
             if let Some(origin) = origin.filter(|origin| entry.is_due(origin)) {
                 due.push((entry.tried, issuer, origin));

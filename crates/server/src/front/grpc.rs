@@ -4,7 +4,7 @@
 //! frames are read here, so that what is wrong with one is told like any other mistake of a
 //! caller, and recorded. Reflection and health are services of their own, for tonic to serve.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -60,26 +60,32 @@ const MAX_TEXT: usize = 2400;
 /// A flag for compression and the length of the message, before each message.
 const FRAME_HEADER: usize = 5;
 
-/// Reflection and health.
-#[derive(Clone)]
-pub(super) struct Services(Routes);
+/// Reflection and health. They are built for their first call: reflection would delay the start.
+pub(super) struct Services {
+    readiness: Arc<Readiness>,
+    routes: OnceLock<Routes>,
+}
 
 impl Services {
     pub(super) fn new(readiness: Arc<Readiness>) -> Self {
-        let routes = Routes::new(health::service(readiness));
+        Self { readiness, routes: OnceLock::new() }
+    }
+
+    fn build(&self) -> Routes {
+        let routes = Routes::new(health::service(self.readiness.clone()));
         let reflection = || {
             let builder = tonic_reflection::server::Builder::configure();
             DESCRIPTORS.into_iter().fold(builder, |builder, descriptors| {
                 builder.register_encoded_file_descriptor_set(descriptors)
             })
         };
-        Self(match (reflection().build_v1(), reflection().build_v1alpha()) {
+        match (reflection().build_v1(), reflection().build_v1alpha()) {
             (Ok(current), Ok(older)) => routes.add_service(current).add_service(older).prepare(),
             (Err(error), _) | (_, Err(error)) => {
                 tracing::error!(%error, "gRPC reflection is not available");
                 routes.prepare()
             }
-        })
+        }
     }
 }
 
@@ -90,7 +96,7 @@ pub(super) async fn serve(
     (connection, tls): (Arc<Connection>, Option<Secured>),
 ) -> Response<Body> {
     if OTHER_SERVICES.iter().any(|service| request.uri().path().starts_with(service)) {
-        let Services(routes) = front.grpc.clone();
+        let routes = front.grpc.routes.get_or_init(|| front.grpc.build()).clone();
         return routes.oneshot(request.map(Body::new)).await.unwrap_or_else(|never| match never {});
     }
     // A token on a connection that others can read would be theirs, too.
