@@ -79,6 +79,7 @@ test_packages() {
   command -v curl >/dev/null || echo curl
   command -v jq >/dev/null || echo jq
   command -v ip >/dev/null || echo iproute2
+  command -v pgrep >/dev/null || echo procps
   command -v softhsm2-util >/dev/null || echo softhsm2
   command -v pkcs11-tool >/dev/null || echo opensc
   # The distribution's own `aws`; not every one has it, and its test is skipped then.

@@ -5,7 +5,7 @@ const SECRET: [&str; 4] = ["MaterialRecord", "SharedKeyRecord", "MultiRegionReco
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let include = "../../proto";
-    let files = ["records", "iam", "regions", "commands"]
+    let files = ["records", "iam", "regions", "key_stores", "commands"]
         .map(|name| format!("keystead/state/v1/{name}.proto"));
     println!("cargo:rerun-if-changed={include}/keystead/state");
     let descriptors = protox::compile(files, [include])?;

@@ -72,7 +72,7 @@ class Member(Server):
         sections["admin"] = sections["admin"] | {"listen": f"127.0.0.1:{self.ports['operators']}"}
         sections[""] = sections[""] | {"name": self.name}
         for name, section in [*self.cluster.settings.items(), *self.own.items()]:
-            sections[name] = sections.get(name, {}) | section
+            sections[name] = sections[name] | section if name in sections else section
         self.settings = sections
         return super().configure()
 

@@ -11,6 +11,7 @@ import grpc
 import pytest
 from cluster import running
 from in_turn import InTurn
+from key_stores import Backends
 from node import ACCOUNT, CREDENTIALS, OTHER_ACCOUNT, OTHER_REGION, REGION, Node, features, serving
 from regions import Connected
 
@@ -80,22 +81,35 @@ def pytest_report_collectionfinish(config):
 
 
 @pytest.fixture(scope="session")
-def cluster():
+def backends(tmp_path_factory):
+    return Backends(tmp_path_factory.mktemp("backends"))
+
+
+@pytest.fixture(scope="session")
+def cluster(backends):
     """The three nodes of a run against a cluster, which is connected with another Region."""
-    with running() as cluster, running(region=OTHER_REGION, size=1) as other:
+    with running(backends.settings) as cluster, running(region=OTHER_REGION, size=1) as other:
         Connected(cluster, other).connect()
         yield cluster
 
 
 @pytest.fixture(scope="session")
-def node(request):
+def node(request, backends):
     """One node in memory with two accounts and two Regions; the tests share it. In a run against
     a cluster a node of that, with the same accounts, or all of them in turn."""
     if place := getattr(request, "param", None):
         nodes = request.getfixturevalue("cluster").nodes
         yield InTurn(nodes) if place == IN_TURN else nodes[NODES.index(place)]
         return
-    node = Node(["--ephemeral", *ACCOUNTS, *REGIONS]).start()
+    node = Node(["--ephemeral", "--config", backends.file, *ACCOUNTS, *REGIONS]).start()
+    yield node
+    assert node.stop() == 0
+
+
+@pytest.fixture
+def store_node(backends):
+    """A node for one test's key stores: an account has only ten, and those with keys stay."""
+    node = Node(["--ephemeral", "--config", backends.file, *ACCOUNTS]).start()
     yield node
     assert node.stop() == 0
 

@@ -22,6 +22,14 @@ def refused(code, message=ANY, status=400):
     check_error(caught.value.response, code, message, status)
 
 
+@contextlib.contextmanager
+def refused_saying(code, words):
+    """The block's call is refused with this code, and with a text that has these words."""
+    with refused(code) as caught:
+        yield caught
+    assert words in caught.value.response["Error"]["Message"]
+
+
 def check_error(response, code, message=ANY, status=400):
     """An error as botocore parsed it."""
     error = response["Error"]

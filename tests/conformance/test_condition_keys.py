@@ -328,7 +328,7 @@ SERVICES = ("kms", "iam", "sts")
 
 # Documented keys that no request here states, with the reason.
 NEVER_STATED = {
-    "kms:recipientattestation": "no enclave vouches for itself",
+    "kms:recipientattestation": "enclaves state it in test_recipients.py",
     "kms:retiringserviceprincipal": "services retire grants in test_services.py",
     "kms:grantconstraintsourcearn": "services state it in test_services.py",
 }

@@ -163,11 +163,6 @@ class TestErrors:
         _, info = refusal(client, "Decrypt", ciphertext_blob=damaged)
         assert info.reason == "InvalidCiphertextException"
 
-    def test_not_built_yet(self, client):
-        error, info = refusal(client, "CreateCustomKeyStore")
-        assert info.reason == "UnsupportedOperationException"
-        assert "CreateCustomKeyStore" in error.details()
-
     def test_no_such_operation(self, channel):
         method = channel.unary_unary(f"/{SERVICE}/Nothing")
         with pytest.raises(grpc.RpcError) as caught:

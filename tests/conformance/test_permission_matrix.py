@@ -11,6 +11,7 @@ from people import iam_of, new_user, unique_name
 from policies import FOREIGN_ROOT, allow, deny, policy, statement, text_of
 from test_authorisation import TOUCHES, each_touch, names, told
 from walk_rows import ROWS
+from walk_rows_stores import ALL_ROWS
 from walk_wires import generated, wire
 from walk_world import Account
 
@@ -102,7 +103,7 @@ def first_denial(row, body, key, user):
     return denied(user.arn, action, key.arn)
 
 
-@each_row
+@pytest.mark.parametrize("row", ALL_ROWS.values(), ids=lambda row: row.operation)
 class TestEveryOperation:
     def test_no_credential(self, node, own, row):
         body, _ = valid(row, own)

@@ -119,7 +119,8 @@ def test_aliases_that_every_account_has(node):
     assert of_mail["AliasName"] == "alias/aws/workmail"
 
 
-def test_there_are_no_custom_key_stores(root):
+def test_there_are_no_custom_key_stores(other_account):
+    root = other_account
     assert root.describe_custom_key_stores()["CustomKeyStores"] == []
     with refused("CustomKeyStoreNotFoundException"):
         root.describe_custom_key_stores(CustomKeyStoreName="mine")

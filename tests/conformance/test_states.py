@@ -8,13 +8,14 @@ import grpc
 import pytest
 from expect import ANY, alias_arn
 from families import enumeration
+from key_stores import Store
 from shapes import OPERATIONS
-from states_open import IMPOSSIBLE, KEYLESS, OF_RELATIVES, OPEN_OPERATIONS, OPEN_STATES
+from states_open import IMPOSSIBLE, KEYLESS, OF_RELATIVES
 from test_story_boto3 import wait_until
 from walk import ANSWERS, States
 from walk_rows import ROWS
 from walk_wires import Grpc, Json, generated, wire
-from walk_world import ENCAPSULATION, IMPORTED, SYMMETRIC, WAYS, Account, key_of, reachable
+from walk_world import ENCAPSULATION, IMPORTED, SYMMETRIC, WAYS, Account, Key, key_of, reachable
 
 pytestmark = pytest.mark.matrix
 
@@ -78,20 +79,11 @@ class TestOpenCells:
     """The table's cells that are not reached, in `states_open`, are those that cannot be."""
 
     def test_every_state_is_reached_or_open(self):
-        assert not WAYS.keys() & OPEN_STATES.keys(), "reached: take it off the list"
-        assert not OF_RELATIVES & WAYS.keys() and not OF_RELATIVES & OPEN_STATES.keys()
-        assert WAYS.keys() | OPEN_STATES.keys() | OF_RELATIVES == set(enumeration("KeyState"))
+        assert sorted([*WAYS, *OF_RELATIVES, "Unavailable"]) == sorted(enumeration("KeyState"))
 
     def test_every_operation_is_reached_or_open(self):
         reached = {operation for operation, _ in TOUCHES}
-        assert not reached & OPEN_OPERATIONS, "reached: take it off the list"
-        assert not reached & KEYLESS and not OPEN_OPERATIONS & KEYLESS
-        assert reached | OPEN_OPERATIONS | KEYLESS == OPERATIONS.keys()
-
-    @pytest.mark.parametrize("state", OPEN_STATES)
-    def test_nothing_leads_to_an_open_state(self, node, state):
-        reply = node.call(*OPEN_STATES[state])
-        assert reply.code == "UnsupportedOperationException", f"built: reach {state}"
+        assert sorted([*reached, *KEYLESS]) == sorted(OPERATIONS)
 
     def test_nothing_leads_to_an_impossible_cell(self, node):
         spec, usage = ENCAPSULATION.split("/")
@@ -107,13 +99,9 @@ class TestOpenCells:
             for state in WAYS
             if reachable(touch, state)
         }
-        states = WAYS.keys() | OPEN_STATES.keys()
-        cells = set(itertools.product(built | OPEN_OPERATIONS, states))
-        open_cells = set(itertools.product(built, OPEN_STATES))
-        open_cells |= {cell for cell in cells if cell[0] in OPEN_OPERATIONS}
-        print(f"{len(reached)} of {len(cells)} cells of the table of key states are reached")
-        assert cells - reached == open_cells | IMPOSSIBLE
-        assert len(cells) == len(states) * 46
+        cells = set(itertools.product(built, WAYS))
+        assert cells - reached == IMPOSSIBLE
+        assert len(cells) == len(WAYS) * 46
 
 
 # What the operations answer that ask where the material comes from, for keys of the other origin.
@@ -142,6 +130,26 @@ def test_of_the_other_origin(wire, own, operation, state):
     code, text = answers[states[state]]
     answer = wire.call(own, operation, body)
     assert (answer.code, answer.message) == (code, text.format(arn=key.arn))
+
+
+def test_unavailable(store_node, generated):
+    """All operations about keys of a disconnected store, each about one of its own."""
+    own, store = Account(store_node), Store(store_node.client()).connect()
+    with grpc.insecure_channel(f"{store_node.host}:{store_node.port}") as channel:
+        prepared = []
+        wires = (Json(store_node), Grpc(store_node, lambda account: channel))
+        for wire, (operation, touch) in itertools.product(wires, TOUCHES):
+            key = Key(own, store.key()["KeyId"])
+            if touch.kind == SYMMETRIC:
+                body = touch.body(own, key)
+            else:
+                # A store has no key of this kind: another key lends the rest of the input.
+                lender = own.key(touch.kind.removesuffix("/REPLICATED"))
+                body = touch.body(own, lender) | {touch.member: key.id}
+            prepared.append((wire, operation, touch, key, body))
+        store.disconnect()
+        for wire, operation, touch, key, body in prepared:
+            check(wire.call(own, operation, body), touch, "Unavailable", key, body)
 
 
 def test_deleted(clock_node, clock, generated):

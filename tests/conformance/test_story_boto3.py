@@ -78,9 +78,9 @@ class TestCreation:
             ({"CustomKeyStoreId": "cks-1234567890abcdef0"}, "CustomKeyStoreId"),
         ],
     )
-    def test_what_is_not_built_is_refused_by_name(self, kms, parameters, member):
+    def test_half_a_key_store_is_refused_by_name(self, kms, parameters, member):
         before = len(pages(kms.list_keys, "Keys")[0])
-        with refused("UnsupportedOperationException") as caught:
+        with refused("ValidationException") as caught:
             kms.create_key(**parameters)
         assert member in caught.value.response["Error"]["Message"]
         assert len(pages(kms.list_keys, "Keys")[0]) == before

@@ -1,14 +1,10 @@
-"""Requests that are no good: shapes, JSON, targets, sizes and what is not built yet."""
+"""Requests that are no good: shapes, JSON, targets and sizes."""
 
 import base64
 import json
 
 import pytest
 from expect import ABSENT_ID, UUID, missing, refused, violation, violations
-
-UNBUILT = {
-    "CreateCustomKeyStore": {"CustomKeyStoreName": "store"},
-}
 
 
 class TestViolations:
@@ -175,12 +171,6 @@ class TestReplies:
 
 
 class TestTargets:
-    @pytest.mark.parametrize("operation", UNBUILT)
-    def test_what_is_not_built_names_itself(self, node, operation):
-        reply = node.call(operation, UNBUILT[operation])
-        assert (reply.status, reply.code) == (400, "UnsupportedOperationException")
-        assert operation in reply.message
-
     @pytest.mark.parametrize(
         "target", ["TrentService.Nothing", "Encrypt", "DynamoDB.ListTables", "TrentService."]
     )

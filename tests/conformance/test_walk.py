@@ -1,4 +1,4 @@
-"""A walk over the service's table of operations, over both wires: for each operation that is built,
+"""A walk over the service's table of operations, over both wires: for each operation,
 a valid input and the shape of its output, each required member missing, each constraint broken
 once, its paging and its line in the audit trail."""
 
@@ -7,9 +7,10 @@ import json
 
 import pytest
 from expect import missing, violation, violations
+from nitro import opened, recipient
 from shapes import OPERATIONS, blob, broken, lower_camel, structure_problems, wrong_type
 from walk import Call
-from walk_rows import ROWS
+from walk_rows_stores import ALL_ROWS as ROWS
 from walk_wires import Grpc, Json, generated, wire
 from walk_world import MULTI_REGION, SYMMETRIC, Account, encoded
 
@@ -52,23 +53,12 @@ def members_of_another_type():
 
 
 class TestRows:
-    def test_every_operation_that_is_built_has_one(self, node):
-        unbuilt = {
-            name
-            for name in OPERATIONS
-            if (reply := node.call(name)).status != 200
-            and reply.code == "UnsupportedOperationException"
-        }
-        rowless = OPERATIONS.keys() - unbuilt - ROWS.keys()
-        assert not rowless, f"built, and without a row in walk_rows.py: {sorted(rowless)}"
-        assert not unbuilt & ROWS.keys(), "a row of an operation that is not built"
+    def test_every_operation_has_one(self):
+        assert ROWS.keys() == OPERATIONS.keys()
+        assert len(ROWS) == 56
 
     def test_every_listing_has_items(self):
-        listings = [name for name in ROWS if OPERATIONS[name]["paginated"]]
-        # Nobody can make custom key stores.
-        assert [*PAGED, "DescribeCustomKeyStores"] == sorted(
-            listings, key="DescribeCustomKeyStores".__eq__
-        )
+        assert PAGED == [name for name in ROWS if OPERATIONS[name]["paginated"]]
 
     @pytest.mark.parametrize("operation", ROWS)
     def test_every_member_that_may_name_a_key_is_among_its_touches(self, operation):
@@ -248,13 +238,22 @@ def test_no_secret_is_written(node, wire, own, operation):
 
 
 @pytest.mark.parametrize("operation", [name for name in ROWS if "Recipient" in MEMBERS[name]])
-def test_an_attested_recipient(wire, own, operation):
-    """There is no enclave that could attest anything."""
+def test_an_attested_recipient(wire, own, backends, operation):
     body, _ = ROWS[operation].input(own)
-    recipient = {
-        "KeyEncryptionAlgorithm": "RSAES_OAEP_SHA_256",
-        "AttestationDocument": encoded(b"document"),
-    }
-    answer = wire.call(own, operation, body | {"Recipient": recipient})
-    said = "The member Recipient is not supported."
-    assert (answer.code, answer.message) == ("UnsupportedOperationException", said)
+    plain = wire.call(own, operation, body).body
+    [secret] = plain.keys() & {"Plaintext", "PrivateKeyPlaintext", "SharedSecret"}
+    body["Recipient"] = recipient(encoded(backends.nitro.enclave.document()))
+    answer = wire.call(own, operation, body)
+    assert answer.code == "OK", answer.message
+    assert secret not in answer.body
+    assert ("KeyMaterialId" in answer.body) == (operation == "GenerateDataKeyPair")
+    found = encoded(opened(base64.b64decode(answer.body["CiphertextForRecipient"])))
+    if sealed := answer.body.get("CiphertextBlob", answer.body.get("PrivateKeyCiphertextBlob")):
+        context = {"EncryptionContext": body.get("EncryptionContext", {})}
+        assert found == own.ok("Decrypt", {"CiphertextBlob": sealed} | context)["Plaintext"]
+    elif operation == "GenerateRandom":
+        assert len(found) == len(plain[secret])
+    else:
+        assert found == plain[secret]
+    body["Recipient"] = recipient(encoded(b"document"))
+    assert wire.call(own, operation, body).code == "ValidationException"

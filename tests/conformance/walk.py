@@ -1,7 +1,7 @@
 """What the walk asks of an operation: the columns of the rows in `walk_rows`.
 
 No column has a default. A row that lacks one fails the test run with the names of both, and so
-does an operation that is built and has no row.
+does an operation that has no row.
 """
 
 from collections.abc import Callable
@@ -33,8 +33,7 @@ ANSWERS = {
 
 
 class States(NamedTuple):
-    """What an operation answers for a key in each state; one that no key can be brought into yet
-    has its column all the same."""
+    """What an operation answers for a key in each state."""
 
     Enabled: str
     Disabled: str
@@ -107,8 +106,9 @@ class Row:
     operation: str
     # The keys it touches: states and authorisation. The first one's body is the valid input.
     touches: list
-    # The valid input of an operation that touches none; else None.
-    alone: dict | None
+    # The valid input of an operation that touches none, or a function of the account that makes
+    # it; else None.
+    alone: dict | Callable | None
     # The members of the output.
     shape: set
     # How it lists; None if it does not.
@@ -127,7 +127,7 @@ class Row:
     def input(self, account, key=None):
         """A valid input and the key that it is about, in a state that accepts it."""
         if not self.touches:
-            return dict(self.alone), None
+            return (self.alone(account) if callable(self.alone) else dict(self.alone)), None
         key = key or account.key(self.touches[0].kind)
         key.become("Enabled")
         body = self.touches[0].body(account, key)
@@ -138,7 +138,7 @@ class Row:
 ROWS = {}
 
 
-def row(operation, **columns):
+def row(operation, rows=ROWS, **columns):
     """Adds an operation's row; its parts are given as dicts.
 
     Raises LookupError naming the operation and the column that is missing.
@@ -149,7 +149,7 @@ def row(operation, **columns):
         require(operation, States, States._fields[: len(touch.states)])
     columns["audit"] = make(operation, Audit, columns["audit"])
     columns["items"] = columns["items"] and make(operation, Items, columns["items"])
-    ROWS[operation] = Row(operation=operation, **columns)
+    rows[operation] = Row(operation=operation, **columns)
 
 
 def make(operation, kind, columns):

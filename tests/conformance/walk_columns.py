@@ -1,10 +1,12 @@
 """What the columns of the walk's rows are made of: kinds of touches, inputs, audit lines."""
 
 from expect import alias_arn, unique_alias
+from node import eventually
 from walk_world import SYMMETRIC, Key, default_policy, root_of
 
 # The kinds of rows in AWS's table of key states, in the order of `walk.States`.
 USED = ("ok", "D1", "S3", "S5", "S11", "S14", "ok", "gone")
+GRANTED = ("ok", "D1", "S3", "S5", "ok", "S14", "ok", "gone")
 READ = ("ok", "ok", "ok", "ok", "ok", "ok", "ok", "gone")
 SWITCHED = ("ok", "ok", "S3", "S5", "ok", "S14", "S15", "gone")
 CHANGED = ("ok", "ok", "S3", "ok", "ok", "ok", "ok", "gone")
@@ -82,6 +84,17 @@ def beside_ciphertext(action, member, **rest):
             {member: key.name, "CiphertextBlob": key.blob()} | made(account, key, rest)
         )
     }
+
+
+def settled_stores(account):
+    """Asks for all key stores, once none of them changes by itself any more."""
+
+    def states():
+        stores = account.ok("DescribeCustomKeyStores", {})["CustomKeyStores"]
+        return [store["ConnectionState"] for store in stores]
+
+    eventually(lambda: "CONNECTING" not in states(), 30, states)
+    return {"Limit": 10}
 
 
 def own_key(account, _):

@@ -1,6 +1,7 @@
-"""The rows of the walk: one for each operation that is built. `walk.Row` says what they hold.
+"""The rows of the walk: one for each operation. `walk.Row` says what they hold.
 
-Those of operations for other keys than symmetric ones are in `walk_rows_families`.
+Those of operations for other keys than symmetric ones are in `walk_rows_families`, those that
+change key stores in `walk_rows_stores`.
 """
 
 import walk_rows_families
@@ -12,6 +13,7 @@ from walk_columns import (
     CHANGED,
     EMPTIED,
     FILLED,
+    GRANTED,
     ON_DEMAND,
     PREPARED,
     PROMOTED,
@@ -38,6 +40,7 @@ from walk_columns import (
     own_key,
     own_policy,
     own_root,
+    settled_stores,
     source_and_destination,
     wrapped_material,
 )
@@ -69,7 +72,9 @@ row(
 row(
     "CreateGrant",
     touches=[
-        by_name("CreateGrant", USED, GranteePrincipal=own_root, Operations=["Decrypt", "Encrypt"])
+        by_name(
+            "CreateGrant", GRANTED, GranteePrincipal=own_root, Operations=["Decrypt", "Encrypt"]
+        )
     ],
     alone=None,
     shape={"GrantId", "GrantToken"},
@@ -311,10 +316,10 @@ row(
 row(
     "DescribeCustomKeyStores",
     touches=[],
-    alone={"Limit": 5},
+    alone=settled_stores,
     shape={"CustomKeyStores", "Truncated"},
-    items=None,
-    audit=audit(True, none),
+    items={"member": "CustomKeyStores", "add": None},
+    audit=audit(True, none, ["limit"]),
     grpc=set(),
 )
 row(

@@ -54,7 +54,7 @@ impl<'a> Facts<'a> {
         self.tag_keys = keys;
     }
 
-    /// What an identity provider says of the caller, by condition keys.
+    /// What an identity provider or an attestation document says of the caller, by condition keys.
     pub fn set_claims(&mut self, claims: &'a [(String, String)]) {
         self.claims = claims;
     }

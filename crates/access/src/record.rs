@@ -168,6 +168,13 @@ struct AdditionalData {
     /// What its reader should look at.
     #[serde(skip_serializing_if = "Option::is_none")]
     keystead_warning: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    custom_key_store_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    xks_key_id: Option<String>,
+    /// What a verified attestation document says.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    recipient: BTreeMap<String, String>,
 }
 
 /// How the connection was secured.
@@ -316,6 +323,18 @@ impl Record {
     /// What its reader should look at.
     pub fn warning(&mut self, text: String) {
         self.additional_event_data.get_or_insert_default().keystead_warning = Some(text);
+    }
+
+    /// The custom key store of a key that the request touched, and its external key.
+    pub fn key_store(&mut self, id: &str, xks_key_id: Option<&str>) {
+        let data = self.additional_event_data.get_or_insert_default();
+        data.custom_key_store_id = Some(id.to_owned());
+        data.xks_key_id = xks_key_id.map(str::to_owned);
+    }
+
+    /// The attested recipient of the response.
+    pub fn recipient(&mut self, members: BTreeMap<String, String>) {
+        self.additional_event_data.get_or_insert_default().recipient = members;
     }
 
     /// A key or alias that the request touched.

@@ -201,7 +201,7 @@ impl Resolver<'_> {
 
     /// The key of this id, as it is now.
     fn known_key(&self, id: &KeyId) -> Option<Arc<Key>> {
-        self.view.key(id).map(|key| key.as_of(self.now))
+        self.view.key_as_of(id, self.now)
     }
 
     fn key_by_id(

@@ -379,12 +379,6 @@ pub fn required_member(path: &str) -> Error {
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// A member of the API that this service refuses.
-pub fn unsupported_member(name: &str) -> Error {
-    let text = format!("The member {name} is not supported.");
-    Error::new(ErrorCode::UnsupportedOperationException, text)
-}
-
 /// The node has no key to its data at the moment.
 pub fn sealed() -> Error {
     let text = "This node is sealed: its operator has to unseal it. Others may serve you.";
@@ -395,12 +389,6 @@ pub fn sealed() -> Error {
 pub fn members_too_old() -> Error {
     let text = "Some nodes of this region run an older version, which does not know this change. \
                 Upgrade them first.";
-    Error::new(ErrorCode::UnsupportedOperationException, text)
-}
-
-/// An operation of the API that this service refuses.
-pub fn unsupported_operation(operation: &str) -> Error {
-    let text = format!("The operation {operation} is not supported.");
     Error::new(ErrorCode::UnsupportedOperationException, text)
 }
 

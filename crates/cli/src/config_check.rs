@@ -48,6 +48,8 @@ pub fn config(command: ConfigCommand) -> Result<()> {
             Issuers::new(&config.issuers)?;
             config.issuers.iter().try_for_each(IssuerConfig::check_file)?;
             config.otlp.iter().try_for_each(Otlp::check)?;
+            config.external.backends(&config.region)?;
+            config.external.attestation()?;
             for doubt in config.doubts() {
                 eprint_line(&format!("warning: {doubt}"));
             }

@@ -15,6 +15,7 @@ use keystead_server::regions::{Exchange, LocalRegionTransport};
 use keystead_server::{AuditTrail, Front, FrontOptions, Listener, Readiness, RegionServer};
 use keystead_types::Region;
 
+use crate::config::External;
 use crate::output::line;
 use crate::seed::{self, Seed};
 use crate::{apply, declared, logging, serve};
@@ -51,6 +52,9 @@ pub struct DevArguments {
     /// TOML file with users, groups, roles and policies, in the format of `keystead apply`.
     #[arg(long, value_name = "FILE")]
     apply: Option<PathBuf>,
+    /// TOML file with the settings xks_proxy, hsm and attestation of `keystead server`.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
 }
 
 const OPERATIONS: ([u8; 4], u16) = ([127, 0, 0, 1], 9472);
@@ -79,9 +83,11 @@ async fn serve_all(
 ) -> Result<()> {
     let accounts = arguments.accounts.iter().chain(&seed.accounts);
     let accounts = accounts.map(seed::AccountSeed::to_new).collect::<Result<Vec<_>>>()?;
+    let external = External::load(arguments.config.as_deref()).context("read --config")?;
     for name in &arguments.regions {
+        let (backends, attestation) = (external.backends(name)?, external.attestation()?);
         let region = open(arguments, name).await.with_context(|| format!("start {name}"))?;
-        regions.push(Arc::new(region));
+        regions.push(Arc::new(region.with_key_stores(backends).with_attestation(attestation)));
     }
     let audit = Arc::new(AuditTrail::standard_error());
     let exchanges = regions.iter().map(|region| Exchange::new(region.clone(), audit.clone()));

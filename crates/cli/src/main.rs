@@ -138,6 +138,11 @@ mod exit {
 const EVENT_INTERVAL: u32 = 8;
 
 fn main() -> ExitCode {
+    // Only a node starts this, so it is in no help and no completion.
+    if std::env::args_os().nth(1).is_some_and(|first| first == keystead_hsm::WORKER_COMMAND) {
+        serve::harden();
+        return keystead_hsm::serve().map_or(exit::FAILED.into(), |()| ExitCode::SUCCESS);
+    }
     let arguments = Arguments::parse();
     let runtime = match tokio::runtime::Builder::new_multi_thread()
         .event_interval(EVENT_INTERVAL)

@@ -372,6 +372,8 @@ impl Start<'_> {
     ) -> Result<Started> {
         let Self { config, audit, backups, place, transport, peers, ticket } = self;
         let issuers = Issuers::new(&config.issuers)?;
+        let backends = config.external.backends(&config.region)?;
+        let attestation = config.external.attestation()?;
         let setup = setup(config, place, seals, transport.clone(), peers.as_ref());
         let setup = Setup { told, ..setup };
         let opened = if founds { setup.open_or_initialise().await } else { setup.open().await };
@@ -380,6 +382,8 @@ impl Start<'_> {
             .with_erase_within(config.erase_within)
             .with_quotas(config.quotas.clone())
             .with_issuers(issuers)
+            .with_key_stores(backends)
+            .with_attestation(attestation)
             .with_backups(backups)
             .in_folder(&config.data_dir)
             .with_workloads(workloads(config));

@@ -27,9 +27,13 @@ pub use crate::spec::{MAX_PLAINTEXT, OVERHEAD};
 const LABEL: &str = "keystead.v1.sym";
 const VERSION: u8 = 0x4B;
 const SUITE: u8 = 0x01;
+/// The suite of [`double`](crate::double).
+pub(crate) const DOUBLE: u8 = 0x02;
 const MULTI_REGION: u8 = 0x01;
-const HEADER_LEN: usize = 36;
+pub(crate) const HEADER_LEN: usize = 36;
 const _: () = assert!(OVERHEAD == HEADER_LEN + committing::OVERHEAD);
+/// The fewest and the most bytes that the second layer of that suite adds.
+const OUTER_LEN: (usize, usize) = (78, 102);
 const ID_LEN: usize = 16;
 
 /// Why a plaintext was not encrypted.
@@ -61,12 +65,14 @@ impl<'a> ParsedBlob<'a> {
     /// # Errors
     /// [`OpenError`] if this is no ciphertext of version 1.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, OpenError> {
-        if !(OVERHEAD + 1..=OVERHEAD + MAX_PLAINTEXT).contains(&bytes.len()) {
+        let (flags, ids, (least, most)) = match bytes {
+            [VERSION, SUITE, flags @ (0 | MULTI_REGION), 0, ids @ ..] => (flags, ids, (0, 0)),
+            [VERSION, DOUBLE, flags @ 0, 0, ids @ ..] => (flags, ids, OUTER_LEN),
+            _ => return Err(OpenError),
+        };
+        if !(OVERHEAD + least + 1..=OVERHEAD + most + MAX_PLAINTEXT).contains(&bytes.len()) {
             return Err(OpenError);
         }
-        let [VERSION, SUITE, flags @ (0 | MULTI_REGION), 0, ids @ ..] = bytes else {
-            return Err(OpenError);
-        };
         let (key_id, rest) = ids.split_first_chunk::<ID_LEN>().ok_or(OpenError)?;
         let material_id_prefix = rest.first_chunk().ok_or(OpenError)?;
         let key_id = KeyId::new(*key_id, *flags == MULTI_REGION);
@@ -99,11 +105,16 @@ pub fn encrypt(
         return Err(EncryptError::Length);
     }
     let key = material.symmetric().ok_or(EncryptError::NotSymmetric)?;
+    let header = header(SUITE, key_id, material_id);
+    Ok(committing::seal(key.expose(), LABEL, &header, context.bytes(), plaintext)?)
+}
+
+pub(crate) fn header(suite: u8, key_id: &KeyId, material_id: &MaterialId) -> [u8; HEADER_LEN] {
     let mut header = [0; HEADER_LEN];
-    header[..3].copy_from_slice(&[VERSION, SUITE, u8::from(key_id.multi_region())]);
+    header[..3].copy_from_slice(&[VERSION, suite, u8::from(key_id.multi_region())]);
     header[4..4 + ID_LEN].copy_from_slice(key_id.bytes());
     header[4 + ID_LEN..].copy_from_slice(&material_id.bytes()[..ID_LEN]);
-    Ok(committing::seal(key.expose(), LABEL, &header, context.bytes(), plaintext)?)
+    header
 }
 
 /// Opens a ciphertext with the material that it names.

@@ -90,14 +90,19 @@ mod tests {
         let others = names.0.into_iter().filter(|name| action(&format!("kms:{name}")).is_none());
         let others: Vec<_> = others.collect();
         let expected = [
+            "ConnectCustomKeyStore",
+            "CreateCustomKeyStore",
             "CreateKey",
+            "DeleteCustomKeyStore",
             "DescribeCustomKeyStores",
+            "DisconnectCustomKeyStore",
             "GenerateRandom",
             "ListAliases",
             "ListKeys",
             "ListRetirableGrants",
             "ReEncrypt",
             "RetireGrant",
+            "UpdateCustomKeyStore",
         ];
         assert_eq!(others, expected);
         for action in ["kms:ReEncryptFrom", "kms:ReEncryptTo"] {

@@ -9,6 +9,7 @@ use keystead_access::question;
 use keystead_access::request::WireRequest;
 use keystead_access::resource::{ResolvedTarget, Resource};
 use keystead_api::{Error, messages};
+use keystead_nitro::Attested;
 use keystead_region::paging::List;
 use keystead_region::region::RegionServer;
 use keystead_state::{Grant, Key, KeyUse, View, proto};
@@ -24,6 +25,8 @@ pub struct Call<'a> {
     pub request: &'a WireRequest,
     pub operation: &'static str,
     pub resources: Vec<Resource<'a>>,
+    /// Who gets the secret of the response instead of the caller.
+    pub recipient: Option<&'a Attested>,
     /// The log index at which it was evaluated or took effect.
     pub index: AtomicU64,
 }

@@ -24,8 +24,8 @@ use keystead_state::View;
 use keystead_types::{KeyArn, KmsArn, Principal, RequestId};
 
 use crate::call::Call;
-use crate::managed_keys;
 use crate::operations::{Operation, StateRule, key_state};
+use crate::{managed_keys, recipient};
 
 /// A request on its way through.
 pub struct Handling {
@@ -60,57 +60,23 @@ pub type Answering = Pin<Box<dyn Future<Output = Reply> + Send>>;
 pub fn handle<O: Operation>(handling: Handling) -> Answering {
     Box::pin(async move {
         let way = Kms::<O> { handling: &handling, input: OnceLock::new() };
-        answer(&way, &handling, O::READ_ONLY).await
+        let Handling { region, audit, request, operation, .. } = &handling;
+        let begun = Instant::now();
+        let mut record = request.record(operation, region.name());
+        record.read_only(O::READ_ONLY);
+        let result = pipeline::run(&way, region, request, &mut record).await;
+        let index = record.evaluated_at();
+        let leader = region.node().leader().map(|(_, member)| member.name);
+        let result = pipeline::conclude(audit, request, begun, record, result).await;
+        Reply { result, index, leader, request_id: request.request_id }
     })
-}
-
-/// Handles a request for an operation that AWS KMS has and this service does not.
-pub fn handle_unbuilt(handling: Handling) -> Answering {
-    Box::pin(async move { answer(&Unbuilt(&handling), &handling, true).await })
-}
-
-async fn answer(
-    way: &impl Way<Answer = Bytes, Fault = Error>,
-    handling: &Handling,
-    read_only: bool,
-) -> Reply {
-    let Handling { region, audit, request, operation, .. } = handling;
-    let begun = Instant::now();
-    let mut record = request.record(operation, region.name());
-    record.read_only(read_only);
-    let result = pipeline::run(way, region, request, &mut record).await;
-    let index = record.evaluated_at();
-    let leader = region.node().leader().map(|(_, member)| member.name);
-    let result = pipeline::conclude(audit, request, begun, record, result).await;
-    Reply { result, index, leader, request_id: request.request_id }
-}
-
-fn authenticated(handling: &Handling, view: &View) -> Result<Option<Caller>, Error> {
-    authenticate::authenticate(&handling.request, &handling.region, view, "kms").map(Some)
-}
-
-struct Unbuilt<'a>(&'a Handling);
-
-impl Way for Unbuilt<'_> {
-    type Answer = Bytes;
-    type Fault = Error;
-
-    fn authenticate(&self, view: &View) -> Result<Option<Caller>, Error> {
-        authenticated(self.0, view)
-    }
-
-    async fn carry_out(&self, admitted: Admitted, _: &mut Record) -> Result<Bytes, Failure> {
-        let caller = admitted.caller.ok_or_else(messages::internal)?;
-        self.0.region.throttle.charge(caller.principal.account(), Class::Keys)?;
-        Err(messages::unsupported_operation(self.0.operation).into())
-    }
 }
 
 /// The way of an operation:
 ///
 /// ```text
-/// decode, validate ─ resolve ─ throttle ─ authorise ─ semantic checks ─ key state, usage, algorithm
-///   ─ dry run? ─ execute ─ encode
+/// decode, validate ─ resolve ─ throttle ─ verify recipient ─ authorise ─ semantic checks
+///   ─ key state, usage, algorithm ─ dry run? ─ execute ─ encode
 /// ```
 struct Kms<'a, O: Operation> {
     handling: &'a Handling,
@@ -123,7 +89,8 @@ impl<O: Operation> Way for Kms<'_, O> {
     type Fault = Error;
 
     fn authenticate(&self, view: &View) -> Result<Option<Caller>, Error> {
-        authenticated(self.handling, view)
+        let Handling { request, region, .. } = self.handling;
+        authenticate::authenticate(request, region, view, "kms").map(Some)
     }
 
     async fn carry_out(&self, admitted: Admitted, record: &mut Record) -> Result<Bytes, Failure> {
@@ -148,7 +115,6 @@ async fn carry_out<O: Operation>(
     let parse = || keystead_api::decode(handling.wire, &handling.request.body);
     let input = way.input.get_or_init(parse).as_ref().map_err(Clone::clone)?;
     record.parameters(O::record(input));
-    O::refuse_unsupported(input)?;
     if caller.via().is_some() && !O::FOR_SERVICES {
         let action = format!("kms:{}", O::NAME);
         return Err(messages::access_denied_through_service(&caller.principal, &action).into());
@@ -175,6 +141,14 @@ async fn carry_out<O: Operation>(
     }
     let _admitted = throttle.admit(account)?;
     grant_token::check_all(region, O::grant_tokens(input))?;
+    let recipient = match O::recipient(input) {
+        Some(given) => Some(Box::pin(recipient::verify(region, account, given, now)).await?),
+        None => None,
+    };
+    if let Some(attested) = &recipient {
+        record.recipient(recipient::audited(attested));
+        resources.iter_mut().for_each(|resource| resource.facts.set_claims(&attested.conditions));
+    }
     let circumstances = Circumstances {
         view: &view,
         region: region.name(),
@@ -192,6 +166,7 @@ async fn carry_out<O: Operation>(
         request: &handling.request,
         operation: O::NAME,
         resources,
+        recipient: recipient.as_ref(),
     };
     make_unmade(&mut call, O::dry_run(input), record).await?;
     let output = match again::<O>(&call, input)? {
@@ -310,6 +285,9 @@ fn note_resources(record: &mut Record, resources: &[Resource<'_>], region: &Regi
             (ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. }, _) => {
                 let (region, account, id) = (region.name().clone(), key.account, key.id);
                 record.resource(account, KmsArn::Key(KeyArn { region, account, id }));
+                if let Some(stored) = &key.stored {
+                    record.key_store(&stored.store_id, key.xks_key_id());
+                }
             }
             (ResolvedTarget::Alias(_), RequestedName::Arn(KmsArn::Alias(arn))) => {
                 record.resource(arn.account, KmsArn::Alias(arn.clone()));

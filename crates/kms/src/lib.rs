@@ -9,4 +9,5 @@ pub mod import_token;
 pub mod managed_keys;
 pub mod operations;
 pub mod propose;
+mod recipient;
 pub mod registry;

@@ -3,6 +3,7 @@
 use keystead_access::author::{Author, Operation};
 use keystead_access::pipeline::Failure;
 use keystead_api::{Error, ErrorCode, messages};
+use keystead_state::limits::KEY_STORES_PER_ACCOUNT;
 use keystead_state::proto::{self, outcome};
 use keystead_types::{AliasArn, KeyState, Origin};
 
@@ -56,6 +57,7 @@ pub fn rejection(call: &Call<'_>, reason: proto::Reason) -> Error {
     let about_alias = |error: fn(&AliasArn) -> Error| {
         call.alias_arn().map_or_else(messages::internal, |arn| error(&arn))
     };
+    let conflict = |code| Error::new(code, format!("The request was rejected because {reason}."));
     match reason {
         Reason::KeyNotFound => about_key(|arn| messages::key_not_found(arn)),
         Reason::KeyPendingDeletion => about_key(match call.last_key().map(|key| key.state) {
@@ -107,6 +109,16 @@ pub fn rejection(call: &Call<'_>, reason: proto::Reason) -> Error {
         Reason::KeyUpdating => about_key(|arn| messages::updating(arn)),
         Reason::MaterialSpreading => about_key(|arn| messages::material_spreading(arn)),
         Reason::RelativesUnknown => about_key(|arn| messages::relatives_unknown(arn)),
+        Reason::KeyStoreLimit => {
+            limit_exceeded("An account", KEY_STORES_PER_ACCOUNT, "custom key stores")
+        }
+        Reason::KeyStoreNameInUse => conflict(ErrorCode::CustomKeyStoreNameInUseException),
+        Reason::KeyStoreHasKeys => conflict(ErrorCode::CustomKeyStoreHasCMKsException),
+        Reason::HsmInUse => conflict(ErrorCode::CloudHsmClusterInUseException),
+        Reason::ProxyUriInUse => conflict(ErrorCode::XksProxyUriInUseException),
+        Reason::ProxyEndpointInUse => conflict(ErrorCode::XksProxyUriEndpointInUseException),
+        Reason::VpcServiceInUse => conflict(ErrorCode::XksProxyVpcEndpointServiceInUseException),
+        Reason::ExternalKeyInUse => conflict(ErrorCode::XksKeyAlreadyInUseException),
         Reason::Unspecified
         | Reason::AlreadyInitialised
         | Reason::NotInitialised

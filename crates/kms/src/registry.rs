@@ -7,16 +7,18 @@ use keystead_api::Error;
 use crate::handle::{Answering, Handling, handle};
 use crate::operations::generate_data_key_pair_without_plaintext::GenerateDataKeyPairWithoutPlaintext;
 use crate::operations::{
-    Operation, cancel_key_deletion, create_alias, create_grant, create_key, decapsulate, decrypt,
-    delete_alias, delete_imported_key_material, derive_shared_secret, describe_custom_key_stores,
-    describe_key, disable_key, disable_key_rotation, enable_key, enable_key_rotation, encapsulate,
-    encrypt, generate_data_key, generate_data_key_pair, generate_data_key_without_plaintext,
-    generate_mac, generate_random, get_key_last_usage, get_key_policy, get_key_rotation_status,
+    Operation, cancel_key_deletion, connect_custom_key_store, create_alias,
+    create_custom_key_store, create_grant, create_key, decapsulate, decrypt, delete_alias,
+    delete_custom_key_store, delete_imported_key_material, derive_shared_secret,
+    describe_custom_key_stores, describe_key, disable_key, disable_key_rotation,
+    disconnect_custom_key_store, enable_key, enable_key_rotation, encapsulate, encrypt,
+    generate_data_key, generate_data_key_pair, generate_data_key_without_plaintext, generate_mac,
+    generate_random, get_key_last_usage, get_key_policy, get_key_rotation_status,
     get_parameters_for_import, get_public_key, import_key_material, list_aliases, list_grants,
     list_key_policies, list_key_rotations, list_keys, list_resource_tags, list_retirable_grants,
     put_key_policy, re_encrypt, replicate_key, retire_grant, revoke_grant, rotate_key_on_demand,
     schedule_key_deletion, sign, tag_resource, untag_resource, update_alias,
-    update_key_description, update_primary_region, verify, verify_mac,
+    update_custom_key_store, update_key_description, update_primary_region, verify, verify_mac,
 };
 
 /// Runs one operation from raw bytes to raw bytes.
@@ -25,7 +27,6 @@ type Handler = fn(Handling) -> Answering;
 /// What a name stands for.
 pub struct Registry {
     handlers: HashMap<&'static str, Handler>,
-    known: HashMap<&'static str, &'static str>,
 }
 
 impl Default for Registry {
@@ -35,12 +36,9 @@ impl Default for Registry {
 }
 
 impl Registry {
-    /// Every operation that is built, and the names of those that AWS KMS has besides.
+    /// Every operation.
     pub fn new() -> Self {
-        let mut registry = Self {
-            handlers: HashMap::new(),
-            known: keystead_api::operations().iter().map(|op| (op.name, op.name)).collect(),
-        };
+        let mut registry = Self { handlers: HashMap::new() };
         visit_all(&mut registry);
         registry
     }
@@ -49,9 +47,9 @@ impl Registry {
     ///
     /// # Errors
     /// `UnknownOperationException` for a name that AWS KMS does not have.
-    pub fn find(&self, name: &str) -> Result<(&'static str, Option<Handler>), Error> {
-        match self.known.get(name) {
-            Some(&name) => Ok((name, self.handlers.get(name).copied())),
+    pub fn find(&self, name: &str) -> Result<(&'static str, Handler), Error> {
+        match self.handlers.get_key_value(name) {
+            Some((name, handler)) => Ok((name, *handler)),
             None => Err(keystead_api::messages::unknown_operation()),
         }
     }
@@ -69,21 +67,25 @@ pub(super) trait Visit {
     fn visit<O: Operation>(&mut self);
 }
 
-/// Visits every operation that is built.
+/// Visits every operation.
 pub(super) fn visit_all(visitor: &mut impl Visit) {
     visitor.visit::<cancel_key_deletion::CancelKeyDeletion>();
+    visitor.visit::<connect_custom_key_store::ConnectCustomKeyStore>();
     visitor.visit::<create_alias::CreateAlias>();
+    visitor.visit::<create_custom_key_store::CreateCustomKeyStore>();
     visitor.visit::<create_grant::CreateGrant>();
     visitor.visit::<create_key::CreateKey>();
     visitor.visit::<decapsulate::Decapsulate>();
     visitor.visit::<decrypt::Decrypt>();
     visitor.visit::<delete_alias::DeleteAlias>();
+    visitor.visit::<delete_custom_key_store::DeleteCustomKeyStore>();
     visitor.visit::<delete_imported_key_material::DeleteImportedKeyMaterial>();
     visitor.visit::<derive_shared_secret::DeriveSharedSecret>();
     visitor.visit::<describe_custom_key_stores::DescribeCustomKeyStores>();
     visitor.visit::<describe_key::DescribeKey>();
     visitor.visit::<disable_key::DisableKey>();
     visitor.visit::<disable_key_rotation::DisableKeyRotation>();
+    visitor.visit::<disconnect_custom_key_store::DisconnectCustomKeyStore>();
     visitor.visit::<enable_key::EnableKey>();
     visitor.visit::<enable_key_rotation::EnableKeyRotation>();
     visitor.visit::<encapsulate::Encapsulate>();
@@ -118,6 +120,7 @@ pub(super) fn visit_all(visitor: &mut impl Visit) {
     visitor.visit::<tag_resource::TagResource>();
     visitor.visit::<untag_resource::UntagResource>();
     visitor.visit::<update_alias::UpdateAlias>();
+    visitor.visit::<update_custom_key_store::UpdateCustomKeyStore>();
     visitor.visit::<update_key_description::UpdateKeyDescription>();
     visitor.visit::<update_primary_region::UpdatePrimaryRegion>();
     visitor.visit::<verify::Verify>();

@@ -153,6 +153,7 @@ pub fn ensure_key(server: &RegionServer, new: NewKey) -> BoxFuture<'_, Result<()
                 policy_given: false,
                 lockout_check: None,
                 family: Vec::new(),
+                stored: None,
             }))
             .await?;
         for name in new.aliases {

@@ -8,6 +8,7 @@ pub mod boot;
 pub mod cluster;
 pub mod due;
 pub mod erasure;
+pub mod key_stores;
 pub mod recovery;
 pub mod rehearsal;
 pub mod rewrap;

@@ -3,6 +3,7 @@
 #![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 pub mod cause;
+pub mod client;
 pub mod client_certificate;
 pub mod listener;
 pub mod patient;

@@ -19,7 +19,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
-use tonic::body::Body;
+pub use tonic::body::Body;
 
 use crate::patient::{Patient, Progress};
 use crate::proxies::{Proxies, ProxyOptions};

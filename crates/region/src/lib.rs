@@ -12,6 +12,7 @@ pub mod clock;
 pub mod convert;
 pub mod error;
 pub mod issuer_keys;
+pub mod key_stores;
 pub mod metrics;
 pub mod naming;
 pub mod next_root;

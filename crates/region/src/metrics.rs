@@ -63,6 +63,10 @@ fn describe_node() {
 }
 
 fn describe_work() {
+    describe_counter!(
+        "keystead_key_store_calls_total",
+        "Calls to the proxies and HSMs of custom key stores, by kind (`proxy`, `hsm`) and result (`ok`, `failed`)."
+    );
     describe_histogram!(
         "keystead_request_duration_seconds",
         Unit::Seconds,
@@ -76,7 +80,8 @@ fn describe_work() {
         "keystead_throttled_total",
         "Requests refused with ThrottlingException, by reason (`quota`: request quota of the \
          account; `share`: the account's share of concurrent requests; `inside`: too many \
-         concurrent requests; `slow_work`: too many slow operations) and class (`none` except for \
+         concurrent requests; `slow_work`: too many slow operations; `key_store`: too many calls \
+         to a custom key store) and class (`none` except for \
          quotas)."
     );
     describe_histogram!(
@@ -218,6 +223,12 @@ pub fn throttled(reason: &'static str, class: &'static str) {
             || counter!("keystead_throttled_total", "reason" => reason, "class" => class);
         counters.entry((reason, class)).or_insert_with(register).increment(1);
     });
+}
+
+/// Counts a call to a custom key store.
+pub fn key_store_call(kind: &'static str, succeeded: bool) {
+    let result = if succeeded { "ok" } else { "failed" };
+    counter!("keystead_key_store_calls_total", "kind" => kind, "result" => result).increment(1);
 }
 
 /// How many automatic seals a node could start with.

@@ -14,6 +14,7 @@ use keystead_crypto::material::{KeyMaterial, MaterialBinding};
 use keystead_crypto::seal::SealedRoot;
 use keystead_crypto::{random, spec};
 use keystead_net::workloads::Workload;
+use keystead_nitro::Roots;
 use keystead_oidc::Issuers;
 use keystead_raft::{Node, ProposeError, Standing, Unavailable};
 use keystead_state::proto::{self, command, outcome};
@@ -31,6 +32,7 @@ use zeroize::Zeroizing;
 use crate::ask_peers::{AskPeers, ReplicaStanding};
 use crate::backups::Schedule;
 use crate::error::RegionError;
+use crate::key_stores::{Backends, Links};
 use crate::next_root::NextRootKey;
 use crate::peer_news::PeersHeard;
 use crate::quotas::Quotas;
@@ -67,6 +69,10 @@ pub struct RegionServer {
     pub identity_uses: IdentityUses,
     /// The keys of token issuers.
     pub issuers: Issuers,
+    /// The connections to custom key stores.
+    pub key_stores: Links,
+    /// The CAs of attestation documents, if any are configured.
+    pub attestation: Option<Arc<Roots>>,
     pub throttle: Throttle,
     pub quotas: Quotas,
     workloads: Vec<Workload>,
@@ -152,6 +158,8 @@ impl RegionServer {
             materials: MaterialCache::new(CACHED_MATERIALS),
             signing_keys: Cache::new(CACHED_SIGNING_KEYS),
             issuers: Issuers::default(),
+            key_stores: Links::default(),
+            attestation: None,
             throttle: Throttle::new(RequestQuotas::default()),
             quotas: Quotas::default(),
             workloads: Vec::new(),
@@ -207,6 +215,18 @@ impl RegionServer {
     #[must_use]
     pub fn with_issuers(self, issuers: Issuers) -> Self {
         Self { issuers, ..self }
+    }
+
+    /// Sets the proxies and HSMs that custom key stores may use.
+    #[must_use]
+    pub fn with_key_stores(self, backends: Backends) -> Self {
+        Self { key_stores: Links::new(backends), ..self }
+    }
+
+    /// Sets the CAs of attestation documents.
+    #[must_use]
+    pub fn with_attestation(self, attestation: Option<Arc<Roots>>) -> Self {
+        Self { attestation, ..self }
     }
 
     /// The same, in which these workloads have roles.

@@ -47,7 +47,7 @@ pub use keystead_region::error::RegionError;
 pub use keystead_region::quotas::Quotas;
 pub use keystead_region::region::RegionServer;
 pub use keystead_region::throttle::{Class, Rates, RequestQuotas};
-pub use keystead_region::{metrics, sigv4};
+pub use keystead_region::{clock, key_stores, metrics, sigv4};
 pub use keystead_state::Quotas as ResourceQuotas;
 pub use operations_port::OperationsPort;
 pub use readiness::Readiness;

@@ -18,6 +18,7 @@ pub async fn run(exchange: Arc<Exchange>, audit: Arc<AuditTrail>) {
         server.issuers.run(server.name(), || server.view(), &kept),
         keystead_lifecycle::scheduled_backups::run_backups(server.clone()),
         keystead_lifecycle::backup_copies::run_copies(server.clone()),
+        keystead_lifecycle::key_stores::run(server.clone()),
         exchange.run()
     );
 }

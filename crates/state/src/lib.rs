@@ -15,6 +15,7 @@
 mod apply;
 mod erasures;
 mod forwarded;
+mod key_stores;
 mod model;
 mod quotas;
 mod reason;
@@ -34,6 +35,7 @@ pub mod proto {
 
 pub use apply::{Applied, CLUSTER_VERSION, UnknownCommand, apply, least_version};
 pub use erasures::{Erasures, LostMaterial};
+pub use key_stores::{Backend, KeyStore, KeyStores};
 pub use model::{
     Account, Alias, Credential, DomainKey, Family, GivenUp, Grant, GrantConstraints,
     GrantPrincipal, Group, IdentityUse, Key, KeyUse, ManagedPolicy, Material, MaterialRotation,
@@ -51,6 +53,8 @@ pub use view::{NamedPolicy, OwnPolicies, PolicyUse, View};
 pub mod limits {
     /// Keys that one account may have, in whatever state.
     pub const KEYS_PER_ACCOUNT: usize = 100_000;
+    /// Custom key stores that one account may have.
+    pub const KEY_STORES_PER_ACCOUNT: usize = 10;
     /// Aliases that one key may have.
     pub const ALIASES_PER_KEY: usize = 50;
     /// Grants that one key may have.

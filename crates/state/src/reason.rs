@@ -103,6 +103,14 @@ fn text(reason: Reason) -> &'static str {
         Reason::RelativesUnknown => {
             "this region does not know yet what related keys have changed since it was restored"
         }
+        Reason::KeyStoreLimit => "the account has as many custom key stores as it may have",
+        Reason::KeyStoreNameInUse => "another custom key store has this name",
+        Reason::KeyStoreHasKeys => "the custom key store has keys",
+        Reason::HsmInUse => "another custom key store uses the HSM",
+        Reason::ProxyUriInUse => "another custom key store uses the endpoint and path",
+        Reason::ProxyEndpointInUse => "another custom key store uses the endpoint",
+        Reason::VpcServiceInUse => "another custom key store uses the VPC endpoint service",
+        Reason::ExternalKeyInUse => "another key uses the external key",
         Reason::SealNotFound => "there is no such seal; see `keystead seal status`",
         Reason::LastSeal => "the last seal stays: add another one first",
         Reason::DomainKeyExists => "the domain key has changed just now; try again",

@@ -46,6 +46,7 @@ pub(crate) const REGION_STREAM: u8 = 0x2B;
 pub(crate) const OUTGOING: u8 = 0x2C;
 pub(crate) const FORWARDED: u8 = 0x2D;
 pub(crate) const IDENTITY_USE: u8 = 0x2E;
+pub(crate) const KEY_STORE: u8 = 0x2F;
 
 pub(crate) fn cluster() -> Vec<u8> {
     vec![CLUSTER]
@@ -89,6 +90,10 @@ pub(crate) fn key_use(key: &KeyId) -> Vec<u8> {
 
 pub(crate) fn identity_use(id: &str) -> Vec<u8> {
     row(IDENTITY_USE, &[&name_hash(id)])
+}
+
+pub(crate) fn key_store(id: &str) -> Vec<u8> {
+    row(KEY_STORE, &[&name_hash(id)])
 }
 
 pub(crate) fn lost_material(key: &KeyId) -> Vec<u8> {

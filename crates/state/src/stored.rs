@@ -7,6 +7,7 @@ use prost::Message;
 
 use crate::erasures::{Erased, LostMaterial};
 use crate::forwarded::Forwarding;
+use crate::key_stores::KeyStore;
 use crate::model::{IdentityUse, KeyUse, Policy};
 use crate::records::{self, CorruptRecord};
 use crate::requests::RequestChunk;
@@ -30,7 +31,7 @@ struct Kind {
 }
 
 /// In order of their tags: policies come before those that have them.
-const KINDS: [Kind; 24] = [
+const KINDS: [Kind; 25] = [
     Kind {
         tag: rows::CLUSTER,
         name: "cluster",
@@ -336,6 +337,17 @@ const KINDS: [Kind; 24] = [
         load: |into, _, value| {
             let found = IdentityUse::from_record(&decode(value)?);
             into.view.has_identity(&found.id).then(|| into.put_identity_use(found))
+        },
+    },
+    Kind {
+        tag: rows::KEY_STORE,
+        name: "key store",
+        rows: |view| {
+            each(view.key_stores.all(), |s| rows::key_store(&s.id), |s| s.record().encode_to_vec())
+        },
+        load: |into, _, value| {
+            into.put_key_store(KeyStore::from_record(decode(value)?)?);
+            Some(())
         },
     },
 ];

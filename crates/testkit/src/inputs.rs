@@ -43,6 +43,15 @@ impl Catalogue {
 
     /// An input that keeps to the operation's description, though the service need not grant it.
     pub fn input(&self, rng: &mut Rng, operation: &str, known: &Known) -> Value {
+        // The description calls these members optional, and chance would never bring them together.
+        if operation == "CreateCustomKeyStore" && rng.bool() {
+            return json!({
+                "CustomKeyStoreName": text(rng, 1, 40),
+                "CloudHsmClusterId": "cluster-abcdefghijk",
+                "KeyStorePassword": text(rng, 7, 32),
+                "TrustAnchorCertificate": text(rng, 1, 40),
+            });
+        }
         let maker = Maker { known, destructive: is_destructive(operation) };
         maker.structure(rng, &self.operations[operation])
     }
@@ -111,6 +120,9 @@ impl Maker<'_> {
         match (known, name) {
             (Some(known), _) => known.clone(),
             (None, "AliasName") => format!("alias/{}", text(rng, 8, 16)),
+            (None, "CloudHsmClusterId") => "cluster-abcdefghijk".into(),
+            (None, "XksProxyUriEndpoint") => "https://proxy.invalid".into(),
+            (None, "XksProxyUriPath") => "/kms/xks/v1".into(),
             (None, "PolicyName") => "default".into(),
             (None, "ReplicaRegion" | "PrimaryRegion") => "eu-west-1".into(),
             (None, "Policy") => r#"{"Version":"2012-10-17","Statement":[]}"#.into(),

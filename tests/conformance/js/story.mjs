@@ -149,7 +149,7 @@ async function errors() {
     KeyId: "nothing",
     Plaintext: new Uint8Array(4097),
   });
-  await refused("UnsupportedOperationException", undefined, CreateCustomKeyStoreCommand, {
+  await refused("ValidationException", undefined, CreateCustomKeyStoreCommand, {
     CustomKeyStoreName: "store",
   });
 }

@@ -3,6 +3,7 @@
 
 mod blob;
 mod documentation;
+mod double;
 mod envelope;
 mod forgery;
 mod import;

@@ -92,7 +92,7 @@ pub(super) fn check_plaintext_len(
 }
 
 /// Encrypts under a key's current material.
-pub(super) fn encrypt(
+pub(super) async fn encrypt(
     call: &Call<'_>,
     key: &Key,
     algorithm: EncryptionAlgorithm,
@@ -100,8 +100,9 @@ pub(super) fn encrypt(
     plaintext: &[u8],
 ) -> Result<(Bytes, Option<String>), Error> {
     if algorithm == EncryptionAlgorithm::SymmetricDefault {
-        let Sealed { blob, material_id } = symmetric::encrypt(call, key, context, plaintext)?;
-        return Ok((blob, Some(material_id)));
+        let Sealed { blob, material_id } =
+            symmetric::encrypt(call, key, context, plaintext).await?;
+        return Ok((blob, material_id));
     }
     check_plaintext_len(key, algorithm, plaintext)?;
     let material = private_key::material(call, key)?;
@@ -121,8 +122,7 @@ pub(super) async fn decrypt(
     ciphertext: &Bytes,
 ) -> Result<(Zeroizing<Vec<u8>>, Option<String>), Error> {
     if algorithm == EncryptionAlgorithm::SymmetricDefault {
-        let (plaintext, material_id) = symmetric::decrypt(call, key, context, ciphertext)?;
-        return Ok((plaintext, Some(material_id)));
+        return symmetric::decrypt(call, key, context, ciphertext).await;
     }
     let ciphertext = ciphertext.clone();
     let work = move |material: &keystead_crypto::material::KeyMaterial| {

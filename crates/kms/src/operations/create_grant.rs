@@ -24,7 +24,7 @@ impl Operation for CreateGrant {
 
     const NAME: &'static str = "CreateGrant";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::Usable;
+    const STATES: StateRule = StateRule::UsableOrUnavailable;
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let mut target = Target::id_or_arn(input.key_id(), "kms:CreateGrant")

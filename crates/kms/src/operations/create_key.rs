@@ -11,7 +11,7 @@ use keystead_state::proto::{self, outcome};
 use keystead_types::{KeyArn, KeyId, KeySpec, KeyUsage, Origin};
 
 use super::private_key::named;
-use super::{Operation, metadata, put_key_policy, refuse_members, tags};
+use super::{Operation, metadata, put_key_policy, stored_key, tags};
 use crate::call::Call;
 use crate::propose;
 
@@ -23,16 +23,6 @@ impl Operation for CreateKey {
 
     const NAME: &'static str = "CreateKey";
     const READ_ONLY: bool = false;
-
-    fn refuse_unsupported(input: &Self::Input) -> Result<(), Error> {
-        use kms::OriginType::{self, AwsKms, External};
-        let origin = input.origin();
-        refuse_members(&[
-            ("Origin", !matches!(origin, OriginType::Unspecified | AwsKms | External)),
-            ("CustomKeyStoreId", input.custom_key_store_id.is_some()),
-            ("XksKeyId", input.xks_key_id.is_some()),
-        ])
-    }
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let described = |action| {
@@ -63,6 +53,7 @@ impl Operation for CreateKey {
         if origin(input) == Origin::External && !KeyMaterial::is_importable(spec) {
             return Err(messages::not_importable(spec));
         }
+        stored_key::check_new(call, input, origin(input), spec)?;
         if let Some(given) = &input.policy {
             put_key_policy::check_document(call, given)?;
         }
@@ -92,6 +83,7 @@ impl Operation for CreateKey {
             true => call.region.entropy()?.to_vec(),
             false => Vec::new(),
         };
+        let stored = Box::pin(stored_key::prepare(call, input, id)).await?;
         let command = proto::CreateKey {
             key: Some(id.into()),
             account: call.account().number(),
@@ -108,16 +100,25 @@ impl Operation for CreateKey {
             lockout_check,
             tags,
             family,
+            stored: stored.clone(),
         };
-        let outcome::Result::KeyCreated(created) = propose::result(call, command).await? else {
-            return Err(messages::internal().into());
+        let result = propose::attempt(call, command).await;
+        if let Some(stored) = stored.filter(|_| is_not_created(&result, id)) {
+            Box::pin(stored_key::release(call, &stored)).await;
+        }
+        let created = match result? {
+            outcome::Result::KeyCreated(created) => created,
+            outcome::Result::Rejected(no) => {
+                return Err(propose::rejection(call, no.reason()).into());
+            }
+            _ => return Err(messages::internal().into()),
         };
         // A request that was sent twice names the key that the first one made.
         let id =
             created.key.as_ref().and_then(proto::KeyRef::key_id).ok_or_else(messages::internal)?;
         let view = call.region.view();
         let key = view.key(&id).ok_or_else(messages::internal)?;
-        let key_metadata = Some(metadata::key_metadata(key, call.region.name()));
+        let key_metadata = Some(metadata::key_metadata(key, call.region.name(), &view));
         Ok(kms::CreateKeyResponse { key_metadata })
     }
 
@@ -139,6 +140,8 @@ impl Operation for CreateKey {
                 "bypassPolicyLockoutSafetyCheck",
                 Some(input.bypass_policy_lockout_safety_check()),
             )
+            .text("customKeyStoreId", &input.custom_key_store_id)
+            .text("xksKeyId", &input.xks_key_id)
             .list("tags", tags::record(&input.tags))
     }
 
@@ -151,10 +154,21 @@ impl Operation for CreateKey {
     }
 }
 
+/// Whether it is certain that no key has this id. A command without an answer may yet be applied.
+fn is_not_created(result: &Result<outcome::Result, Failure>, id: KeyId) -> bool {
+    match result {
+        Ok(outcome::Result::KeyCreated(created)) => created.key != Some(id.into()),
+        Ok(outcome::Result::Rejected(_)) | Err(Failure::Stale) => true,
+        _ => false,
+    }
+}
+
 /// Where the material comes from: from here unless stated.
 fn origin(input: &kms::CreateKeyRequest) -> Origin {
     match input.origin() {
         kms::OriginType::External => Origin::External,
+        kms::OriginType::AwsCloudhsm => Origin::AwsCloudHsm,
+        kms::OriginType::ExternalKeyStore => Origin::ExternalKeyStore,
         _ => Origin::AwsKms,
     }
 }

@@ -6,8 +6,9 @@ use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_region::audit::Parameters;
 use keystead_types::{EncryptionAlgorithm, KeyUsage};
 
-use super::{Operation, StateRule, cipher, refuse_members};
+use super::{Operation, StateRule, cipher};
 use crate::call::Call;
+use crate::recipient;
 
 pub struct Decrypt;
 
@@ -20,8 +21,8 @@ impl Operation for Decrypt {
     const STATES: StateRule = StateRule::Usable;
     const USAGE: Option<KeyUsage> = Some(KeyUsage::EncryptDecrypt);
 
-    fn refuse_unsupported(input: &Self::Input) -> Result<(), Error> {
-        refuse_members(&[("Recipient", input.recipient.is_some())])
+    fn recipient(input: &Self::Input) -> Option<&kms::RecipientInfo> {
+        input.recipient.as_ref()
     }
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
@@ -69,12 +70,13 @@ impl Operation for Decrypt {
         let blob = input.ciphertext_blob.clone().unwrap_or_default();
         let (plaintext, material_id) =
             cipher::decrypt(call, key, algorithm, context, &blob).await?;
+        let (plaintext, ciphertext_for_recipient) = recipient::deliver(call, &plaintext)?;
         Ok(kms::DecryptResponse {
             key_id: Some(call.key_arn(key).to_string()),
-            plaintext: Some(bytes::Bytes::copy_from_slice(&plaintext)),
+            plaintext,
             encryption_algorithm: cipher::to_response(algorithm),
-            key_material_id: material_id,
-            ..Default::default()
+            key_material_id: material_id.filter(|_| call.recipient.is_none()),
+            ciphertext_for_recipient,
         })
     }
 

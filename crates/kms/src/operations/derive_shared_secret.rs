@@ -1,6 +1,5 @@
 //! DeriveSharedSecret: what a key and the public key of a peer agree on.
 
-use bytes::Bytes;
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
 use keystead_api::{Error, kms, messages};
@@ -10,8 +9,9 @@ use keystead_region::convert;
 use keystead_state::Key;
 use keystead_types::{KeyAgreementAlgorithm, KeyUsage};
 
-use super::{Operation, StateRule, private_key, refuse_members};
+use super::{Operation, StateRule, private_key};
 use crate::call::Call;
+use crate::recipient;
 
 pub struct DeriveSharedSecret;
 
@@ -24,8 +24,8 @@ impl Operation for DeriveSharedSecret {
     const STATES: StateRule = StateRule::Usable;
     const USAGE: Option<KeyUsage> = Some(KeyUsage::KeyAgreement);
 
-    fn refuse_unsupported(input: &Self::Input) -> Result<(), Error> {
-        refuse_members(&[("Recipient", input.recipient.is_some())])
+    fn recipient(input: &Self::Input) -> Option<&kms::RecipientInfo> {
+        input.recipient.as_ref()
     }
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
@@ -58,12 +58,13 @@ impl Operation for DeriveSharedSecret {
         let secret = private_key::material(call, key)?
             .agree(algorithm, input.public_key())
             .map_err(private_key::failed)?;
+        let (shared_secret, ciphertext_for_recipient) = recipient::deliver(call, &secret)?;
         Ok(kms::DeriveSharedSecretResponse {
             key_id: Some(call.key_arn(key).to_string()),
-            shared_secret: Some(Bytes::copy_from_slice(&secret)),
+            shared_secret,
             key_agreement_algorithm: input.key_agreement_algorithm,
             key_origin: convert::member(kms::OriginType::from_text(key.origin.as_str())),
-            ..Default::default()
+            ciphertext_for_recipient,
         })
     }
 

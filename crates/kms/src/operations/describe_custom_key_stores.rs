@@ -1,11 +1,14 @@
-//! DescribeCustomKeyStores: there are none.
+//! DescribeCustomKeyStores: the stores of the caller's account, or one of them.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
-use keystead_api::{Error, ErrorCode, kms};
+use keystead_api::{Error, kms};
 use keystead_region::audit::Parameters;
+use keystead_region::{convert, paging};
+use keystead_state::proto::ProxyBackend;
+use keystead_state::{Backend, KeyStore};
 
-use super::Operation;
+use super::{Operation, key_store};
 use crate::call::Call;
 
 pub struct DescribeCustomKeyStores;
@@ -21,20 +24,81 @@ impl Operation for DescribeCustomKeyStores {
         Ok(vec![Target::account("kms:DescribeCustomKeyStores")])
     }
 
-    async fn execute(_: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let named = input.custom_key_store_id.as_ref().or(input.custom_key_store_name.as_ref());
-        match named {
-            Some(name) => {
-                let text = format!("There is no custom key store {name}.");
-                Err(Error::new(ErrorCode::CustomKeyStoreNotFoundException, text).into())
-            }
-            None => Ok(Self::Output { truncated: Some(false), ..Default::default() }),
+    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+        let (id, name) =
+            (input.custom_key_store_id.as_deref(), input.custom_key_store_name.as_deref());
+        if id.is_some() && name.is_some() {
+            let text = "Specify either CustomKeyStoreId or CustomKeyStoreName, not both.";
+            return Err(key_store::invalid(text).into());
         }
+        let own = call.view.key_stores().all().filter(|store| store.account == call.account());
+        let mut stores = own
+            .filter(|store| id.is_none_or(|id| id == store.id))
+            .filter(|store| name.is_none_or(|name| name == store.name))
+            .peekable();
+        if let Some(named) = id.or(name).filter(|_| stores.peek().is_none()) {
+            return Err(key_store::not_found(named).into());
+        }
+        let list = call.list(Self::NAME, &[id, name]);
+        let after: String = list.after(input.marker.as_deref())?.unwrap_or_default();
+        let page = list.page(
+            paging::limit(input.limit, 100, 1000),
+            stores.filter(|store| store.id > after),
+            |store| store.id.clone(),
+            |store| entry(store),
+        )?;
+        Ok(Self::Output {
+            custom_key_stores: page.items,
+            truncated: Some(page.next_marker.is_some()),
+            next_marker: page.next_marker,
+        })
     }
 
     fn record(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("customKeyStoreId", &input.custom_key_store_id)
             .text("customKeyStoreName", &input.custom_key_store_name)
+            .number("limit", input.limit)
+            .text("marker", &input.marker)
     }
+}
+
+fn entry(store: &KeyStore) -> kms::CustomKeyStoresListEntry {
+    let (kind, hsm, proxy) = match &store.backend {
+        Backend::Hsm(hsm) => (kms::CustomKeyStoreType::AwsCloudhsm, Some(hsm), None),
+        Backend::Proxy(proxy) => (kms::CustomKeyStoreType::ExternalKeyStore, None, Some(proxy)),
+    };
+    let state = kms::ConnectionStateType::from_text(key_store::state_name(store.connection));
+    let error =
+        given(&store.error_code).and_then(|code| kms::ConnectionErrorCodeType::from_text(&code));
+    kms::CustomKeyStoresListEntry {
+        custom_key_store_id: Some(store.id.clone()),
+        custom_key_store_name: Some(store.name.clone()),
+        custom_key_store_type: Some(kind.into()),
+        creation_date: Some(convert::timestamp(store.created)),
+        connection_state: convert::member(state),
+        connection_error_code: convert::member(error),
+        cloud_hsm_cluster_id: hsm.map(|hsm| hsm.cluster_id.clone()),
+        trust_anchor_certificate: hsm.map(|hsm| hsm.trust_anchor.clone()),
+        xks_proxy_configuration: proxy.map(configuration),
+    }
+}
+
+fn configuration(proxy: &ProxyBackend) -> kms::XksProxyConfigurationType {
+    let connectivity = match proxy.vpc_service.is_empty() {
+        true => kms::XksProxyConnectivityType::PublicEndpoint,
+        false => kms::XksProxyConnectivityType::VpcEndpointService,
+    };
+    kms::XksProxyConfigurationType {
+        connectivity: Some(connectivity.into()),
+        access_key_id: given(&proxy.access_key_id),
+        uri_endpoint: given(&proxy.endpoint),
+        uri_path: given(&proxy.path),
+        vpc_endpoint_service_name: given(&proxy.vpc_service),
+        vpc_endpoint_service_owner: given(&proxy.vpc_service_owner),
+    }
+}
+
+fn given(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| text.to_owned())
 }

@@ -27,7 +27,8 @@ impl Operation for DescribeKey {
     }
 
     async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
-        let key_metadata = Some(metadata::key_metadata(call.key(0)?, call.region.name()));
+        let key_metadata =
+            Some(metadata::key_metadata(call.key(0)?, call.region.name(), &call.view));
         Ok(kms::DescribeKeyResponse { key_metadata })
     }
 

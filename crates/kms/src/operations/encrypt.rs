@@ -51,7 +51,7 @@ impl Operation for Encrypt {
         let key = call.key(0)?;
         let (algorithm, context) =
             (cipher::algorithm(input.encryption_algorithm())?, &input.encryption_context);
-        let (blob, _) = cipher::encrypt(call, key, algorithm, context, input.plaintext())?;
+        let (blob, _) = cipher::encrypt(call, key, algorithm, context, input.plaintext()).await?;
         Ok(kms::EncryptResponse {
             ciphertext_blob: Some(blob),
             key_id: Some(call.key_arn(key).to_string()),

@@ -10,9 +10,10 @@ use keystead_types::{EncryptionAlgorithm, KeyUsage};
 use zeroize::Zeroizing;
 
 use super::symmetric::{self, Sealed};
-use super::{Operation, StateRule, refuse_members};
+use super::{Operation, StateRule};
 use crate::call::Call;
 use crate::operations::cipher;
+use crate::recipient;
 
 pub struct GenerateDataKey;
 
@@ -25,8 +26,8 @@ impl Operation for GenerateDataKey {
     const STATES: StateRule = StateRule::Usable;
     const USAGE: Option<KeyUsage> = Some(KeyUsage::EncryptDecrypt);
 
-    fn refuse_unsupported(input: &Self::Input) -> Result<(), Error> {
-        refuse_members(&[("Recipient", input.recipient.is_some())])
+    fn recipient(input: &Self::Input) -> Option<&kms::RecipientInfo> {
+        input.recipient.as_ref()
     }
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
@@ -56,13 +57,14 @@ impl Operation for GenerateDataKey {
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let length = data_key_length(input.key_spec(), input.number_of_bytes)?;
-        let (data_key, sealed) = new_data_key(call, &input.encryption_context, length)?;
+        let (data_key, sealed) = new_data_key(call, &input.encryption_context, length).await?;
+        let (plaintext, ciphertext_for_recipient) = recipient::deliver(call, &data_key)?;
         Ok(kms::GenerateDataKeyResponse {
             ciphertext_blob: Some(sealed.blob),
-            plaintext: Some(bytes::Bytes::copy_from_slice(&data_key)),
+            plaintext,
             key_id: Some(call.key_arn(call.key(0)?).to_string()),
-            key_material_id: Some(sealed.material_id),
-            ..Default::default()
+            key_material_id: sealed.material_id.filter(|_| call.recipient.is_none()),
+            ciphertext_for_recipient,
         })
     }
 
@@ -95,13 +97,13 @@ pub(super) fn data_key_length(
 }
 
 /// A new data key of this many bytes, in the clear and under the call's key.
-pub(super) fn new_data_key(
+pub(super) async fn new_data_key(
     call: &Call<'_>,
     context: &BTreeMap<String, String>,
     length: usize,
 ) -> Result<(Zeroizing<Vec<u8>>, Sealed), Error> {
     let mut data_key = Zeroizing::new(vec![0; length]);
     keystead_crypto::random::fill(&mut data_key).map_err(|_| messages::internal())?;
-    let sealed = symmetric::encrypt(call, call.key(0)?, context, &data_key)?;
+    let sealed = symmetric::encrypt(call, call.key(0)?, context, &data_key).await?;
     Ok((data_key, sealed))
 }

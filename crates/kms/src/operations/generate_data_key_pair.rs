@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
 use keystead_api::{Error, kms, messages};
@@ -12,9 +11,10 @@ use keystead_region::audit::Parameters;
 use keystead_types::{EncryptionAlgorithm, KeySpec, KeyUsage};
 
 use super::symmetric::{self, Sealed};
-use super::{Operation, StateRule, refuse_members};
+use super::{Operation, StateRule, stored_key};
 use crate::call::Call;
 use crate::operations::cipher;
+use crate::recipient;
 
 pub struct GenerateDataKeyPair;
 
@@ -27,8 +27,8 @@ impl Operation for GenerateDataKeyPair {
     const STATES: StateRule = StateRule::Usable;
     const USAGE: Option<KeyUsage> = Some(KeyUsage::EncryptDecrypt);
 
-    fn refuse_unsupported(input: &Self::Input) -> Result<(), Error> {
-        refuse_members(&[("Recipient", input.recipient.is_some())])
+    fn recipient(input: &Self::Input) -> Option<&kms::RecipientInfo> {
+        input.recipient.as_ref()
     }
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
@@ -50,6 +50,7 @@ impl Operation for GenerateDataKeyPair {
     }
 
     fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+        stored_key::refuse(call)?;
         cipher::check_key_supports(call.key(0)?, EncryptionAlgorithm::SymmetricDefault).map(|_| ())
     }
 
@@ -64,14 +65,16 @@ impl Operation for GenerateDataKeyPair {
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let spec = pair_spec(input.key_pair_spec())?;
         let (pair, sealed) = new_pair(call, &input.encryption_context, spec).await?;
+        let (private_key_plaintext, ciphertext_for_recipient) =
+            recipient::deliver(call, &pair.private_key)?;
         Ok(kms::GenerateDataKeyPairResponse {
             private_key_ciphertext_blob: Some(sealed.blob),
-            private_key_plaintext: Some(Bytes::copy_from_slice(&pair.private_key)),
+            private_key_plaintext,
             public_key: Some(pair.public_key.into()),
             key_id: Some(call.key_arn(call.key(0)?).to_string()),
             key_pair_spec: input.key_pair_spec,
-            key_material_id: Some(sealed.material_id),
-            ..Default::default()
+            key_material_id: sealed.material_id,
+            ciphertext_for_recipient,
         })
     }
 
@@ -103,6 +106,6 @@ pub(super) async fn new_pair(
         generate()
     };
     let pair = pair.map_err(|_: MaterialError| messages::internal())?;
-    let sealed = symmetric::encrypt(call, call.key(0)?, context, &pair.private_key)?;
+    let sealed = symmetric::encrypt(call, call.key(0)?, context, &pair.private_key).await?;
     Ok((pair, sealed))
 }

@@ -7,7 +7,7 @@ use keystead_region::audit::Parameters;
 use keystead_types::{EncryptionAlgorithm, KeySpec, KeyUsage};
 
 use super::generate_data_key_pair::{new_pair, pair_spec};
-use super::{Operation, StateRule, symmetric};
+use super::{Operation, StateRule, stored_key, symmetric};
 use crate::call::Call;
 use crate::operations::cipher;
 
@@ -41,6 +41,7 @@ impl Operation for GenerateDataKeyPairWithoutPlaintext {
     }
 
     fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+        stored_key::refuse(call)?;
         cipher::check_key_supports(call.key(0)?, EncryptionAlgorithm::SymmetricDefault).map(|_| ())
     }
 
@@ -60,7 +61,7 @@ impl Operation for GenerateDataKeyPairWithoutPlaintext {
             public_key: Some(pair.public_key.into()),
             key_id: Some(call.key_arn(call.key(0)?).to_string()),
             key_pair_spec: input.key_pair_spec,
-            key_material_id: Some(sealed.material_id),
+            key_material_id: sealed.material_id,
         })
     }
 

@@ -49,11 +49,11 @@ impl Operation for GenerateDataKeyWithoutPlaintext {
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let length = data_key_length(input.key_spec(), input.number_of_bytes)?;
-        let (_, sealed) = new_data_key(call, &input.encryption_context, length)?;
+        let (_, sealed) = new_data_key(call, &input.encryption_context, length).await?;
         Ok(kms::GenerateDataKeyWithoutPlaintextResponse {
             ciphertext_blob: Some(sealed.blob),
             key_id: Some(call.key_arn(call.key(0)?).to_string()),
-            key_material_id: Some(sealed.material_id),
+            key_material_id: sealed.material_id,
         })
     }
 

@@ -1,12 +1,16 @@
-//! GenerateRandom: bytes from the service's random generator.
+//! GenerateRandom: bytes from the service's random generator, or from the HSM of a key store.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_region::audit::Parameters;
+use keystead_region::key_stores::Fault;
+use keystead_state::Backend;
+use keystead_state::proto::Connection;
 
-use super::{Operation, refuse_members};
+use super::{Operation, key_store};
 use crate::call::Call;
+use crate::recipient;
 
 pub struct GenerateRandom;
 
@@ -18,11 +22,8 @@ impl Operation for GenerateRandom {
     const READ_ONLY: bool = true;
     const FOR_SERVICES: bool = true;
 
-    fn refuse_unsupported(input: &Self::Input) -> Result<(), Error> {
-        refuse_members(&[
-            ("CustomKeyStoreId", input.custom_key_store_id.is_some()),
-            ("Recipient", input.recipient.is_some()),
-        ])
+    fn recipient(input: &Self::Input) -> Option<&kms::RecipientInfo> {
+        input.recipient.as_ref()
     }
 
     fn targets(_: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
@@ -36,14 +37,31 @@ impl Operation for GenerateRandom {
         }
     }
 
-    async fn execute(_: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let count = usize::try_from(input.number_of_bytes()).map_err(|_| messages::internal())?;
-        let mut random = vec![0; count];
-        keystead_crypto::random::fill(&mut random).map_err(|_| messages::internal())?;
-        Ok(kms::GenerateRandomResponse { plaintext: Some(random.into()), ..Default::default() })
+    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+        let count = u16::try_from(input.number_of_bytes()).map_err(|_| messages::internal())?;
+        let mut random = vec![0; count.into()];
+        match &input.custom_key_store_id {
+            Some(id) => random = Box::pin(from_hsm(call, id, count)).await?,
+            None => keystead_crypto::random::fill(&mut random).map_err(|_| messages::internal())?,
+        }
+        let (plaintext, ciphertext_for_recipient) = recipient::deliver(call, &random)?;
+        Ok(kms::GenerateRandomResponse { plaintext, ciphertext_for_recipient })
     }
 
     fn record(input: &Self::Input) -> Parameters {
-        Parameters::new().number("numberOfBytes", input.number_of_bytes)
+        Parameters::new()
+            .number("numberOfBytes", input.number_of_bytes)
+            .text("customKeyStoreId", &input.custom_key_store_id)
     }
+}
+
+async fn from_hsm(call: &Call<'_>, store_id: &str, count: u16) -> Result<Vec<u8>, Error> {
+    let store = key_store::own(call, store_id)?;
+    if let Backend::Proxy(_) = store.backend {
+        let text = "An external key store cannot generate random bytes.";
+        return Err(Error::new(ErrorCode::UnsupportedOperationException, text));
+    }
+    key_store::require(store, &[Connection::Connected])?;
+    let link = key_store::link(call, store_id).map_err(Fault::in_store)?;
+    link.random(count.into()).await.map_err(Fault::in_store)
 }

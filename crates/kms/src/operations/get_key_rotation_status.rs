@@ -8,7 +8,7 @@ use keystead_region::convert;
 use keystead_state::{Key, MaterialState};
 use keystead_types::{KeyState, UnixMillis};
 
-use super::Operation;
+use super::{Operation, stored_key};
 use crate::call::Call;
 
 pub struct GetKeyRotationStatus;
@@ -22,6 +22,10 @@ impl Operation for GetKeyRotationStatus {
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         Ok(vec![Target::id_or_arn(input.key_id(), "kms:GetKeyRotationStatus")])
+    }
+
+    fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+        stored_key::refuse(call)
     }
 
     async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {

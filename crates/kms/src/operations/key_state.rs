@@ -11,6 +11,8 @@ pub enum StateRule {
     Any,
     /// The key is used: it must be enabled.
     Usable,
+    /// As `Usable`, but its custom key store may be disconnected.
+    UsableOrUnavailable,
     /// Every state but one on the way to deletion.
     NotPendingDeletion,
     /// The key is to be deleted.
@@ -41,6 +43,8 @@ pub fn check(rule: StateRule, origin: Origin, state: KeyState, arn: &KeyArn) -> 
     let pending = matches!(state, State::PendingDeletion | State::PendingReplicaDeletion);
     match rule {
         StateRule::Any => Ok(()),
+        StateRule::UsableOrUnavailable if state == State::Unavailable => Ok(()),
+        StateRule::UsableOrUnavailable => check(StateRule::Usable, origin, state, arn),
         StateRule::PendingDeletion if pending => Ok(()),
         StateRule::PendingDeletion => Err(messages::not_pending_deletion(arn)),
         ImportUndone if pending => Ok(()),

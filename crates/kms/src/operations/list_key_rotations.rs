@@ -31,12 +31,17 @@ impl Operation for ListKeyRotations {
     }
 
     fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+        // The list of a key in a custom key store is empty.
+        if call.key(0)?.stored.is_some() {
+            return Ok(());
+        }
         rotation::check_key_supports(call, Self::NAME)
     }
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        let all = input.include_key_material() == kms::IncludeKeyMaterial::AllKeyMaterial;
+        let all = input.include_key_material() == kms::IncludeKeyMaterial::AllKeyMaterial
+            && key.stored.is_none();
         let list = list(call, input)?;
         let later = key.materials.iter().skip(start(&list, key, input)?);
         let page = list.page(

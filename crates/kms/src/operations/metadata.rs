@@ -3,12 +3,13 @@
 use keystead_api::kms;
 use keystead_crypto::spec;
 use keystead_region::convert;
-use keystead_state::Key;
-use keystead_types::{KeyArn, KeySpec, KeyState, KeyUsage, Origin, Region, UnixMillis};
+use keystead_state::{Backend, Key, View};
+use keystead_types::{KeyArn, KeyState, KeyUsage, Origin, Region, UnixMillis};
 
 /// The metadata of a key.
-pub(super) fn key_metadata(key: &Key, region: &Region) -> kms::KeyMetadata {
+pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyMetadata {
     let arn = KeyArn { region: region.clone(), account: key.account, id: key.id };
+    let store = key.stored.as_ref().and_then(|stored| view.key_stores().get(&stored.store_id));
     let algorithms = Algorithms::of(key);
     kms::KeyMetadata {
         aws_account_id: Some(key.account.to_string()),
@@ -35,7 +36,14 @@ pub(super) fn key_metadata(key: &Key, region: &Region) -> kms::KeyMetadata {
         valid_to: expiry(key).map(convert::timestamp),
         multi_region_configuration: multi_region(key),
         pending_deletion_window_in_days: pending_window(key),
-        ..Default::default()
+        custom_key_store_id: store.map(|store| store.id.clone()),
+        cloud_hsm_cluster_id: store.and_then(|store| match &store.backend {
+            Backend::Hsm(hsm) => Some(hsm.cluster_id.clone()),
+            Backend::Proxy(_) => None,
+        }),
+        xks_key_configuration: key
+            .xks_key_id()
+            .map(|id| kms::XksKeyConfigurationType { id: Some(id.to_owned()) }),
     }
 }
 
@@ -83,9 +91,9 @@ fn expiry(key: &Key) -> Option<UnixMillis> {
     needed.filter_map(|material| material.expires).min().filter(|_| key.is_whole())
 }
 
-/// Only a symmetric key's material has an id that anybody needs: its ciphertexts name it.
+/// Only a key that can have several materials shows their ids.
 fn material_id(key: &Key) -> Option<String> {
-    let material = key.current().filter(|_| key.spec == KeySpec::SymmetricDefault)?;
+    let material = key.current().filter(|_| key.can_rotate())?;
     Some(material.id.to_string())
 }
 

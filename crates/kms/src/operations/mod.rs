@@ -3,18 +3,22 @@
 
 pub mod cancel_key_deletion;
 pub mod cipher;
+pub mod connect_custom_key_store;
 pub mod create_alias;
+pub mod create_custom_key_store;
 pub mod create_grant;
 pub mod create_key;
 pub mod decapsulate;
 pub mod decrypt;
 pub mod delete_alias;
+pub mod delete_custom_key_store;
 pub mod delete_imported_key_material;
 pub mod derive_shared_secret;
 pub mod describe_custom_key_stores;
 pub mod describe_key;
 pub mod disable_key;
 pub mod disable_key_rotation;
+pub mod disconnect_custom_key_store;
 pub mod enable_key;
 pub mod enable_key_rotation;
 pub mod encapsulate;
@@ -33,6 +37,8 @@ pub mod get_public_key;
 pub mod grants;
 pub mod import_key_material;
 pub mod key_state;
+pub mod key_store;
+pub mod key_store_settings;
 pub mod list_aliases;
 pub mod list_grants;
 pub mod list_key_policies;
@@ -52,11 +58,13 @@ pub mod rotation;
 pub mod schedule_key_deletion;
 pub mod sign;
 pub mod signing;
+pub mod stored_key;
 pub mod symmetric;
 pub mod tag_resource;
 pub mod tags;
 pub mod untag_resource;
 pub mod update_alias;
+pub mod update_custom_key_store;
 pub mod update_key_description;
 pub mod update_primary_region;
 pub mod verify;
@@ -67,7 +75,7 @@ use std::future::Future;
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
 use keystead_access::resource::Resource;
-use keystead_api::{Error, Message};
+use keystead_api::{Error, Message, kms};
 use keystead_region::audit::Parameters;
 use keystead_state::proto::outcome::Result as First;
 use keystead_types::{KeyArn, KeySpec, KeyUsage};
@@ -101,9 +109,9 @@ pub trait Operation: Send + Sync + Sized + 'static {
     /// Whether AWS answers success with an empty body.
     const EMPTY_REPLY: bool = false;
 
-    /// Refuses members that are known and not supported, unless they have their default value.
-    fn refuse_unsupported(_input: &Self::Input) -> Result<(), Error> {
-        Ok(())
+    /// The attested recipient, if the request names one.
+    fn recipient(_input: &Self::Input) -> Option<&kms::RecipientInfo> {
+        None
     }
 
     /// What it touches, each with the action that must be allowed on it.
@@ -172,13 +180,5 @@ pub trait Operation: Send + Sync + Sized + 'static {
     /// The audit record's `responseElements`, where CloudTrail has any.
     fn record_response(_call: &Call<'_>, _output: &Self::Output) -> Parameters {
         Parameters::none()
-    }
-}
-
-/// Refuses the first of these members that is set.
-fn refuse_members(members: &[(&'static str, bool)]) -> Result<(), Error> {
-    match members.iter().find(|(_, set)| *set) {
-        Some((name, _)) => Err(keystead_api::messages::unsupported_member(name)),
-        None => Ok(()),
     }
 }

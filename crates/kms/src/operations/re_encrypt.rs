@@ -84,7 +84,7 @@ impl Operation for ReEncrypt {
         let (plaintext, source_material) =
             cipher::decrypt(call, source, from, context, &ciphertext).await?;
         let context = &input.destination_encryption_context;
-        let (blob, material) = cipher::encrypt(call, destination, to, context, &plaintext)?;
+        let (blob, material) = cipher::encrypt(call, destination, to, context, &plaintext).await?;
         Ok(kms::ReEncryptResponse {
             ciphertext_blob: Some(blob),
             source_key_id: Some(call.key_arn(source).to_string()),

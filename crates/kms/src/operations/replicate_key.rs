@@ -185,7 +185,7 @@ fn reply(
         ..Key::clone(primary)
     };
     Ok(kms::ReplicateKeyResponse {
-        replica_key_metadata: Some(metadata::key_metadata(&replica, &region)),
+        replica_key_metadata: Some(metadata::key_metadata(&replica, &region, &call.view)),
         replica_policy: Some(policy(primary, input)),
         replica_tags: input.tags.clone(),
     })

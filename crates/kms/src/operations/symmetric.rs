@@ -9,12 +9,14 @@ use keystead_crypto::context::CanonicalContext;
 use keystead_state::Key;
 use zeroize::Zeroizing;
 
+use super::stored_key;
 use crate::call::Call;
 
 /// A new ciphertext, with the id of the material that made it.
 pub(super) struct Sealed {
     pub(super) blob: Bytes,
-    pub(super) material_id: String,
+    /// AWS shows none for a key in a custom key store.
+    pub(super) material_id: Option<String>,
 }
 
 /// The encryption context of a request in its canonical form.
@@ -24,7 +26,7 @@ pub(super) fn context(pairs: &BTreeMap<String, String>) -> Result<CanonicalConte
 }
 
 /// Encrypts under a key's current material.
-pub(super) fn encrypt(
+pub(super) async fn encrypt(
     call: &Call<'_>,
     key: &Key,
     context: &BTreeMap<String, String>,
@@ -33,26 +35,36 @@ pub(super) fn encrypt(
     let context = self::context(context)?;
     let record = key.current().ok_or_else(messages::internal)?;
     let material = call.region.material(&call.view, key, record)?;
+    if key.stored.is_some() {
+        // Boxed, so that requests with other keys do not carry its size.
+        let encrypting =
+            stored_key::encrypt(call, key, (&record.id, &material), &context, plaintext);
+        return Ok(Sealed { blob: Box::pin(encrypting).await?.into(), material_id: None });
+    }
     let blob = blob::encrypt(&material, &key.id, &record.id, &context, plaintext)
         .map_err(|_| messages::internal())?;
-    Ok(Sealed { blob: blob.into(), material_id: record.id.to_string() })
+    Ok(Sealed { blob: blob.into(), material_id: Some(record.id.to_string()) })
 }
 
 /// Opens a ciphertext with the material it names.
 ///
 /// # Errors
 /// `InvalidCiphertextException`, without a word on why.
-pub(super) fn decrypt(
+pub(super) async fn decrypt(
     call: &Call<'_>,
     key: &Key,
     context: &BTreeMap<String, String>,
     ciphertext: &[u8],
-) -> Result<(Zeroizing<Vec<u8>>, String), Error> {
+) -> Result<(Zeroizing<Vec<u8>>, Option<String>), Error> {
     let invalid = || Error::bare(ErrorCode::InvalidCiphertextException);
     let context = self::context(context)?;
     let parsed = ParsedBlob::parse(ciphertext).map_err(|_| invalid())?;
     let record = key.material_by_prefix(parsed.material_id_prefix()).ok_or_else(invalid)?;
     let material = call.region.material(&call.view, key, record)?;
+    if key.stored.is_some() {
+        let decrypting = stored_key::decrypt(call, key, &material, &context, ciphertext);
+        return Ok((Box::pin(decrypting).await?, None));
+    }
     let plaintext = blob::decrypt(&material, &parsed, &context).map_err(|_| invalid())?;
-    Ok((plaintext, record.id.to_string()))
+    Ok((plaintext, Some(record.id.to_string())))
 }

@@ -28,7 +28,7 @@ impl Operation for UpdatePrimaryRegion {
 
     const NAME: &'static str = "UpdatePrimaryRegion";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::Usable;
+    const STATES: StateRule = StateRule::UsableOrUnavailable;
     const SHARED: bool = true;
     const EMPTY_REPLY: bool = true;
 

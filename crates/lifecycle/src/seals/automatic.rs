@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use keystead_crypto::seal::{Kind, Seal, SealError, SealedRoot, file};
+use keystead_hsm::{Pkcs11Error, Pkcs11Key};
 
 use super::kms::KmsKey;
-use super::pkcs11::{Pkcs11Error, Pkcs11Key};
 
 /// The seals that the configuration of a node names. Any one of them will do. To open them blocks: a
 /// token may take its time.
@@ -128,8 +128,8 @@ impl Keeper<'_> {
         let (key, id) = (seal.key().expose(), seal.id());
         let parameters = match self {
             Self::Pkcs11(token) => {
-                token.ensure_key()?;
-                token.encrypt(key, id.as_bytes())?
+                token.ensure_key().map_err(in_token)?;
+                token.encrypt(key, id.as_bytes()).map_err(in_token)?
             }
             Self::Kms(kms) => {
                 let encrypted = kms.encrypt(key, id)?;
@@ -149,7 +149,9 @@ impl Keeper<'_> {
         own.map(move |root| {
             let (parameters, id) = (&root.parameters, &root.seal_id);
             let key = match self {
-                Self::Pkcs11(token) => token.decrypt(parameters, id.as_bytes())?,
+                Self::Pkcs11(token) => {
+                    token.decrypt(parameters, id.as_bytes()).map_err(in_token)?
+                }
                 Self::Kms(kms) => kms.decrypt(parameters, id)?,
             };
             Ok(Seal::from_key(self.kind(), parameters.clone(), &key)?)
@@ -157,8 +159,6 @@ impl Keeper<'_> {
     }
 }
 
-impl From<Pkcs11Error> for SealError {
-    fn from(error: Pkcs11Error) -> Self {
-        Self::Elsewhere(error.to_string())
-    }
+fn in_token(error: Pkcs11Error) -> SealError {
+    SealError::Elsewhere(error.to_string())
 }

@@ -13,7 +13,6 @@ mod error;
 mod gate;
 #[cfg_attr(not(feature = "kms-seal"), path = "no_kms.rs")]
 mod kms;
-mod pkcs11;
 mod secrets;
 mod succession;
 
@@ -23,9 +22,9 @@ pub use change::{NewSeal, SealState, have_people, states, warnings};
 pub use change::{add_seal, add_sealed_root, confirm_seal, remove_seals, unproven_without};
 pub use error::SealChangeError;
 pub use gate::{Gate, GateError, Opened};
+pub use keystead_hsm::Pkcs11Key;
 pub use keystead_region::next_root::NextRootKey;
 pub use kms::KmsKey;
-pub use pkcs11::Pkcs11Key;
 pub use secrets::Wrong;
 pub use secrets::{Progress, SecretError, Secrets};
 pub use succession::PeopleSeals;

@@ -13,7 +13,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use keystead_access::request::{Authentication, Secured, WireRequest};
 use keystead_api::{Error, ErrorCode, Wire, messages};
-use keystead_kms::handle::{self, Handling, Reply};
+use keystead_kms::handle::{Handling, Reply};
 use keystead_net::proxies::Client;
 use keystead_region::throttle::Connection;
 use keystead_types::RequestId;
@@ -150,7 +150,7 @@ async fn answer(front: &Front, mut request: WireRequest) -> Reply {
         Ok((operation, handler, region)) => {
             let audit = front.audit.clone();
             let handling = Handling { region, audit, request, wire: Wire::Proto, operation };
-            handler.unwrap_or(handle::handle_unbuilt)(handling).await
+            handler(handling).await
         }
     }
 }

@@ -3,7 +3,7 @@
 use http::{Response, StatusCode};
 use keystead_access::request::WireRequest;
 use keystead_api::{Error, Wire, messages};
-use keystead_kms::handle::{self, Handling, Reply};
+use keystead_kms::handle::{Handling, Reply};
 use keystead_types::RequestId;
 use tonic::body::Body;
 
@@ -29,7 +29,7 @@ pub(super) async fn serve(front: &Front, mut request: WireRequest) -> Response<B
         Err(error) => refuse(front, &request, region.name(), error).await,
         Ok((operation, handler)) => {
             let handling = Handling { region, audit, request, wire: Wire::AwsJson, operation };
-            handler.unwrap_or(handle::handle_unbuilt)(handling).await
+            handler(handling).await
         }
     };
     respond(reply)

@@ -4,7 +4,7 @@ use keystead_types::{
     AccountId, KeyArn, KeyManager, KeySpec, KeyState, KeyUsage, Origin, UnixMillis,
 };
 
-use super::{Execution, done, fresh_customer_key, key_id, policies, regions};
+use super::{Execution, done, fresh_customer_key, key_id, key_stores, policies, regions};
 use crate::apply::refuse_pending_deletion;
 use crate::model::{Family, Key, MultiRegion};
 use crate::proto::outcome::Result as OutcomeResult;
@@ -33,6 +33,9 @@ pub(super) fn create(
     let of_service = next.view.account(account).is_some_and(|account| account.service.is_some());
     if !of_service && next.view.key_count_of(account) >= quotas.keys_per_account {
         return Err(Reason::KeyLimit.into());
+    }
+    if let Some(stored) = &op.stored {
+        key_stores::check_new_key(next, command.authorised_at, account, stored)?;
     }
     let region = next.view.region().cloned().ok_or(Reason::NotInitialised)?;
     // What a caller did not give is the default policy, which needs no look.
@@ -77,6 +80,7 @@ pub(super) fn create(
         tags: op.tags.clone(),
         deletion: None,
         pending_window_days: 0,
+        stored: op.stored.clone().map(Box::new),
         multi_region: id.multi_region().then(relatives),
         rotation: None,
         rights_removed_at: 0,

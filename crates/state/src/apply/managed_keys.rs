@@ -68,6 +68,7 @@ impl Key {
             tags: BTreeMap::new(),
             deletion: None,
             pending_window_days: 0,
+            stored: None,
             multi_region: None,
             rotation: None,
             rights_removed_at: 0,

@@ -8,6 +8,7 @@ mod forwarded;
 mod grants;
 mod iam;
 mod imports;
+mod key_stores;
 mod keys;
 mod managed_keys;
 mod policies;
@@ -110,6 +111,10 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::ScheduleKeyDeletion(op) => keys::schedule_deletion(next, at, op),
         Operation::CancelKeyDeletion(op) => keys::cancel_deletion(next, at, op),
         Operation::DeleteDueKeys(op) => keys::delete_due(next, op),
+        Operation::CreateKeyStore(op) => key_stores::create(next, op),
+        Operation::UpdateKeyStore(op) => key_stores::update(next, at, op),
+        Operation::DeleteKeyStore(op) => key_stores::delete(next, at, op),
+        Operation::SetConnection(op) => key_stores::set_connection(next, op),
         Operation::CreateAlias(op) => aliases::create(next, at, quotas, op),
         Operation::UpdateAlias(op) => aliases::update(next, at, quotas, op),
         Operation::DeleteAlias(op) => aliases::delete(next, at, op),

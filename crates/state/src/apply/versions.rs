@@ -21,6 +21,9 @@ pub(super) const FAILS_OVER: u32 = 9;
 const ROTATES_AUTHORITY: u32 = 9;
 /// From this version on the state knows when access keys and roles were last used.
 const TELLS_WHO_ASKED: u32 = 9;
+/// From this version on there are custom key stores.
+const HAS_KEY_STORES: u32 = 9;
+
 /// The version that every software understands.
 pub const FIRST_VERSION: u32 = 1;
 
@@ -32,6 +35,11 @@ pub fn least_version(operation: &Operation) -> u32 {
         Operation::FailOver(_) => FAILS_OVER,
         Operation::RotateAuthority(_) | Operation::AdvanceAuthority(_) => ROTATES_AUTHORITY,
         Operation::RecordKeyUses(op) if !op.identities.is_empty() => TELLS_WHO_ASKED,
+        Operation::CreateKeyStore(_)
+        | Operation::UpdateKeyStore(_)
+        | Operation::DeleteKeyStore(_)
+        | Operation::SetConnection(_) => HAS_KEY_STORES,
+        Operation::CreateKey(op) if op.stored.is_some() => HAS_KEY_STORES,
         _ if attaches_aws_policy(operation) => AS_DOCUMENTED,
         _ => match policy(operation) {
             Some((kind, text)) if Document::is_unknown_to_version8(kind, text) => AS_DOCUMENTED,

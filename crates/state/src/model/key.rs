@@ -9,6 +9,7 @@ use keystead_types::{
 };
 
 use crate::model::{MultiRegion, Policy};
+use crate::proto::StoredKey;
 
 /// Where a key material stands in its key's history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -114,6 +115,8 @@ pub struct Key {
     pub pending_window_days: u32,
     /// Its relatives, if it is a multi-Region key.
     pub multi_region: Option<Box<MultiRegion>>,
+    /// Its second key, if it is in a custom key store.
+    pub stored: Option<Box<StoredKey>>,
     /// Its automatic rotation, while it is enabled.
     pub rotation: Option<Box<Rotation>>,
     /// Log index of the last change that took a right away.
@@ -129,6 +132,11 @@ impl Key {
     /// The material whose id begins with these 16 bytes, as a ciphertext names it.
     pub fn material_by_prefix(&self, prefix: &[u8; 16]) -> Option<&Material> {
         self.materials.iter().find(|material| material.id.bytes()[..16] == prefix[..])
+    }
+
+    /// The id of its external key, if it is in an external key store.
+    pub fn xks_key_id(&self) -> Option<&str> {
+        Some(&self.stored.as_ref().filter(|_| self.origin == Origin::ExternalKeyStore)?.name)
     }
 
     /// Whether all its materials are there that it ever encrypted with.

@@ -13,6 +13,7 @@ use rpds::HashTrieMapSync;
 
 use crate::erasures::{Erased, LostMaterial, loses_material};
 use crate::forwarded::Forwarding;
+use crate::key_stores::KeyStore;
 use crate::model::{
     Account, Alias, Authority, Cluster, Credential, DomainKey, Grant, IdentityUse, Key, KeyUse,
     Policy,
@@ -138,6 +139,9 @@ impl<'v> Transition<'v> {
                 if key.id.multi_region() {
                     self.view.regions.keys.insert_mut(key.id);
                 }
+                if let Some(stored) = &key.stored {
+                    self.view.key_stores.keys.insert_mut(stored.entry());
+                }
                 self.count_key(&key, true);
                 self.index_key(&key);
             }
@@ -190,6 +194,9 @@ impl<'v> Transition<'v> {
         self.unindex_key(key);
         if self.view.keys_by_account.remove_mut(&(key.account, key.id)) {
             self.count_key(key, false);
+        }
+        if let Some(stored) = &key.stored {
+            self.view.key_stores.keys.remove_mut(&stored.entry());
         }
         self.view.keys.remove_mut(&key.id);
         self.view.regions.keys.remove_mut(&key.id);
@@ -244,6 +251,16 @@ impl<'v> Transition<'v> {
     pub(crate) fn forget_forwarded(&mut self, forwarding: Forwarding) {
         self.changes.push(delete(rows::forwarded(forwarding.signed, &forwarding.digest)));
         self.view.forwarded.forget(forwarding);
+    }
+
+    pub(crate) fn put_key_store(&mut self, store: KeyStore) {
+        self.changes.push(put(rows::key_store(&store.id), store.record().encode_to_vec()));
+        self.view.key_stores.by_id.insert_mut(store.id.clone(), Arc::new(store));
+    }
+
+    pub(crate) fn remove_key_store(&mut self, id: &str) {
+        self.changes.push(delete(rows::key_store(id)));
+        self.view.key_stores.by_id.remove_mut(id);
     }
 
     pub(crate) fn put_use(&mut self, key_use: KeyUse) {

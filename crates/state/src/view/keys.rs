@@ -4,10 +4,11 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use keystead_crypto::digest::sha256;
-use keystead_types::{AccountId, AliasName, GrantId, KeyId, UnixMillis};
+use keystead_types::{AccountId, AliasName, GrantId, KeyId, KeyState, UnixMillis};
 use prost::Message;
 
 use crate::erasures::Erasures;
+use crate::key_stores::KeyStores;
 use crate::model::{Alias, Grant, Key, KeyUse};
 use crate::view::View;
 use crate::{proto, rows};
@@ -31,6 +32,24 @@ impl View {
     /// A key by its id.
     pub fn key(&self, id: &KeyId) -> Option<&Arc<Key>> {
         self.keys.get(id)
+    }
+
+    /// A key as a request sees it: without expired material, and `Unavailable` while its custom key store
+    /// is not connected. The record keeps the state that the key has again afterwards.
+    pub fn key_as_of(&self, id: &KeyId, time: UnixMillis) -> Option<Arc<Key>> {
+        let mut key = self.key(id)?.as_of(time);
+        let store = key.stored.as_ref().and_then(|stored| self.key_stores.get(&stored.store_id));
+        if store.is_some_and(|store| store.connection != proto::Connection::Connected)
+            && key.state != KeyState::PendingDeletion
+        {
+            Arc::make_mut(&mut key).state = KeyState::Unavailable;
+        }
+        Some(key)
+    }
+
+    /// The custom key stores.
+    pub fn key_stores(&self) -> &KeyStores {
+        &self.key_stores
     }
 
     /// The last known use of a key.

@@ -20,6 +20,7 @@ use rpds::{HashTrieMapSync, RedBlackTreeMapSync, RedBlackTreeSetSync};
 
 use crate::erasures::Erasures;
 use crate::forwarded::Forwardings;
+use crate::key_stores::KeyStores;
 use crate::model::{
     Account, Alias, Authority, Cluster, Credential, DomainKey, Grant, IdentityUse, Key, KeyUse,
     Policy, SealedRoot,
@@ -55,6 +56,7 @@ pub struct View {
     pub(crate) rotations: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
     /// When the first material of a key expires.
     pub(crate) expiries: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
+    pub(crate) key_stores: KeyStores,
     pub(crate) erasures: Erasures,
     pub(crate) forwarded: Forwardings,
     pub(crate) directory: Directory,
@@ -102,6 +104,7 @@ impl Default for View {
             deletions: RedBlackTreeSetSync::default(),
             rotations: RedBlackTreeSetSync::default(),
             expiries: RedBlackTreeSetSync::default(),
+            key_stores: KeyStores::default(),
             erasures: Erasures::default(),
             forwarded: Forwardings::default(),
             directory: Directory::default(),
@@ -218,6 +221,7 @@ impl View {
         let iam = directory.users.size() + directory.groups.size() + directory.roles.size();
         let iam = iam + directory.oidc_providers.size() + self.identity_uses.size();
         let keys = self.keys.size() + self.uses.size() + self.grants.size();
+        let keys = keys + self.key_stores.by_id.size();
         let told = self.erasures.row_count() + self.forwarded.count();
         let regions = 2 * self.regions.peers.size() + self.regions.outbox.size();
         small + others + iam + directory.policies.size() + keys + told + regions

@@ -8,6 +8,7 @@ mod iam_limits;
 mod iam_model;
 mod iam_rights;
 mod imports;
+mod key_stores;
 mod malformed;
 mod managed_keys;
 mod model;

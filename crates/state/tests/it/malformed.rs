@@ -99,6 +99,7 @@ fn create_key() -> impl Strategy<Value = Operation> {
                 lockout_check: None,
                 tags,
                 family,
+                stored: None,
             })
         },
     )

@@ -140,6 +140,7 @@ fn replica(
         tags: offer.tags.clone(),
         deletion: None,
         pending_window_days: 0,
+        stored: None,
         multi_region: Some(Box::new(MultiRegion {
             primary: from.clone(),
             replicas: Vec::new(),

@@ -133,6 +133,7 @@ pub fn symmetric_key(number: u8) -> proto::CreateKey {
         lockout_check: None,
         tags: BTreeMap::new(),
         family: Vec::new(),
+        stored: None,
     }
 }
 

@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
-
 use super::calls::Call;
 use crate::checks::Outcome;
 use crate::client::Reply;
@@ -49,8 +47,6 @@ struct Mutated {
     /// Operations whose decoder refused a body, and those that got beyond it.
     refused: BTreeSet<String>,
     accepted: BTreeSet<String>,
-    /// Operations that are not built.
-    unbuilt: BTreeSet<String>,
 }
 
 impl Counts {
@@ -60,8 +56,7 @@ impl Counts {
         if reply.status >= 500 || NOT_AUTHENTIC.contains(&code.as_str()) {
             self.failure(&code, described());
         }
-        let body = serde_json::from_slice::<Value>(&reply.body).unwrap_or_default();
-        self.json.add(operation, code, body["message"].as_str().unwrap_or_default());
+        self.json.add(operation, code);
     }
 
     /// An answer to a mutated request over gRPC.
@@ -80,7 +75,7 @@ impl Counts {
         if call.known && code == "SerializationException" && answer.message() != NOT_A_MESSAGE {
             self.grpc.count(format!("{code} (frame)"));
         } else if call.known {
-            self.grpc.add(operation, code, answer.message());
+            self.grpc.add(operation, code);
         } else {
             if code != "UnknownOperationException" {
                 self.failure(&format!("{code} for an unknown method"), described());
@@ -126,9 +121,6 @@ impl Counts {
         for (wire, mutated) in [("AWS JSON", &self.json), ("gRPC", &self.grpc)] {
             mutated.judge(wire, operations, outcome);
         }
-        outcome.require(self.json.unbuilt == self.grpc.unbuilt, || {
-            "an operation is built on one wire only".into()
-        });
     }
 
     pub(super) fn figures(&self) -> String {
@@ -138,20 +130,16 @@ impl Counts {
         format!(
             "{json} mutated before signing ({json_codes}); {grpc} mutated over gRPC \
              ({grpc_codes}); {damaged} damaged ({kinds}); {} operations reached over AWS JSON, {} \
-             over gRPC, {} not built",
+             over gRPC",
             self.json.refused.len(),
             self.grpc.refused.len(),
-            self.json.unbuilt.len(),
         )
     }
 }
 
 impl Mutated {
-    fn add(&mut self, operation: &str, code: String, message: &str) {
-        let unbuilt = format!("The operation {operation} is not supported.");
-        if code == "UnsupportedOperationException" && message == unbuilt {
-            self.unbuilt.insert(operation.to_owned());
-        } else if DECODER.contains(&code.as_str()) {
+    fn add(&mut self, operation: &str, code: String) {
+        if DECODER.contains(&code.as_str()) {
             self.refused.insert(operation.to_owned());
         } else if !BEFORE_DECODING.contains(&code.as_str())
             && !code.starts_with("HTTP")
@@ -170,11 +158,10 @@ impl Mutated {
         merge(&mut self.codes, other.codes);
         self.refused.extend(other.refused);
         self.accepted.extend(other.accepted);
-        self.unbuilt.extend(other.unbuilt);
     }
 
     fn judge(&self, wire: &str, operations: &[&str], outcome: &mut Outcome) {
-        for name in operations.iter().filter(|name| !self.unbuilt.contains(**name)) {
+        for name in operations {
             outcome.require(self.refused.contains(*name), || {
                 format!("no body over {wire} reached the decoder of {name} and was refused there")
             });
@@ -249,10 +236,5 @@ mod tests {
         let mut outcome = Outcome::default();
         Counts::default().judge(&["Encrypt"], &mut outcome);
         assert_eq!(outcome.violations.len(), 4, "{:?}", outcome.violations);
-        let mut counts = Counts::default();
-        counts.grpc.unbuilt.insert("Encrypt".into());
-        let mut outcome = Outcome::default();
-        counts.judge(&[], &mut outcome);
-        assert_eq!(outcome.violations, ["an operation is built on one wire only"]);
     }
 }

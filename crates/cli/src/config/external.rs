@@ -1,0 +1,169 @@
+//! What custom key stores and attested recipients need: `[[xks_proxy]]`, `[[hsm]]` and `[attestation]`.
+
+use std::collections::HashSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use http::uri::Authority;
+use keystead_hsm::Token;
+use keystead_net::client::PooledClient;
+use keystead_net::roots;
+use keystead_nitro::Roots;
+use keystead_server::key_stores::{Accounts, Backends, Hsm, Proxy};
+use keystead_types::Region;
+use rustls::RootCertStore;
+use rustls::pki_types::ServerName;
+use toml::Table;
+
+use super::read::{Key, Reader, duration, from_environment, from_home, texts};
+use super::settings::{KEYS, LISTS};
+
+const SECTIONS: [&str; 3] = ["xks_proxy", "hsm", "attestation"];
+const PROXY_TIMEOUT: Duration = Duration::from_millis(250);
+const HSM_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The settings as they are written. Only a node reads the files that they name.
+#[derive(Debug, Clone, PartialEq)]
+pub struct External {
+    proxies: Vec<Table>,
+    hsms: Vec<Table>,
+    attestation: Option<PathBuf>,
+}
+
+impl External {
+    pub(super) fn read(read: &Reader) -> Result<Self> {
+        Ok(Self {
+            proxies: read.list("xks_proxy").cloned().collect(),
+            hsms: read.list("hsm").cloned().collect(),
+            attestation: read.path("attestation", "ca_file")?,
+        })
+    }
+
+    /// Reads variables, and a file that has no other settings than these.
+    pub fn load(path: Option<&Path>) -> Result<Self> {
+        let own = |keys: &[Key]| -> Vec<Key> {
+            keys.iter().filter(|(section, ..)| SECTIONS.contains(section)).copied().collect()
+        };
+        let text = path.map(std::fs::read_to_string).transpose()?.unwrap_or_default();
+        Self::read(&Reader::new(&text, &own(KEYS), &own(LISTS), from_environment)?)
+    }
+
+    /// The proxies and HSMs for the key stores of a Region.
+    pub fn backends(&self, region: &Region) -> Result<Backends> {
+        let proxies = self.proxies.iter().map(|table| proxy(&Entry("xks_proxy", table), region));
+        let proxies: Vec<_> = proxies.collect::<Result<_>>()?;
+        let hsms: Vec<_> =
+            self.hsms.iter().map(|table| hsm(&Entry("hsm", table))).collect::<Result<_>>()?;
+        once("xks_proxy.endpoint", proxies.iter().map(|proxy| &proxy.host))?;
+        once("xks_proxy.vpc_endpoint_service", proxies.iter().flat_map(|one| &one.vpc_service))?;
+        once("hsm.cluster_id", hsms.iter().map(|hsm| &hsm.cluster_id))?;
+        Ok(Backends { proxies, hsms })
+    }
+
+    /// The CAs of attestation documents.
+    pub fn attestation(&self) -> Result<Option<Arc<Roots>>> {
+        let Some(path) = &self.attestation else { return Ok(None) };
+        Ok(Some(Arc::new(Roots(authorities("attestation.ca_file", path)?.roots))))
+    }
+}
+
+fn proxy(entry: &Entry<'_>, region: &Region) -> Result<Proxy> {
+    let endpoint = entry.required("endpoint")?.to_ascii_lowercase();
+    let host = endpoint.trim_end_matches('/').strip_prefix("https://").unwrap_or_default();
+    // The value is not shown: it may contain a password.
+    let name = ServerName::try_from(host.to_owned()).ok().context(
+        "xks_proxy.endpoint must be https:// and a host name; a port goes into xks_proxy.address",
+    )?;
+    let address = entry.text("address")?.unwrap_or(host).parse().ok();
+    let is_whole = |address: &Authority| {
+        let text = address.as_str();
+        !text.contains('@') && (address.port().is_some() || text == address.host())
+    };
+    let trusted = match entry.path("ca_file")? {
+        Some(path) => authorities("xks_proxy.ca_file", &path)?,
+        None => roots::of_system(),
+    };
+    Ok(Proxy {
+        host: host.to_owned(),
+        address: address.filter(is_whole).context("xks_proxy.address must be HOST:PORT")?,
+        vpc_service: entry.text("vpc_endpoint_service")?.map(str::to_owned),
+        client: PooledClient::new(roots::trusting(trusted)?, Some(name)),
+        region: region.clone(),
+        timeout: entry.timeout(PROXY_TIMEOUT)?,
+        accounts: entry.accounts()?,
+    })
+}
+
+fn hsm(entry: &Entry<'_>) -> Result<Hsm> {
+    let cluster_id = entry.required("cluster_id")?;
+    let name = cluster_id.strip_prefix("cluster-").unwrap_or_default();
+    let allowed = |letter: char| letter.is_ascii_alphabetic() || ('2'..='7').contains(&letter);
+    ensure!(
+        (11..=16).contains(&name.len()) && name.chars().all(allowed),
+        "hsm.cluster_id = {cluster_id:?} must be cluster- and 11 to 16 letters or digits from 2 to 7"
+    );
+    let trust_anchor = entry.path("trust_anchor_file")?.map(|path| {
+        std::fs::read_to_string(&path)
+            .with_context(|| format!("read hsm.trust_anchor_file {}", path.display()))
+    });
+    let module = from_home(entry.required("module")?)?;
+    Ok(Hsm {
+        cluster_id: cluster_id.to_owned(),
+        token: Token { module, label: entry.required("token")?.to_owned() },
+        trust_anchor: trust_anchor.transpose()?,
+        timeout: entry.timeout(HSM_TIMEOUT)?,
+        accounts: entry.accounts()?,
+    })
+}
+
+fn authorities(setting: &str, path: &Path) -> Result<RootCertStore> {
+    let failed = || format!("{setting}: cannot read PEM certificates from {}", path.display());
+    roots::of_file(path).with_context(failed)
+}
+
+fn once<'a>(setting: &str, values: impl Iterator<Item = &'a String>) -> Result<()> {
+    let mut seen = HashSet::new();
+    for value in values {
+        ensure!(seen.insert(value), "{setting}: {value} is set twice");
+    }
+    Ok(())
+}
+
+/// A table, with the name of its list.
+struct Entry<'a>(&'static str, &'a Table);
+
+impl Entry<'_> {
+    fn text(&self, name: &str) -> Result<Option<&str>> {
+        let Some(value) = self.1.get(name) else { return Ok(None) };
+        let text = value.as_str().with_context(|| format!("{}.{name} must be a text", self.0))?;
+        Ok(Some(text.trim()))
+    }
+
+    fn required(&self, name: &str) -> Result<&str> {
+        self.text(name)?.with_context(|| format!("{}.{name} is missing", self.0))
+    }
+
+    fn path(&self, name: &str) -> Result<Option<PathBuf>> {
+        self.text(name)?.map(from_home).transpose()
+    }
+
+    fn timeout(&self, default: Duration) -> Result<Duration> {
+        let name = format!("{}.timeout", self.0);
+        let timeout = self.text("timeout")?.map_or(Ok(default), duration).context(name.clone())?;
+        ensure!((10..=5000).contains(&timeout.as_millis()), "{name} must be between 10ms and 5s");
+        Ok(timeout)
+    }
+
+    fn accounts(&self) -> Result<Accounts> {
+        let name = format!("{}.accounts", self.0);
+        let missing = || format!("{name} is missing: list account ids, or write \"*\" for all");
+        let ids = texts(self.1.get("accounts").with_context(missing)?, &name)?;
+        if ids == ["*"] {
+            return Ok(Accounts::All);
+        }
+        let ids = ids.iter().map(|id| id.parse().with_context(|| format!("{name}: {id:?}")));
+        ids.collect::<Result<_>>().map(Accounts::Only)
+    }
+}

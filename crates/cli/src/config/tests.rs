@@ -1,0 +1,168 @@
+use keystead_server::KeySource;
+
+use super::*;
+
+const MINIMAL: &str = r#"
+        region = "eu-central-1"
+        data_dir = "/var/lib/keystead"
+        [seal]
+        path = "/etc/keystead/seal.key"
+        [audit]
+        path = "/var/log/keystead/audit.json"
+    "#;
+
+fn parse(text: &str) -> Result<Config> {
+    Config::parse(text, |_| None)
+}
+
+#[test]
+fn a_minimal_file_listens_on_loopback() {
+    let config = parse(MINIMAL).unwrap();
+    assert!(config.clients.ip().is_loopback());
+    assert_eq!(config.shutdown_grace, Duration::from_secs(10));
+}
+
+#[test]
+fn plain_http_off_loopback_is_refused_unless_said_in_as_many_words() {
+    let open = format!("{MINIMAL}\n[listen]\nclients = \"0.0.0.0:9470\"");
+    let error = format!("{:#}", parse(&open).unwrap_err());
+    assert!(error.contains("listen.allow_plain_http = true"), "{error}");
+    assert!(parse(&format!("{open}\nallow_plain_http = true")).is_ok());
+    let tls = format!("{open}\n[tls]\ncertificate = \"c\"\nkey = \"k\"");
+    assert!(parse(&tls).unwrap().tls.is_some());
+}
+
+#[test]
+fn unknown_keys_are_answered_with_the_nearest_name() {
+    let error = parse(&format!("{MINIMAL}\n[tls]\ncertifcate = \"c\"")).unwrap_err();
+    assert!(format!("{error:#}").contains("\"tls.certificate\""), "{error:#}");
+}
+
+#[test]
+fn variables_overlay_the_file() {
+    let variable = |name: &str| (name == "KEYSTEAD_STORAGE_MIN_FREE").then(|| "5GiB".into());
+    let config = Config::parse(MINIMAL, variable).unwrap();
+    assert_eq!(config.min_free, Some(5 << 30));
+}
+
+#[test]
+fn a_member_says_where_it_is_and_where_others_are() {
+    let text = format!(
+        "{MINIMAL}\n[cluster]\nseeds = [\"a:1\", \"b:2\"]\njoin_secret = \"s\"\nexpect = 3"
+    );
+    let config = parse(&text).unwrap();
+    assert_eq!(config.cluster.seeds, ["a:1", "b:2"]);
+    assert_eq!(config.cluster.expect, Some(3));
+    let variable = |name: &str| (name == "KEYSTEAD_CLUSTER_SEEDS").then(|| "c:3, d:4".into());
+    assert_eq!(Config::parse(&text, variable).unwrap().cluster.seeds, ["c:3", "d:4"]);
+    assert!(parse(&format!("{MINIMAL}\n[cluster]\nexpect = 3")).is_err());
+}
+
+#[test]
+fn client_authorities_are_lists_and_need_tls() {
+    let authority = "[[client_ca]]\nfile = \"a.pem\"\naccounts = [\"111122223333\"]";
+    assert!(parse(&format!("{MINIMAL}\n{authority}")).is_err());
+    let tls = "[tls]\ncertificate = \"c\"\nkey = \"k\"";
+    let config = parse(&format!("{MINIMAL}\n{tls}\n{authority}")).unwrap();
+    assert_eq!(config.client_authorities[0].accounts[0].to_string(), "111122223333");
+    let misspelt = authority.replace("accounts", "acounts");
+    let error = parse(&format!("{MINIMAL}\n{tls}\n{misspelt}")).unwrap_err();
+    assert!(format!("{error:#}").contains("client_ca.accounts"), "{error:#}");
+}
+
+#[test]
+fn operators_elsewhere_need_an_authority_and_a_certificate() {
+    let refused = |text: &str| format!("{:#}", parse(text).unwrap_err());
+    assert_eq!(parse(MINIMAL).unwrap().admin, None);
+    let open = format!("{MINIMAL}\n[admin]\nlisten = \"0.0.0.0:9473\"");
+    assert!(refused(&open).contains("admin.listen requires admin.client_ca"));
+    let trusting = format!("{open}\nclient_ca = \"ops.pem\"");
+    assert!(refused(&trusting).contains("set admin.certificate and admin.key, or [tls]"));
+    assert!(refused(&format!("{trusting}\nkey = \"k\"")).contains("or neither"));
+    assert!(refused(&trusting.replace("listen =", "liston =")).contains("\"admin.listen\""));
+    let closed = format!("{MINIMAL}\n[admin]\nclient_ca = \"ops.pem\"");
+    assert!(refused(&closed).contains("admin.listen"));
+
+    let own = format!("{trusting}\ncertificate = \"c\"\nkey = \"k\"");
+    let tls = "[tls]\ncertificate = \"tc\"\nkey = \"tk\"";
+    let pair = |text: &str| parse(text).unwrap().admin.unwrap().tls;
+    assert_eq!(pair(&own), ("c".into(), "k".into()));
+    assert_eq!(pair(&format!("{own}\n{tls}")), ("c".into(), "k".into()));
+    assert_eq!(pair(&format!("{trusting}\n{tls}")), ("tc".into(), "tk".into()));
+
+    let variable = |name: &str| (name == "KEYSTEAD_ADMIN_LISTEN").then(|| "[::1]:1".into());
+    let text = format!("{closed}\n{tls}");
+    let admin = Config::parse(&text, variable).unwrap().admin.unwrap();
+    assert_eq!(admin.listen.port(), 1);
+}
+
+#[test]
+fn another_kms_keeps_a_seal_by_a_key_and_not_by_an_alias() {
+    let seal = |key: &str| {
+        parse(&MINIMAL.replace("[seal]", &format!("[seal]\nkms_key = {key:?}\nkms_region = \"r\"")))
+    };
+    assert!(seal("1234abcd-12ab-34cd-56ef-1234567890ab").is_ok());
+    for alias in ["alias/seal", "arn:aws:kms:r:111122223333:alias/seal"] {
+        let error = format!("{:#}", seal(alias).unwrap_err());
+        assert!(error.contains("is an alias"), "{error}");
+    }
+}
+
+#[test]
+fn uses_of_keys_are_told_neither_all_the_time_nor_never() {
+    let interval = |text: &str| {
+        parse(&format!("{MINIMAL}\n[keys]\nuse_interval = \"{text}\"")).map(|c| c.use_interval)
+    };
+    assert_eq!(parse(MINIMAL).unwrap().use_interval, Duration::from_secs(60));
+    assert_eq!(interval("1s").unwrap(), Duration::from_secs(1));
+    for odd in ["999ms", "0s", "25h"] {
+        assert!(interval(odd).is_err(), "{odd}");
+    }
+}
+
+#[test]
+fn lost_material_is_erased_within_an_hour_unless_said_otherwise() {
+    let within = |text: &str| {
+        parse(&format!("{MINIMAL}\n[keys]\nerase_within = \"{text}\"")).map(|c| c.erase_within)
+    };
+    assert_eq!(parse(MINIMAL).unwrap().erase_within, Duration::from_secs(3600));
+    assert_eq!(within("4s").unwrap(), Duration::from_secs(4));
+    for odd in ["3s", "25h"] {
+        assert!(within(odd).is_err(), "{odd}");
+    }
+}
+
+#[test]
+fn issuers_say_where_their_keys_are() {
+    let issuers = |text: &str| parse(&format!("{MINIMAL}\n{text}")).map(|c| c.issuers);
+    let one = "[[oidc.issuer]]\nurl = \"https://idp.example.com/a\"";
+    let found = issuers(&format!("{one}\n[[oidc.issuer]]\nurl = \"https://b\"")).unwrap();
+    assert_eq!(
+        found.iter().map(|i| i.issuer.as_str()).collect::<Vec<_>>(),
+        ["idp.example.com/a", "b"]
+    );
+    assert!(found.iter().all(|i| i.keys == KeySource::Discovery && i.ca_file.is_none()));
+    let file = issuers(&format!("{one}\njwks_file = \"keys.json\"")).unwrap();
+    assert_eq!(file[0].keys, KeySource::File("keys.json".into()));
+    let url = issuers(&format!("{one}\njwks_url = \"https://c/keys\"\nca_file = \"ca\""));
+    assert_eq!(url.unwrap()[0].keys, KeySource::Url("https://c/keys".into()));
+    for (odd, says) in [
+        (format!("{one}\n{one}"), "twice"),
+        (format!("{one}\njwks_file = \"a\"\njwks_url = \"https://b\""), "jwks_file or"),
+        ("[[oidc.issuer]]\njwks_file = \"a\"".to_owned(), "oidc.issuer.url is missing"),
+        ("[[oidc.issuer]]\nurl = \"http://a\"".to_owned(), "oidc.issuer.url"),
+        (format!("{one}\njwks_fil = \"a\""), "\"oidc.issuer.jwks_file\""),
+        ("[oidc.issuer]\nurl = \"https://a\"".to_owned(), "[[oidc.issuer]]"),
+    ] {
+        let error = format!("{:#}", issuers(&odd).unwrap_err());
+        assert!(error.contains(says), "{error}");
+    }
+}
+
+#[test]
+fn reads_are_strict_unless_told_otherwise() {
+    assert_eq!(parse(MINIMAL).unwrap().reads, Reads::Strict);
+    let bounded = format!("{MINIMAL}\n[reads]\nmode = \"bounded\"\nbound = \"50ms\"");
+    assert_eq!(parse(&bounded).unwrap().reads, Reads::Bounded(Duration::from_millis(50)));
+    assert!(parse(&format!("{MINIMAL}\n[reads]\nmode = \"stale\"")).is_err());
+}

@@ -1,0 +1,91 @@
+//! CMS EnvelopedData (RFC 5652) for an attested recipient: RSAES-OAEP with SHA-256, and AES-256-CBC.
+//!
+//! AWS's enclave SDK reads only the mix of definite and indefinite lengths that AWS KMS writes. Libraries
+//! for CMS write DER, so the few elements are written here.
+
+use aws_lc_rs::cipher::{AES_256, PaddedBlockEncryptingKey, UnboundCipherKey};
+use keystead_types::{EncryptionAlgorithm, KeySpec};
+use zeroize::Zeroizing;
+
+use crate::digest::sha256;
+use crate::error::{CryptoError, OperationError};
+use crate::public::PublicKey;
+use crate::random;
+
+const OCTETS: u8 = 0x04;
+const SEQUENCE: u8 = 0x30;
+const SET: u8 = 0x31;
+const KEY_IDENTIFIER: u8 = 0x80;
+const CONTEXT_0: u8 = 0xA0;
+const CONTEXT_1: u8 = 0xA1;
+
+const VERSION_2: &[u8] = b"\x02\x01\x02";
+const NULL: &[u8] = b"\x05\x00";
+const ID_DATA: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01";
+const ID_ENVELOPED_DATA: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x03";
+const ID_RSAES_OAEP: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x07";
+const ID_MGF1: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x08";
+const ID_SHA256: &[u8] = b"\x06\x09\x60\x86\x48\x01\x65\x03\x04\x02\x01";
+const ID_AES256_CBC: &[u8] = b"\x06\x09\x60\x86\x48\x01\x65\x03\x04\x01\x2a";
+
+/// The public key of a recipient.
+pub struct RecipientKey(PublicKey);
+
+impl RecipientKey {
+    /// Reads a `SubjectPublicKeyInfo`; `None` unless it is RSA with 2048, 3072 or 4096 bits.
+    pub fn parse(der: &[u8]) -> Option<Self> {
+        let specs = [KeySpec::Rsa2048, KeySpec::Rsa3072, KeySpec::Rsa4096];
+        specs.into_iter().find_map(|spec| PublicKey::parse(spec, der).ok()).map(Self)
+    }
+
+    /// Encrypts a secret for the recipient.
+    ///
+    /// # Errors
+    /// The library failed.
+    pub fn envelop(&self, secret: &[u8]) -> Result<Vec<u8>, OperationError> {
+        let key = Zeroizing::new(random::bytes::<32>()?);
+        let recipients = definite(SET, &[&self.recipient_info(&*key)?]);
+        let enveloped = indefinite(SEQUENCE, &[VERSION_2, &recipients, &content(&*key, secret)?]);
+        Ok(indefinite(SEQUENCE, &[ID_ENVELOPED_DATA, &indefinite(CONTEXT_0, &[&enveloped])]))
+    }
+
+    fn recipient_info(&self, key: &[u8]) -> Result<Vec<u8>, OperationError> {
+        let hash = definite(SEQUENCE, &[ID_SHA256, NULL]);
+        let mask = definite(CONTEXT_1, &[&definite(SEQUENCE, &[ID_MGF1, &hash])]);
+        let parameters = definite(SEQUENCE, &[&definite(CONTEXT_0, &[&hash]), &mask]);
+        let algorithm = definite(SEQUENCE, &[ID_RSAES_OAEP, &parameters]);
+        let id = definite(KEY_IDENTIFIER, &[&sha256(self.0.der())]);
+        let wrapped = self.0.encrypt(EncryptionAlgorithm::RsaesOaepSha256, key)?;
+        Ok(definite(SEQUENCE, &[VERSION_2, &id, &algorithm, &definite(OCTETS, &[&wrapped])]))
+    }
+}
+
+/// `EncryptedContentInfo`.
+fn content(key: &[u8], secret: &[u8]) -> Result<Vec<u8>, CryptoError> {
+    let mut text = Zeroizing::new(secret.to_vec());
+    let context = UnboundCipherKey::new(&AES_256, key)
+        .and_then(PaddedBlockEncryptingKey::cbc_pkcs7)
+        .and_then(|key| key.encrypt(&mut *text))
+        .or(Err(CryptoError::Library))?;
+    let iv: &[u8] = (&context).try_into().or(Err(CryptoError::Library))?;
+    let algorithm = definite(SEQUENCE, &[ID_AES256_CBC, &definite(OCTETS, &[iv])]);
+    let encrypted = indefinite(CONTEXT_0, &[&definite(OCTETS, &[&text])]);
+    Ok(indefinite(SEQUENCE, &[ID_DATA, &algorithm, &encrypted]))
+}
+
+fn definite(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+    let contents = parts.concat();
+    let length = contents.len().to_be_bytes();
+    let mut element = vec![tag];
+    match length.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<_>>()[..] {
+        [] => element.push(0),
+        [short @ 0..0x80] => element.push(short),
+        ref long => element.extend([&[0x80 | long.len() as u8], long].concat()),
+    }
+    element.extend(contents);
+    element
+}
+
+fn indefinite(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+    [&[tag, 0x80], &parts.concat()[..], &[0, 0]].concat()
+}

@@ -1,0 +1,39 @@
+//! Plain AES-256-GCM, where a protocol prescribes it. Keystead's own formats also commit to the key.
+
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+
+use crate::error::{CryptoError, OpenError};
+use crate::random;
+
+/// Bytes of a tag.
+pub const TAG_LEN: usize = 16;
+
+/// Encrypts in place. Returns the random IV and the tag.
+///
+/// # Errors
+/// The key does not have 32 bytes, or the library failed.
+pub fn encrypt(key: &[u8], aad: &[u8], text: &mut [u8]) -> Result<(Vec<u8>, Vec<u8>), CryptoError> {
+    let key = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).or(Err(CryptoError::Library))?);
+    let iv = random::bytes::<NONCE_LEN>()?;
+    let tag = key.seal_in_place_separate_tag(Nonce::from(&iv), Aad::from(aad), text);
+    Ok((iv.to_vec(), tag.or(Err(CryptoError::Library))?.as_ref().to_vec()))
+}
+
+/// Decrypts what [`encrypt`] made.
+///
+/// # Errors
+/// [`OpenError`], whatever is wrong.
+pub fn decrypt(
+    key: &[u8],
+    aad: &[u8],
+    iv: &[u8],
+    ciphertext: &[u8],
+    tag: &[u8; TAG_LEN],
+) -> Result<Vec<u8>, OpenError> {
+    let key = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).or(Err(OpenError))?);
+    let iv = Nonce::try_assume_unique_for_key(iv).or(Err(OpenError))?;
+    let mut text = [ciphertext, tag].concat();
+    key.open_in_place(iv, Aad::from(aad), &mut text).or(Err(OpenError))?;
+    text.truncate(ciphertext.len());
+    Ok(text)
+}

@@ -1,0 +1,17 @@
+//! PKCS#11 tokens, such as HSMs: the key of a seal, and the keys of a custom key store.
+
+#![forbid(unsafe_code)]
+
+mod error;
+mod pool;
+mod protocol;
+mod seal_key;
+mod token;
+mod worker;
+
+pub use error::Pkcs11Error;
+pub use pool::{Logins, Pool, WORKER_COMMAND};
+pub use protocol::{Failure, Request, Token};
+pub use seal_key::Pkcs11Key;
+pub use token::IV_LEN;
+pub use worker::serve;

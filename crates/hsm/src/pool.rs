@@ -1,0 +1,148 @@
+//! The workers of one key store.
+//!
+//! They are processes, not threads. A call into a module cannot be cancelled, a module that crashes takes
+//! its process along, and all sessions of a process share one login: a second PIN would not be checked.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::UnixStream;
+use tokio::process::{Child, Command};
+use tokio::sync::{Mutex, Semaphore, oneshot};
+use tokio::time::timeout;
+
+use crate::protocol::{Failure, Opening, Request, Response, Token, line};
+
+/// The command of this program that calls [`serve`](crate::serve).
+pub const WORKER_COMMAND: &str = "hsm-worker";
+const WORKERS: usize = 4;
+/// While a token fails, a worker is replaced at most once in this time.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// To load a module and log in may take so many times as long as a call.
+const START_FACTOR: u32 = 4;
+
+/// The last failed start with one PIN. Locked during a start, so that a wrong PIN is tried once.
+#[derive(Clone, Default)]
+pub struct Logins(Arc<Mutex<Option<(Instant, Failure)>>>);
+
+/// Sessions with one token. They start when they are needed, and end when this is dropped.
+pub struct Pool {
+    opening: Arc<Opening>,
+    limit: Duration,
+    logins: Logins,
+    places: Semaphore,
+    idle: Arc<Mutex<Vec<Worker>>>,
+}
+
+impl Pool {
+    /// A request waits up to `limit` for a free session, and as long again for the token.
+    pub fn new(token: Token, pin: Option<String>, logins: Logins, limit: Duration) -> Self {
+        let opening = Arc::new(Opening { token, pin });
+        Self { opening, limit, logins, places: Semaphore::new(WORKERS), idle: Arc::default() }
+    }
+
+    /// Sends a request to the token.
+    ///
+    /// # Errors
+    /// See [`Failure`].
+    pub async fn call(&self, request: &Request) -> Result<Vec<u8>, Failure> {
+        let _place = timeout(self.limit, self.places.acquire()).await.or(Err(Failure::TimedOut))?;
+        let limit = match request {
+            // These are the first calls with new settings.
+            Request::Check | Request::Find { .. } => self.limit * START_FACTOR,
+            _ => self.limit,
+        };
+        timeout(limit, self.ask(request)).await.unwrap_or(Err(Failure::TimedOut))
+    }
+
+    async fn ask(&self, request: &Request) -> Response {
+        let mut idle = self.idle.lock().await.pop();
+        let first = match &mut idle {
+            Some(worker) => worker.ask(request).await.ok(),
+            None => None,
+        };
+        // Modules have many ways to say that a session died. After any error, a new session decides.
+        let (kept, response) = match idle.zip(first) {
+            Some((worker, response)) if response.is_ok() || worker.started.elapsed() < PAUSE => {
+                (Some(worker), response)
+            }
+            doubted => match self.start().await {
+                Ok(mut worker) => {
+                    let response = worker.ask(request).await.map_err(|error| broken(&error))?;
+                    (Some(worker), response)
+                }
+                // The former session may still work for other keys.
+                Err(failure) => (doubted.map(|(worker, _)| worker), Err(failure)),
+            },
+        };
+        self.idle.lock().await.extend(kept);
+        response
+    }
+
+    async fn start(&self) -> Result<Worker, Failure> {
+        let mut failed = self.logins.0.clone().lock_owned().await;
+        if let Some((at, failure)) = &*failed
+            && (*failure == Failure::WrongPin || at.elapsed() < PAUSE)
+        {
+            return Err(failure.clone());
+        }
+        let (opening, idle, limit) = (self.opening.clone(), self.idle.clone(), self.limit);
+        let (done, started) = oneshot::channel();
+        // A login goes on when its request times out: the token counts a wrong PIN either way.
+        tokio::spawn(async move {
+            let started = match timeout(limit * START_FACTOR, Worker::start(&opening)).await {
+                Ok(started) => started.unwrap_or_else(|error| Err(broken(&error))),
+                Err(_) => Err(Failure::TimedOut),
+            };
+            *failed = started.as_ref().err().map(|failure| (Instant::now(), failure.clone()));
+            if let Err(Ok(late)) = done.send(started) {
+                let mut idle = idle.lock().await;
+                idle.push(late);
+                idle.truncate(WORKERS);
+            }
+        });
+        started.await.unwrap_or(Err(Failure::TimedOut))
+    }
+}
+
+fn broken(error: &io::Error) -> Failure {
+    Failure::Other(format!("the process with the PKCS#11 module ended or did not start: {error}"))
+}
+
+struct Worker {
+    socket: BufReader<UnixStream>,
+    started: Instant,
+    /// Killed when it is dropped.
+    _process: Child,
+}
+
+impl Worker {
+    async fn start(opening: &Opening) -> io::Result<Result<Self, Failure>> {
+        let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
+        ours.set_nonblocking(true)?;
+        // The file of the program may have been replaced by an upgrade.
+        let process = Command::new("/proc/self/exe")
+            .arg0("keystead")
+            .arg(WORKER_COMMAND)
+            .stdin(OwnedFd::from(theirs))
+            .stdout(Stdio::null())
+            .kill_on_drop(true)
+            .spawn()?;
+        let socket = BufReader::new(UnixStream::from_std(ours)?);
+        let mut worker = Self { socket, started: Instant::now(), _process: process };
+        Ok(worker.ask(opening).await?.map(|_| worker))
+    }
+
+    async fn ask(&mut self, request: &impl Serialize) -> io::Result<Response> {
+        self.socket.write_all(&line(request)?).await?;
+        let mut response = Vec::new();
+        self.socket.read_until(b'\n', &mut response).await?;
+        Ok(serde_json::from_slice(&response)?)
+    }
+}

@@ -1,0 +1,95 @@
+//! What a node and a worker say to each other: one line of JSON each way. Both are the same program.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::Pkcs11Error;
+
+/// Where a token is.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Token {
+    /// The library that came with it.
+    pub module: PathBuf,
+    /// Its label.
+    pub label: String,
+}
+
+/// The first line to a worker. Without a PIN, the worker does not log in.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Opening {
+    pub(crate) token: Token,
+    pub(crate) pin: Option<String>,
+}
+
+/// What a token is asked for; `key` is a label. Each request may be repeated.
+#[derive(Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names of the fields say it")]
+pub enum Request {
+    /// Succeeds if the session works.
+    Check,
+    /// Succeeds if the key exists.
+    Find { key: String },
+    /// Creates the key unless it exists.
+    Generate { key: String },
+    /// Destroys the key if it exists.
+    Destroy { key: String },
+    /// Returns IV, ciphertext and tag of AES-GCM.
+    Encrypt { key: String, plaintext: Vec<u8>, aad: Vec<u8> },
+    /// Takes what `Encrypt` returned.
+    Decrypt { key: String, encrypted: Vec<u8>, aad: Vec<u8> },
+    /// Returns random bytes.
+    Random { count: u32 },
+}
+
+pub(crate) type Response = Result<Vec<u8>, Failure>;
+
+/// Why a request failed. Callers of the API read the messages; the details are for the operator.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages say it")]
+pub enum Failure {
+    #[error("The HSM is not present.")]
+    Absent(String),
+    #[error("The HSM rejects the key store's password.")]
+    WrongPin,
+    #[error("The HSM's user is locked, or one more wrong password would lock it.")]
+    Locked(String),
+    #[error("The HSM does not have the key material of this key.")]
+    NoKey,
+    #[error("The HSM did not answer in time.")]
+    TimedOut,
+    #[error("The HSM reported an error; the node's log has it.")]
+    Other(String),
+}
+
+impl Failure {
+    /// What the module reported.
+    pub fn detail(&self) -> Option<&str> {
+        match self {
+            Self::Absent(detail) | Self::Locked(detail) | Self::Other(detail) => Some(detail),
+            Self::WrongPin | Self::NoKey | Self::TimedOut => None,
+        }
+    }
+}
+
+impl From<Pkcs11Error> for Failure {
+    fn from(error: Pkcs11Error) -> Self {
+        match error {
+            Pkcs11Error::NoToken { .. } => Self::Absent(error.to_string()),
+            Pkcs11Error::LastTry(_) | Pkcs11Error::Locked(_) => Self::Locked(error.to_string()),
+            _ => Self::Other(error.to_string()),
+        }
+    }
+}
+
+impl From<cryptoki::error::Error> for Failure {
+    fn from(error: cryptoki::error::Error) -> Self {
+        Pkcs11Error::Failed(error).into()
+    }
+}
+
+pub(crate) fn line(message: &impl Serialize) -> std::io::Result<Vec<u8>> {
+    let mut line = serde_json::to_vec(message)?;
+    line.push(b'\n');
+    Ok(line)
+}

@@ -1,0 +1,195 @@
+//! Keys in a PKCS#11 token, such as an HSM. The key of a `pkcs11` seal is encrypted by one of them,
+//! and the ciphertext is of no use to who cannot ask the token.
+//!
+//! The ciphertext is public. It has 61 bytes:
+//!
+//! | offset | bytes | field |
+//! |---|---|---|
+//! | 0 | 1 | version, `0x01` |
+//! | 1 | 12 | IV |
+//! | 13 | 32 | the key of the seal under AES-256-GCM; what it is bound to is additional data |
+//! | 45 | 16 | tag |
+//!
+//! Tokens lock themselves after some wrong PINs, and a node that waits for its seal asks again and
+//! again. So a process does not try a PIN that a token has refused a second time, and the last try
+//! before the lock is left to people.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, HashSet};
+use std::hash::BuildHasher;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+use std::{fs, io};
+
+use cryptoki::context::Pkcs11;
+use cryptoki::error::Error;
+use cryptoki::object::ObjectHandle;
+use cryptoki::session::Session;
+use cryptoki::slot::Slot;
+use zeroize::Zeroizing;
+
+use crate::error::Pkcs11Error;
+use crate::token::{self, IV_LEN, KEY_LEN, TAG_LEN, decrypt, is_refusal, refuse_weak};
+
+const VERSION: u8 = 1;
+
+/// The modules in use. Whoever works with a token holds the lock, and a token that does not answer
+/// holds up the others: not every module can be used by several threads, and all sessions of a
+/// process share one login.
+static MODULES: Mutex<BTreeMap<PathBuf, Module>> = Mutex::new(BTreeMap::new());
+
+/// A key in a PKCS#11 token.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Pkcs11Key {
+    /// The library that came with the token.
+    pub module: PathBuf,
+    /// The label of the token.
+    pub token: String,
+    /// The label of an AES-256 key in it.
+    pub key: String,
+    /// A file with the PIN of the token's user; white space around it does not count.
+    pub pin_file: PathBuf,
+}
+
+impl Pkcs11Key {
+    /// Makes the key if the token has none of this label. Only one node should do so.
+    ///
+    /// # Errors
+    /// See [`Pkcs11Error`].
+    pub fn ensure_key(&self) -> Result<(), Pkcs11Error> {
+        self.with_session(Pkcs11::open_rw_session, |session| {
+            if let Some(key) = self.find_key(session)? {
+                return refuse_weak(session, key, &self.key);
+            }
+            token::generate_key(session, &self.key)?;
+            Ok(())
+        })
+    }
+
+    /// Encrypts the key of a seal in the token. Only with the same `binding` can it be decrypted.
+    ///
+    /// # Errors
+    /// See [`Pkcs11Error`].
+    pub fn encrypt(
+        &self,
+        plaintext: &[u8; KEY_LEN],
+        binding: &[u8],
+    ) -> Result<Vec<u8>, Pkcs11Error> {
+        self.with_session(Pkcs11::open_ro_session, |session| {
+            let key = self.find_key(session)?.ok_or_else(|| self.no_key())?;
+            refuse_weak(session, key, &self.key)?;
+            let encrypted = token::encrypt(session, &self.token, key, plaintext, binding)?;
+            Ok([&[VERSION], &encrypted[..]].concat())
+        })
+    }
+
+    /// Decrypts the key of a seal in the token.
+    ///
+    /// # Errors
+    /// See [`Pkcs11Error`].
+    pub fn decrypt(
+        &self,
+        ciphertext: &[u8],
+        binding: &[u8],
+    ) -> Result<Zeroizing<[u8; KEY_LEN]>, Pkcs11Error> {
+        let (iv, encrypted) = parse(ciphertext).ok_or(Pkcs11Error::Format)?;
+        self.with_session(Pkcs11::open_ro_session, |session| {
+            let key = self.find_key(session)?.ok_or_else(|| self.no_key())?;
+            let decrypted = decrypt(session, key, iv, encrypted, binding).map_err(|cause| {
+                if is_refusal(&cause) {
+                    Pkcs11Error::Refused { key: self.key.clone(), cause }
+                } else {
+                    cause.into()
+                }
+            })?;
+            let plaintext = decrypted.first_chunk().ok_or(Pkcs11Error::Format)?;
+            Ok(Zeroizing::new(*plaintext))
+        })
+    }
+
+    /// Does `work` with the token, logged in.
+    fn with_session<T>(
+        &self,
+        open: fn(&Pkcs11, Slot) -> Result<Session, Error>,
+        work: impl FnOnce(&Session) -> Result<T, Pkcs11Error>,
+    ) -> Result<T, Pkcs11Error> {
+        let pin = read_pin(&self.pin_file)
+            .map_err(|cause| Pkcs11Error::PinFile { path: self.pin_file.clone(), cause })?;
+        let mut modules = MODULES.lock().unwrap_or_else(PoisonError::into_inner);
+        let module = match modules.entry(self.module.clone()) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(Module::load(&self.module)?),
+        };
+        if module.has_refused(&self.token, &pin) {
+            return Err(self.wrong_pin());
+        }
+        let done = token::find_token(&module.library, &self.token).and_then(|(slot, found)| {
+            let session = open(&module.library, slot)?;
+            if !token::log_in(&session, &found, &pin)? {
+                module.remember_refused(&self.token, &pin);
+                return Err(self.wrong_pin());
+            }
+            // The end of the session, which is the only one, is also the end of the login.
+            work(&session)
+        });
+        if done.is_err() {
+            // Modules remember lost connections and tokens that were not there: the next try starts
+            // from the beginning. If even this fails, there is nothing more to do about it.
+            let _ = module.library.clone().finalize();
+        }
+        done
+    }
+
+    fn find_key(&self, session: &Session) -> Result<Option<ObjectHandle>, Pkcs11Error> {
+        token::find_key(session, &self.token, &self.key)
+    }
+
+    fn no_key(&self) -> Pkcs11Error {
+        Pkcs11Error::NoKey { token: self.token.clone(), key: self.key.clone() }
+    }
+
+    fn wrong_pin(&self) -> Pkcs11Error {
+        Pkcs11Error::WrongPin { token: self.token.clone(), pin_file: self.pin_file.clone() }
+    }
+}
+
+/// A module in this process. It stays loaded: not every one survives to be unloaded.
+struct Module {
+    library: Pkcs11,
+    /// Fingerprints of the PINs that were wrong, each with the label of its token.
+    refused: HashSet<u64>,
+}
+
+impl Module {
+    fn load(path: &Path) -> Result<Self, Pkcs11Error> {
+        Ok(Self { library: token::load(path)?, refused: HashSet::new() })
+    }
+
+    fn has_refused(&self, token: &str, pin: &[u8]) -> bool {
+        self.refused.contains(&self.fingerprint(token, pin))
+    }
+
+    fn remember_refused(&mut self, token: &str, pin: &[u8]) {
+        self.refused.insert(self.fingerprint(token, pin));
+    }
+
+    /// By the random key of the set: it tells nothing about the PIN outside of this process.
+    fn fingerprint(&self, token: &str, pin: &[u8]) -> u64 {
+        self.refused.hasher().hash_one((token, pin))
+    }
+}
+
+fn read_pin(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
+    let bytes = Zeroizing::new(fs::read(path)?);
+    let pin = bytes.trim_ascii();
+    if pin.is_empty() {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "there is no PIN in it"));
+    }
+    Ok(Zeroizing::new(pin.to_vec()))
+}
+
+fn parse(ciphertext: &[u8]) -> Option<([u8; IV_LEN], &[u8])> {
+    let (&version, rest) = ciphertext.split_first()?;
+    let (&iv, encrypted) = rest.split_first_chunk()?;
+    (version == VERSION && encrypted.len() == KEY_LEN + TAG_LEN).then_some((iv, encrypted))
+}

@@ -1,0 +1,101 @@
+//! A process that has one session with a token, and works for the node that started it.
+
+use std::collections::HashMap;
+use std::io::{self, BufRead, BufReader, Write};
+use std::os::fd::AsFd;
+use std::os::unix::net::UnixStream;
+
+use cryptoki::object::{Attribute, AttributeType, ObjectHandle};
+use cryptoki::session::Session;
+
+use crate::error::Pkcs11Error;
+use crate::protocol::{Failure, Opening, Request, Response, line};
+use crate::token;
+
+/// Answers requests until the node closes the socket that is standard input. Standard output is of no
+/// use for that: some modules print there.
+///
+/// # Errors
+/// Standard input is no socket of a node.
+pub fn serve() -> io::Result<()> {
+    let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let respond = |response: Response| (&socket).write_all(&line(&response)?);
+    let mut lines = BufReader::new(&socket).lines();
+    let Some(first) = lines.next() else { return Ok(()) };
+    let mut worker = match Worker::open(serde_json::from_str(&first?)?) {
+        Ok(worker) => worker,
+        Err(failure) => return respond(Err(failure)),
+    };
+    respond(Ok(Vec::new()))?;
+    lines.try_for_each(|request| respond(worker.answer(serde_json::from_str(&request?)?)))
+}
+
+struct Worker {
+    token: String,
+    session: Session,
+    /// By label: a search takes longer with each key in the token.
+    handles: HashMap<String, ObjectHandle>,
+}
+
+impl Worker {
+    fn open(Opening { token, pin }: Opening) -> Result<Self, Failure> {
+        let library = token::load(&token.module)?;
+        let (slot, found) = token::find_token(&library, &token.label)?;
+        let session = library.open_rw_session(slot)?;
+        if let Some(pin) = pin
+            && !token::log_in(&session, &found, pin.as_bytes())?
+        {
+            return Err(Failure::WrongPin);
+        }
+        Ok(Self { token: token.label, session, handles: HashMap::new() })
+    }
+
+    fn answer(&mut self, request: Request) -> Response {
+        match request {
+            Request::Check => {
+                self.session.get_session_info()?;
+            }
+            Request::Find { key } => {
+                self.find(&key)?.ok_or(Failure::NoKey)?;
+            }
+            Request::Generate { key } => {
+                let handle = match self.find(&key)? {
+                    Some(handle) => handle,
+                    None => token::generate_key(&self.session, &key)?,
+                };
+                token::refuse_weak(&self.session, handle, &key)?;
+            }
+            Request::Destroy { key } => {
+                if let Some(handle) = self.find(&key)? {
+                    self.handles.remove(&key);
+                    self.session.destroy_object(handle)?;
+                }
+            }
+            Request::Encrypt { key, plaintext, aad } => {
+                let handle = self.find(&key)?.ok_or(Failure::NoKey)?;
+                return Ok(token::encrypt(&self.session, &self.token, handle, &plaintext, &aad)?);
+            }
+            Request::Decrypt { key, encrypted, aad } => {
+                let handle = self.find(&key)?.ok_or(Failure::NoKey)?;
+                let (iv, rest) = encrypted.split_first_chunk().ok_or(Pkcs11Error::Format)?;
+                return Ok(token::decrypt(&self.session, handle, *iv, rest, &aad)?.to_vec());
+            }
+            Request::Random { count } => return Ok(self.session.generate_random_vec(count)?),
+        }
+        Ok(Vec::new())
+    }
+
+    fn find(&mut self, key: &str) -> Result<Option<ObjectHandle>, Pkcs11Error> {
+        // A token may give the handle of a destroyed key to another one.
+        let has_label = |handle: &ObjectHandle| {
+            let label = self.session.get_attributes(*handle, &[AttributeType::Label]);
+            label.is_ok_and(|label| label == [Attribute::Label(key.into())])
+        };
+        if let Some(handle) = self.handles.get(key).copied().filter(has_label) {
+            return Ok(Some(handle));
+        }
+        let found = token::find_key(&self.session, &self.token, key)?;
+        self.handles.extend(found.map(|handle| (key.to_owned(), handle)));
+        Ok(found)
+    }
+}

@@ -1,0 +1,98 @@
+//! CreateCustomKeyStore: a new store, not connected yet.
+
+use keystead_access::pipeline::Failure;
+use keystead_access::resolve::Target;
+use keystead_api::{Error, kms, messages};
+use keystead_region::audit::Parameters;
+use keystead_state::proto::{self, Connection, outcome};
+use keystead_state::{Backend, KeyStore};
+
+use super::{Operation, key_store_settings as settings};
+use crate::call::Call;
+use crate::propose;
+
+pub struct CreateCustomKeyStore;
+
+impl Operation for CreateCustomKeyStore {
+    type Input = kms::CreateCustomKeyStoreRequest;
+    type Output = kms::CreateCustomKeyStoreResponse;
+
+    const NAME: &'static str = "CreateCustomKeyStore";
+    const READ_ONLY: bool = false;
+
+    fn targets(_: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
+        Ok(vec![Target::account("kms:CreateCustomKeyStore")])
+    }
+
+    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+        let changes = as_changes(input);
+        let empty = KeyStore {
+            id: format!("cks-{:.17}", hex::encode(call.region.entropy()?)),
+            account: call.account(),
+            created: call.now(),
+            name: String::new(),
+            sealed_secret: Vec::new(),
+            backend: empty_backend(input, &changes)?,
+            connection: Connection::Disconnected,
+            error_code: String::new(),
+            revision: 0,
+        };
+        let store = settings::changed(call, empty, &changes)?;
+        settings::verify(call, &store).await?;
+        let (account, settings) = (store.account.number(), Some(store.settings()));
+        let result =
+            propose::result(call, proto::CreateKeyStore { id: store.id, account, settings })
+                .await?;
+        Ok(Self::again(call, input, &result).ok_or_else(messages::internal)?)
+    }
+
+    fn again(_: &Call<'_>, _: &Self::Input, first: &outcome::Result) -> Option<Self::Output> {
+        let outcome::Result::KeyStoreCreated(created) = first else { return None };
+        Some(Self::Output { custom_key_store_id: Some(created.id.clone()) })
+    }
+
+    fn record(input: &Self::Input) -> Parameters {
+        let kind = input.custom_key_store_type.map(|_| input.custom_key_store_type().as_text());
+        let named = Parameters::new()
+            .text("customKeyStoreName", &input.custom_key_store_name)
+            .name("customKeyStoreType", kind.unwrap_or("AWS_CLOUDHSM"));
+        settings::record(named, &as_changes(input))
+    }
+
+    fn record_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
+        Parameters::new().text("customKeyStoreId", &output.custom_key_store_id)
+    }
+}
+
+/// Checks that the request has all members of its type of store.
+fn empty_backend(
+    input: &kms::CreateCustomKeyStoreRequest,
+    changes: &kms::UpdateCustomKeyStoreRequest,
+) -> Result<Backend, Error> {
+    let anchor = [("TrustAnchorCertificate", input.trust_anchor_certificate.is_some())];
+    if input.custom_key_store_type() == kms::CustomKeyStoreType::ExternalKeyStore {
+        settings::require("an external key store", &settings::proxy_members(changes))?;
+        settings::refuse("an external key store", &anchor)?;
+        return Ok(Backend::Proxy(proto::ProxyBackend::default()));
+    }
+    settings::require("an AWS_CLOUDHSM key store", &settings::hsm_members(changes))?;
+    settings::require("an AWS_CLOUDHSM key store", &anchor)?;
+    let trust_anchor = input.trust_anchor_certificate().to_owned();
+    Ok(Backend::Hsm(proto::HsmBackend { cluster_id: String::new(), trust_anchor }))
+}
+
+fn as_changes(input: &kms::CreateCustomKeyStoreRequest) -> kms::UpdateCustomKeyStoreRequest {
+    let input = input.clone();
+    kms::UpdateCustomKeyStoreRequest {
+        custom_key_store_id: None,
+        new_custom_key_store_name: input.custom_key_store_name,
+        key_store_password: input.key_store_password,
+        cloud_hsm_cluster_id: input.cloud_hsm_cluster_id,
+        xks_proxy_uri_endpoint: input.xks_proxy_uri_endpoint,
+        xks_proxy_uri_path: input.xks_proxy_uri_path,
+        xks_proxy_vpc_endpoint_service_name: input.xks_proxy_vpc_endpoint_service_name,
+        xks_proxy_vpc_endpoint_service_owner: input.xks_proxy_vpc_endpoint_service_owner,
+        xks_proxy_authentication_credential: input.xks_proxy_authentication_credential,
+        xks_proxy_connectivity: input.xks_proxy_connectivity,
+    }
+}

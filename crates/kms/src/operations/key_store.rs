@@ -1,0 +1,65 @@
+//! What the operations on custom key stores have in common.
+
+use std::sync::Arc;
+
+use keystead_api::{Error, ErrorCode};
+use keystead_region::key_stores::{Fault, Link, RequestMetadata};
+use keystead_state::KeyStore;
+use keystead_state::proto::{self, Connection};
+
+use crate::call::Call;
+
+/// A store of the caller's account.
+pub(super) fn own<'c>(call: &'c Call<'_>, id: &str) -> Result<&'c KeyStore, Error> {
+    let store = call.view.key_stores().get(id).filter(|store| store.account == call.account());
+    Ok(store.ok_or_else(|| not_found(id))?)
+}
+
+pub(super) fn not_found(name: &str) -> Error {
+    let text = format!("There is no custom key store {name}.");
+    Error::new(ErrorCode::CustomKeyStoreNotFoundException, text)
+}
+
+pub(super) fn invalid(text: impl Into<String>) -> Error {
+    Error::new(ErrorCode::ValidationException, text.into())
+}
+
+/// Refuses a store that is in none of these states.
+pub(super) fn require(store: &KeyStore, allowed: &[Connection]) -> Result<(), Error> {
+    if allowed.contains(&store.connection) {
+        return Ok(());
+    }
+    let allowed: Vec<_> = allowed.iter().copied().map(state_name).collect();
+    let (id, state, allowed) = (&store.id, state_name(store.connection), allowed.join(" or "));
+    let text = format!("The custom key store {id} is {state}; this request needs {allowed}.");
+    Err(Error::new(ErrorCode::CustomKeyStoreInvalidStateException, text))
+}
+
+/// AWS's name of a connection state.
+pub(super) fn state_name(connection: Connection) -> &'static str {
+    connection.as_str_name().trim_start_matches("CONNECTION_")
+}
+
+/// The command that moves a store to another connection state.
+pub(super) fn set_connection(store: &KeyStore, connection: Connection) -> proto::SetConnection {
+    let (id, revision) = (store.id.clone(), store.revision);
+    proto::SetConnection { id, revision, connection: connection.into(), error_code: String::new() }
+}
+
+/// This node's link to a store of any account.
+pub(super) fn link(call: &Call<'_>, id: &str) -> Result<Arc<Link>, Fault> {
+    let store = call.view.key_stores().get(id).ok_or(Fault::Internal)?;
+    call.region.key_stores.to(store, call.region.keyring())
+}
+
+/// What a proxy is told about the request.
+pub(super) fn cause(call: &Call<'_>) -> RequestMetadata {
+    let principal = &call.caller.principal;
+    RequestMetadata {
+        aws_principal_arn: Some(principal.role_arn().unwrap_or_else(|| principal.to_string())),
+        kms_key_arn: None,
+        kms_operation: call.operation.to_owned(),
+        kms_request_id: call.request_id().to_string(),
+        kms_via_service: call.caller.via().map(|via| via.service.via(call.region.name())),
+    }
+}

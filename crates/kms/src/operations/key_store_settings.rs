@@ -1,0 +1,139 @@
+//! The settings of a custom key store. To create a store is to update an empty one.
+
+use keystead_api::kms::{UpdateCustomKeyStoreRequest as Changes, XksProxyConnectivityType};
+use keystead_api::{Error, ErrorCode};
+use keystead_region::audit::Parameters;
+use keystead_region::key_stores::{Fault, seal_secret};
+use keystead_state::proto::ProxyBackend;
+use keystead_state::{Backend, KeyStore};
+
+use super::key_store::{self, invalid};
+use crate::call::Call;
+
+/// The most characters of endpoint and path together.
+const MAX_URI: usize = 128;
+
+/// The store after the changes.
+pub(super) fn changed(
+    call: &Call<'_>,
+    mut store: KeyStore,
+    changes: &Changes,
+) -> Result<KeyStore, Error> {
+    set(&mut store.name, changes.new_custom_key_store_name.as_ref());
+    let credential = changes.xks_proxy_authentication_credential.as_ref();
+    let secret = match &mut store.backend {
+        Backend::Hsm(hsm) => {
+            refuse("an AWS_CLOUDHSM key store", &proxy_members(changes))?;
+            refuse("an AWS_CLOUDHSM key store", &service_members(changes))?;
+            set(&mut hsm.cluster_id, changes.cloud_hsm_cluster_id.as_ref());
+            changes.key_store_password.as_deref()
+        }
+        Backend::Proxy(proxy) => {
+            refuse("an external key store", &hsm_members(changes))?;
+            set(&mut proxy.access_key_id, credential.and_then(|new| new.access_key_id.as_ref()));
+            change_address(proxy, changes)?;
+            credential.map(|new| new.raw_secret_access_key())
+        }
+    };
+    if let Some(secret) = secret {
+        store.sealed_secret = seal_secret(call.region.keyring(), &store.id, secret)?;
+    }
+    Ok(store)
+}
+
+fn change_address(proxy: &mut ProxyBackend, changes: &Changes) -> Result<(), Error> {
+    set(&mut proxy.endpoint, changes.xks_proxy_uri_endpoint.as_ref());
+    set(&mut proxy.path, changes.xks_proxy_uri_path.as_ref());
+    if proxy.endpoint.len() + proxy.path.len() > MAX_URI {
+        return Err(invalid("The endpoint and the path have more than 128 characters together."));
+    }
+    let is_public = match changes.xks_proxy_connectivity() {
+        XksProxyConnectivityType::Unspecified => proxy.vpc_service.is_empty(),
+        stated => stated == XksProxyConnectivityType::PublicEndpoint,
+    };
+    if is_public {
+        (proxy.vpc_service, proxy.vpc_service_owner) = Default::default();
+        return refuse("a PUBLIC_ENDPOINT", &service_members(changes));
+    }
+    set(&mut proxy.vpc_service, changes.xks_proxy_vpc_endpoint_service_name.as_ref());
+    set(&mut proxy.vpc_service_owner, changes.xks_proxy_vpc_endpoint_service_owner.as_ref());
+    let name = ("XksProxyVpcEndpointServiceName", !proxy.vpc_service.is_empty());
+    require("a VPC_ENDPOINT_SERVICE", &[name])
+}
+
+fn set(setting: &mut String, given: Option<&String>) {
+    if let Some(given) = given {
+        setting.clone_from(given);
+    }
+}
+
+/// A member's name, and whether the request has it.
+type Member = (&'static str, bool);
+
+pub(super) fn hsm_members(changes: &Changes) -> [Member; 2] {
+    [
+        ("CloudHsmClusterId", changes.cloud_hsm_cluster_id.is_some()),
+        ("KeyStorePassword", changes.key_store_password.is_some()),
+    ]
+}
+
+pub(super) fn proxy_members(changes: &Changes) -> [Member; 4] {
+    [
+        ("XksProxyConnectivity", changes.xks_proxy_connectivity.is_some()),
+        ("XksProxyUriEndpoint", changes.xks_proxy_uri_endpoint.is_some()),
+        ("XksProxyUriPath", changes.xks_proxy_uri_path.is_some()),
+        ("XksProxyAuthenticationCredential", changes.xks_proxy_authentication_credential.is_some()),
+    ]
+}
+
+fn service_members(changes: &Changes) -> [Member; 2] {
+    [
+        ("XksProxyVpcEndpointServiceName", changes.xks_proxy_vpc_endpoint_service_name.is_some()),
+        ("XksProxyVpcEndpointServiceOwner", changes.xks_proxy_vpc_endpoint_service_owner.is_some()),
+    ]
+}
+
+pub(super) fn refuse(kind: &str, members: &[Member]) -> Result<(), Error> {
+    let given = members.iter().find(|(_, given)| *given);
+    given.map_or(Ok(()), |(name, _)| Err(invalid(format!("{name} is not valid for {kind}."))))
+}
+
+pub(super) fn require(kind: &str, members: &[Member]) -> Result<(), Error> {
+    let missing = members.iter().find(|(_, given)| !given);
+    missing.map_or(Ok(()), |(name, _)| Err(invalid(format!("{name} is required for {kind}."))))
+}
+
+/// Tries new settings on the proxy or the HSM. As in AWS, a password is not tried before the store connects.
+pub(super) async fn verify(call: &Call<'_>, store: &KeyStore) -> Result<(), Error> {
+    let links = &call.region.key_stores;
+    let _trial = links.begin_trial(store.account).map_err(Fault::in_settings)?;
+    let link = links.trial(store, call.region.keyring()).map_err(Fault::in_settings)?;
+    let Backend::Hsm(backend) = &store.backend else {
+        return link.check(key_store::cause(call)).await.map_err(Fault::in_settings);
+    };
+    let hsm = links.backends.hsm(store.account, backend).map_err(Fault::in_settings)?;
+    let stores = call.view.key_stores();
+    let before = stores.get(&store.id);
+    if before.is_none() && !hsm.accepts(&backend.trust_anchor) {
+        let text = "TrustAnchorCertificate is not the trust anchor of this HSM.";
+        return Err(Error::new(ErrorCode::IncorrectTrustAnchorException, text));
+    }
+    let moves = before.is_some_and(|before| before.backend != store.backend);
+    match stores.any_key(&store.id).filter(|_| moves) {
+        // Only a copy of the former token will do, and only a login shows that.
+        Some(key) => link.find_key(key).await.map_err(Fault::in_settings),
+        None => hsm.check_present(&store.id).await.map_err(Fault::in_settings),
+    }
+}
+
+/// Adds the settings to an audit record, without password and credential.
+pub(super) fn record(parameters: Parameters, changes: &Changes) -> Parameters {
+    let connectivity = changes.xks_proxy_connectivity.map(|_| changes.xks_proxy_connectivity());
+    parameters
+        .text("clusterId", &changes.cloud_hsm_cluster_id)
+        .name("xksProxyConnectivity", connectivity.map_or("", |stated| stated.as_text()))
+        .text("xksProxyUriEndpoint", &changes.xks_proxy_uri_endpoint)
+        .text("xksProxyUriPath", &changes.xks_proxy_uri_path)
+        .text("xksProxyVpcEndpointServiceName", &changes.xks_proxy_vpc_endpoint_service_name)
+        .text("xksProxyVpcEndpointServiceOwner", &changes.xks_proxy_vpc_endpoint_service_owner)
+}

@@ -1,0 +1,112 @@
+//! Keys in custom key stores. Each has material here and a second key in its store, and needs both.
+
+use keystead_api::{Error, ErrorCode, kms, messages};
+use keystead_crypto::context::CanonicalContext;
+use keystead_crypto::double::Layers;
+use keystead_crypto::material::KeyMaterial;
+use keystead_region::key_stores::{Fault, RequestMetadata, label};
+use keystead_state::proto::{Connection, StoredKey};
+use keystead_state::{Backend, Key};
+use keystead_types::{KeyId, KeySpec, MaterialId, Origin};
+use zeroize::Zeroizing;
+
+use super::key_store::{self, invalid};
+use crate::call::Call;
+
+/// Refuses such a key, for the operations that do not take one.
+pub(super) fn refuse(call: &Call<'_>) -> Result<(), Error> {
+    let key = call.key(0)?;
+    match key.stored {
+        Some(_) => Err(messages::origin_not_valid(call.key_arn(key), key.origin)),
+        None => Ok(()),
+    }
+}
+
+/// Checks the members of CreateKey that are about custom key stores.
+pub(super) fn check_new(
+    call: &Call<'_>,
+    input: &kms::CreateKeyRequest,
+    origin: Origin,
+    spec: KeySpec,
+) -> Result<(), Error> {
+    let is_stored = matches!(origin, Origin::AwsCloudHsm | Origin::ExternalKeyStore);
+    if is_stored != input.custom_key_store_id.is_some() {
+        return Err(invalid(
+            "CustomKeyStoreId and the Origin AWS_CLOUDHSM or EXTERNAL_KEY_STORE need each other.",
+        ));
+    }
+    if (origin == Origin::ExternalKeyStore) != input.xks_key_id.is_some() {
+        return Err(invalid("XksKeyId and the Origin EXTERNAL_KEY_STORE need each other."));
+    }
+    if input.xks_key_id.as_deref().is_some_and(|id| !keystead_xks::is_key_id(id)) {
+        return Err(invalid("This XksKeyId cannot be a part of a URI."));
+    }
+    let Some(id) = &input.custom_key_store_id else { return Ok(()) };
+    if spec != KeySpec::SymmetricDefault || input.multi_region() {
+        let text = "A custom key store has only single-Region keys of spec SYMMETRIC_DEFAULT.";
+        return Err(Error::new(ErrorCode::UnsupportedOperationException, text));
+    }
+    let store = key_store::own(call, id)?;
+    if matches!(store.backend, Backend::Hsm(_)) != (origin == Origin::AwsCloudHsm) {
+        return Err(invalid(format!("The custom key store {id} is not of type {origin}.")));
+    }
+    key_store::require(store, &[Connection::Connected])
+}
+
+/// Checks the external key of a new key, or creates its key in the HSM.
+pub(super) async fn prepare(
+    call: &Call<'_>,
+    input: &kms::CreateKeyRequest,
+    id: KeyId,
+) -> Result<Option<StoredKey>, Error> {
+    let Some(store_id) = input.custom_key_store_id.clone() else { return Ok(None) };
+    let name = input.xks_key_id.clone().unwrap_or_else(|| label(&call.view, &store_id, id));
+    let link = key_store::link(call, &store_id).map_err(Fault::in_store)?;
+    link.prepare_key(&name, key_store::cause(call)).await.map_err(Fault::in_store)?;
+    Ok(Some(StoredKey { store_id, name }))
+}
+
+/// Undoes [`prepare`], as far as the store lets it.
+pub(super) async fn release(call: &Call<'_>, stored: &StoredKey) {
+    if let Ok(link) = key_store::link(call, &stored.store_id) {
+        // The link logs a failure. What stays in the HSM has never encrypted anything.
+        let _ = link.release_key(&stored.name).await;
+    }
+}
+
+pub(super) async fn encrypt(
+    call: &Call<'_>,
+    key: &Key,
+    (material_id, material): (&MaterialId, &KeyMaterial),
+    context: &CanonicalContext,
+    plaintext: &[u8],
+) -> Result<Vec<u8>, Error> {
+    let stored = key.stored.as_deref().ok_or_else(messages::internal)?;
+    let (layers, inner) = Layers::encrypt(material, &key.id, material_id, context, plaintext)
+        .map_err(|_| messages::internal())?;
+    let _step = call.request.trace.step("key store");
+    let link = key_store::link(call, &stored.store_id).map_err(Fault::in_use)?;
+    let outer = link.encrypt(&stored.name, inner, &layers.aad(), cause(call, key)).await;
+    layers.finish(&outer.map_err(Fault::in_use)?).map_err(|_| messages::internal())
+}
+
+pub(super) async fn decrypt(
+    call: &Call<'_>,
+    key: &Key,
+    material: &KeyMaterial,
+    context: &CanonicalContext,
+    ciphertext: &[u8],
+) -> Result<Zeroizing<Vec<u8>>, Error> {
+    let stored = key.stored.as_deref().ok_or_else(messages::internal)?;
+    let (layers, outer) = Layers::verify(material, ciphertext, context)
+        .map_err(|_| Error::bare(ErrorCode::InvalidCiphertextException))?;
+    let _step = call.request.trace.step("key store");
+    let link = key_store::link(call, &stored.store_id).map_err(Fault::in_use)?;
+    let inner = link.decrypt(&stored.name, outer, &layers.aad(), cause(call, key)).await;
+    let plaintext = layers.decrypt(&inner.map_err(Fault::in_use)?);
+    plaintext.map_err(|_| Fault::InvalidResponse("it is not what was encrypted").in_use())
+}
+
+fn cause(call: &Call<'_>, key: &Key) -> RequestMetadata {
+    RequestMetadata { kms_key_arn: Some(call.key_arn(key).to_string()), ..key_store::cause(call) }
+}

@@ -1,0 +1,64 @@
+//! UpdateCustomKeyStore: changes the name, the credential or the address of a store.
+
+use keystead_access::pipeline::Failure;
+use keystead_access::resolve::Target;
+use keystead_api::{Error, kms};
+use keystead_region::audit::Parameters;
+use keystead_state::proto::Connection::{Connected, Disconnected};
+use keystead_state::proto::{self, outcome};
+use keystead_state::{Backend, KeyStore};
+
+use super::{Operation, key_store, key_store_settings};
+use crate::call::Call;
+use crate::propose;
+
+pub struct UpdateCustomKeyStore;
+
+impl Operation for UpdateCustomKeyStore {
+    type Input = kms::UpdateCustomKeyStoreRequest;
+    type Output = kms::UpdateCustomKeyStoreResponse;
+
+    const NAME: &'static str = "UpdateCustomKeyStore";
+    const READ_ONLY: bool = false;
+
+    fn targets(_: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
+        Ok(vec![Target::account("kms:UpdateCustomKeyStore")])
+    }
+
+    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+        let store = key_store::own(call, input.custom_key_store_id())?;
+        let new = key_store_settings::changed(call, store.clone(), input)?;
+        let reconnects =
+            (&new.backend, &new.sealed_secret) != (&store.backend, &store.sealed_secret);
+        match reconnects && !is_same_proxy(store, &new) {
+            true => key_store::require(store, &[Disconnected])?,
+            false => key_store::require(store, &[Disconnected, Connected])?,
+        }
+        if reconnects {
+            key_store_settings::verify(call, &new).await?;
+        }
+        propose::done(call, proto::UpdateKeyStore { settings: Some(new.settings()), id: new.id })
+            .await?;
+        Ok(Self::Output::default())
+    }
+
+    fn again(_: &Call<'_>, _: &Self::Input, first: &outcome::Result) -> Option<Self::Output> {
+        matches!(first, outcome::Result::Done(_)).then(Self::Output::default)
+    }
+
+    fn record(input: &Self::Input) -> Parameters {
+        let named = Parameters::new()
+            .text("customKeyStoreId", &input.custom_key_store_id)
+            .text("newCustomKeyStoreName", &input.new_custom_key_store_name);
+        key_store_settings::record(named, input)
+    }
+}
+
+/// Whether they differ at most in path and credential, which may change while the store is connected.
+fn is_same_proxy(old: &KeyStore, new: &KeyStore) -> bool {
+    let (Backend::Proxy(old), Backend::Proxy(new)) = (&old.backend, &new.backend) else {
+        return false;
+    };
+    (&old.endpoint, &old.vpc_service, &old.vpc_service_owner)
+        == (&new.endpoint, &new.vpc_service, &new.vpc_service_owner)
+}

@@ -1,0 +1,63 @@
+//! Attested recipients: a request with an attestation document gets its secret encrypted for the key in
+//! that document, and never in the clear.
+
+use std::collections::BTreeMap;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use keystead_api::{Error, ErrorCode, kms, messages};
+use keystead_nitro::Attested;
+use keystead_region::region::RegionServer;
+use keystead_types::{AccountId, UnixMillis};
+
+use crate::call::Call;
+
+/// Verifies the document of a request.
+pub(crate) async fn verify(
+    region: &RegionServer,
+    account: AccountId,
+    recipient: &kms::RecipientInfo,
+    now: UnixMillis,
+) -> Result<Attested, Error> {
+    let Some(roots) = region.attestation.clone() else {
+        let text =
+            "Recipient needs the setting attestation.ca_file, which this node does not have.";
+        return Err(Error::new(ErrorCode::UnsupportedOperationException, text));
+    };
+    let Some(document) = recipient.attestation_document.clone() else {
+        return Err(messages::required_member("recipient.attestationDocument"));
+    };
+    // Five signatures on P-384 take milliseconds.
+    let verified = region.private_keys.run(account, move || roots.verify(&document, now)).await?;
+    verified.map_err(|why| {
+        let text = format!("The attestation document is not valid: {why}.");
+        Error::new(ErrorCode::ValidationException, text)
+    })
+}
+
+/// A secret for a response: either the plaintext, or `CiphertextForRecipient`.
+pub(crate) fn deliver(
+    call: &Call<'_>,
+    secret: &[u8],
+) -> Result<(Option<Bytes>, Option<Bytes>), Error> {
+    let Some(recipient) = call.recipient else {
+        return Ok((Some(Bytes::copy_from_slice(secret)), None));
+    };
+    let enveloped = recipient.key.envelop(secret).map_err(|_| messages::internal())?;
+    Ok((None, Some(enveloped.into())))
+}
+
+/// The members that CloudTrail records of a recipient.
+pub(crate) fn audited(recipient: &Attested) -> BTreeMap<String, String> {
+    let pcrs = recipient.pcrs.iter().filter_map(|(index, value)| {
+        let name = match (recipient.is_tpm, index) {
+            (false, 0) => "EnclaveImageDigest".to_owned(),
+            (false, 1..=4 | 8) => format!("EnclavePCR{index}"),
+            (true, 4 | 7..=9 | 16 | 23) => format!("NitroTPMPCR{index}"),
+            _ => return None,
+        };
+        Some((format!("attestationDocument{name}"), STANDARD.encode(value)))
+    });
+    pcrs.chain([("attestationDocumentModuleId".to_owned(), recipient.module_id.clone())]).collect()
+}

@@ -1,0 +1,110 @@
+//! The leader's work on custom key stores: it completes connections, and destroys the HSM keys of deleted
+//! KMS keys. Each store has a task of its own, so that a slow one delays nothing else.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use keystead_region::key_stores::{Fault, RequestMetadata, label};
+use keystead_region::region::RegionServer;
+use keystead_state::proto::{self, Connection, command};
+use keystead_state::{Backend, KeyStore};
+use keystead_types::RequestId;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+
+const INTERVAL: Duration = Duration::from_millis(200);
+/// After a key could not be destroyed.
+const AFTER_FAILURE: Duration = Duration::from_secs(20);
+/// Between tries of a command, and between looks for deleted keys.
+const PAUSE: Duration = Duration::from_secs(2);
+
+/// Ends its task when it is dropped.
+struct Task(JoinHandle<()>);
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// Runs for ever.
+pub async fn run(server: Arc<RegionServer>) {
+    // By the revision of their store, which is a log index and so belongs to one store.
+    let mut tasks = HashMap::new();
+    loop {
+        sleep(INTERVAL).await;
+        let (view, leads) = (server.view(), server.node().leads());
+        server.key_stores.close_outdated(&view);
+        let mut former = std::mem::take(&mut tasks);
+        for store in view.key_stores().all().filter(|_| leads) {
+            let start = || Task(tokio::spawn(look_after(server.clone(), store.clone())));
+            tasks.insert(store.revision, former.remove(&store.revision).unwrap_or_else(start));
+        }
+    }
+}
+
+async fn look_after(server: Arc<RegionServer>, store: Arc<KeyStore>) {
+    let (connection, error_code) = match store.connection {
+        Connection::Connecting => match connect(&server, &store).await {
+            Ok(()) => (Connection::Connected, ""),
+            Err(fault) => (Connection::Failed, fault.connection_error().as_text()),
+        },
+        Connection::Disconnecting => (Connection::Disconnected, ""),
+        Connection::Connected if matches!(store.backend, Backend::Hsm(_)) => {
+            return destroy_deleted_keys(&server, &store).await;
+        }
+        _ => return,
+    };
+    let operation = command::Operation::SetConnection(proto::SetConnection {
+        id: store.id.clone(),
+        revision: store.revision,
+        connection: connection.into(),
+        error_code: error_code.into(),
+    });
+    while server.propose_system(operation.clone()).await.is_err() {
+        sleep(PAUSE).await;
+    }
+}
+
+async fn connect(server: &RegionServer, store: &KeyStore) -> Result<(), Fault> {
+    let id = RequestId::from_random(server.entropy().or(Err(Fault::Internal))?);
+    let cause = RequestMetadata {
+        kms_operation: "ConnectCustomKeyStore".into(),
+        kms_request_id: id.to_string(),
+        ..RequestMetadata::default()
+    };
+    let link = server.key_stores.trial(store, server.keyring());
+    link.inspect_err(|fault| fault.log(&store.id))?.check(cause).await
+}
+
+/// Destroys only what the state knows as deleted. A key that it merely does not know may be newer than the
+/// backup from which the cluster was restored.
+async fn destroy_deleted_keys(server: &RegionServer, store: &KeyStore) {
+    let (mut seen, mut pending) = (0, VecDeque::new());
+    loop {
+        let view = server.view();
+        let deleted = view
+            .erasures()
+            .after(seen)
+            .filter(|lost| lost.account == store.account && lost.at >= store.created)
+            .filter(|lost| view.key(&lost.key).is_none());
+        pending.extend(deleted.map(|lost| label(&view, &store.id, lost.key)));
+        seen = view.erasures().latest();
+        // An old View would keep erased material in memory.
+        drop(view);
+        while let Some(key) = pending.pop_front() {
+            if destroy(server, store, &key).await.is_err() {
+                // One that cannot be destroyed must not hold up the others.
+                pending.push_back(key);
+                sleep(AFTER_FAILURE).await;
+                break;
+            }
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+async fn destroy(server: &RegionServer, store: &KeyStore, key: &str) -> Result<(), Fault> {
+    server.key_stores.to(store, server.keyring())?.release_key(key).await
+}

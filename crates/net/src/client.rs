@@ -1,0 +1,87 @@
+//! An HTTP/1.1 client that keeps its connections. It follows no redirects and uses no proxy.
+
+use std::error::Error;
+use std::io;
+use std::time::Duration;
+
+use http::Request;
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
+use hyper::body::Bytes;
+use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::{self, Client};
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
+
+use crate::cause::first_cause;
+
+/// Shorter than balancers and firewalls keep idle connections.
+const IDLE: Duration = Duration::from_secs(30);
+
+/// Why there is no response.
+#[derive(Debug, thiserror::Error)]
+pub enum SendError {
+    #[error("{0}")]
+    Unreachable(String),
+    #[error("TLS: {0}")]
+    Tls(String),
+    #[error("the response is too long, or is not HTTP")]
+    Malformed,
+}
+
+#[derive(Clone)]
+pub struct PooledClient(Client<HttpsConnector<HttpConnector>, Full<Bytes>>);
+
+impl PooledClient {
+    /// With a `name`, certificates must have that one instead of the host of the URL.
+    pub fn new(tls: ClientConfig, name: Option<ServerName<'static>>) -> Self {
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        let mut connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();
+        if let Some(name) = name {
+            connector = connector.with_server_name_resolver(FixedServerNameResolver::new(name));
+        }
+        let mut builder = Client::builder(TokioExecutor::new());
+        builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE);
+        Self(builder.build(connector.enable_http1().wrap_connector(tcp)))
+    }
+
+    /// Returns the status and a body of at most `limit` bytes. The request must be safe to repeat: it is
+    /// sent once more if its connection breaks, because the server may just have closed that as idle.
+    pub async fn send(
+        &self,
+        request: Request<Full<Bytes>>,
+        limit: usize,
+    ) -> Result<(u16, Bytes), SendError> {
+        let response = match self.0.request(request.clone()).await {
+            Err(error) if !error.is_connect() => self.0.request(request).await,
+            first => first,
+        };
+        let (head, body) = response.map_err(|error| classify(&error))?.into_parts();
+        match Limited::new(body, limit).collect().await {
+            Ok(body) => Ok((head.status.as_u16(), body.to_bytes())),
+            Err(error) if error.is::<LengthLimitError>() => Err(SendError::Malformed),
+            Err(error) => Err(SendError::Unreachable(error.to_string())),
+        }
+    }
+}
+
+fn classify(error: &legacy::Error) -> SendError {
+    let mut next = error.source();
+    while let Some(cause) = next {
+        if cause.is::<rustls::Error>() {
+            return SendError::Tls(cause.to_string());
+        }
+        if cause.downcast_ref().is_some_and(hyper::Error::is_parse) {
+            return SendError::Malformed;
+        }
+        // The source of an I/O error skips the error that it wraps.
+        next = match cause.downcast_ref().and_then(io::Error::get_ref) {
+            Some(wrapped) => Some(wrapped),
+            None => cause.source(),
+        };
+    }
+    SendError::Unreachable(first_cause(error).unwrap_or_else(|| error.to_string()))
+}

@@ -1,0 +1,125 @@
+//! Verifies the attestation documents of AWS Nitro Enclaves and NitroTPM. No I/O, no clock.
+
+#![forbid(unsafe_code)]
+
+mod document;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use document::Document;
+use keystead_crypto::cms::RecipientKey;
+use keystead_crypto::jose::{JwsAlgorithm, JwsKey};
+use keystead_crypto::public::PublicKey;
+use keystead_types::{KeySpec, UnixMillis, lower_hex};
+use rustls_pki_types::{CertificateDer, TrustAnchor, UnixTime};
+use webpki::{EndEntityCert, KeyUsage};
+
+/// How far the time of a document may be from the verifier's, in milliseconds.
+const FRESH_MS: u64 = 5 * 60 * 1000;
+/// Bytes of a coordinate on P-384.
+const COORDINATE: usize = 48;
+
+/// The CAs whose documents are believed.
+#[derive(Debug)]
+pub struct Roots(pub Vec<TrustAnchor<'static>>);
+
+/// Why a document is rejected.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages say it")]
+pub enum Rejection {
+    #[error("it is malformed ({0})")]
+    Malformed(String),
+    #[error("one of its certificates has expired or is not valid yet")]
+    Expired,
+    #[error("its certificates do not lead to a CA in attestation.ca_file")]
+    Untrusted,
+    #[error("its signature is wrong")]
+    Signature,
+    #[error("its timestamp is more than five minutes from the current time")]
+    Stale,
+    #[error("its public_key is missing, or is not an RSA key of 2048, 3072 or 4096 bits in DER")]
+    PublicKey,
+}
+
+/// What a verified document says.
+pub struct Attested {
+    /// The module that issued it.
+    pub module_id: String,
+    /// Whether that is a NitroTPM, not an enclave.
+    pub is_tpm: bool,
+    /// The measurements, by index.
+    pub pcrs: BTreeMap<u8, Vec<u8>>,
+    /// The same as condition keys and their values.
+    pub conditions: Vec<(String, String)>,
+    /// The key for the reply.
+    pub key: RecipientKey,
+}
+
+impl Roots {
+    /// Checks the form, the certificates, the signature and the age of a document.
+    ///
+    /// # Errors
+    /// The first check that failed.
+    pub fn verify(&self, bytes: &[u8], now: UnixMillis) -> Result<Attested, Rejection> {
+        let document =
+            Document::parse(bytes).map_err(|error| Rejection::Malformed(error.to_string()))?;
+        let signer = self.signer(&document, now).map_err(|error| match error {
+            webpki::Error::CertExpired { .. } | webpki::Error::CertNotValidYet { .. } => {
+                Rejection::Expired
+            }
+            _ => Rejection::Untrusted,
+        })?;
+        let signed =
+            |key: JwsKey| key.verifies(JwsAlgorithm::Es384, &document.signed, document.signature);
+        if !p384(&signer).is_some_and(signed) {
+            return Err(Rejection::Signature);
+        }
+        if document.timestamp.abs_diff(now.0) > FRESH_MS {
+            return Err(Rejection::Stale);
+        }
+        Ok(Attested {
+            key: RecipientKey::parse(document.public_key).ok_or(Rejection::PublicKey)?,
+            conditions: conditions(&document),
+            module_id: document.module_id.to_owned(),
+            is_tpm: document.is_tpm,
+            pcrs: document.pcrs,
+        })
+    }
+
+    /// The public key of the document's certificate, if that is valid.
+    fn signer(&self, document: &Document<'_>, now: UnixMillis) -> Result<Vec<u8>, webpki::Error> {
+        let certificate = CertificateDer::from(document.certificate);
+        let certificate = EndEntityCert::try_from(&certificate)?;
+        let bundle: Vec<_> = document.cabundle.iter().copied().map(CertificateDer::from).collect();
+        let algorithms = [webpki::aws_lc_rs::ECDSA_P384_SHA384];
+        let now = UnixTime::since_unix_epoch(Duration::from_millis(now.0));
+        // Nitro's certificates name no purpose. One for TLS or for code must not sign documents.
+        let any_purpose = KeyUsage::required_if_present(&[0x55, 0x1D, 0x25, 0x00]);
+        certificate.verify_for_usage(
+            &algorithms,
+            &self.0,
+            &bundle,
+            now,
+            any_purpose,
+            None,
+            None,
+        )?;
+        Ok(certificate.subject_public_key_info().to_vec())
+    }
+}
+
+fn p384(der: &[u8]) -> Option<JwsKey> {
+    PublicKey::parse(KeySpec::EccNistP384, der).ok()?;
+    let (x, y) = der.last_chunk::<{ 2 * COORDINATE }>()?.split_at(COORDINATE);
+    JwsKey::ec("P-384", x, y)
+}
+
+fn conditions(document: &Document<'_>) -> Vec<(String, String)> {
+    let prefix = if document.is_tpm { "NitroTPMPCR" } else { "PCR" };
+    let image = document.pcrs.get(&0).filter(|_| !document.is_tpm);
+    let pcrs = document.pcrs.iter().map(|(index, value)| (format!("{prefix}{index}"), value));
+    pcrs.chain(image.map(|value| ("ImageSha384".to_owned(), value)))
+        .map(|(name, value)| (format!("kms:RecipientAttestation:{name}"), lower_hex(value)))
+        .collect()
+}

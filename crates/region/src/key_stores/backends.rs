@@ -1,0 +1,94 @@
+//! The proxies and HSMs that the operator lets accounts use. A node calls no others: otherwise any account
+//! could make it probe its network.
+
+use std::time::Duration;
+
+use http::uri::Authority;
+use keystead_hsm::{Logins, Pool, Request, Token};
+use keystead_net::client::PooledClient;
+use keystead_state::proto::{HsmBackend, ProxyBackend};
+use keystead_types::{AccountId, Region};
+
+use super::fault::Fault;
+
+#[derive(Clone, Default)]
+pub struct Backends {
+    pub proxies: Vec<Proxy>,
+    pub hsms: Vec<Hsm>,
+}
+
+/// An `[[xks_proxy]]` of the configuration.
+#[derive(Clone)]
+pub struct Proxy {
+    /// The host of its endpoint.
+    pub host: String,
+    /// Where it listens.
+    pub address: Authority,
+    pub vpc_service: Option<String>,
+    pub client: PooledClient,
+    /// The Region that requests are signed for.
+    pub region: Region,
+    pub timeout: Duration,
+    pub accounts: Accounts,
+}
+
+/// An `[[hsm]]` of the configuration.
+#[derive(Clone)]
+pub struct Hsm {
+    pub cluster_id: String,
+    pub token: Token,
+    /// PEM.
+    pub trust_anchor: Option<String>,
+    pub timeout: Duration,
+    pub accounts: Accounts,
+}
+
+/// Who may use a backend. To all others, it does not exist.
+#[derive(Debug, Clone)]
+pub enum Accounts {
+    All,
+    Only(Vec<AccountId>),
+}
+
+impl Accounts {
+    fn contains(&self, account: AccountId) -> bool {
+        match self {
+            Self::All => true,
+            Self::Only(accounts) => accounts.contains(&account),
+        }
+    }
+}
+
+impl Backends {
+    pub(super) fn proxy(&self, account: AccountId, wanted: &ProxyBackend) -> Result<&Proxy, Fault> {
+        let mut allowed = self.proxies.iter().filter(|proxy| proxy.accounts.contains(account));
+        let host = wanted.endpoint.trim_start_matches("https://");
+        let has_host = |proxy: &&Proxy| proxy.host.eq_ignore_ascii_case(host);
+        if wanted.vpc_service.is_empty() {
+            return allowed.find(has_host).ok_or(Fault::UnknownProxy);
+        }
+        let proxy = allowed.find(|proxy| proxy.vpc_service.as_ref() == Some(&wanted.vpc_service));
+        Some(proxy.ok_or(Fault::UnknownService)?).filter(has_host).ok_or(Fault::OtherService)
+    }
+
+    pub fn hsm(&self, account: AccountId, wanted: &HsmBackend) -> Result<&Hsm, Fault> {
+        let mut allowed = self.hsms.iter().filter(|hsm| hsm.accounts.contains(account));
+        allowed.find(|hsm| hsm.cluster_id == wanted.cluster_id).ok_or(Fault::UnknownHsm)
+    }
+}
+
+impl Hsm {
+    /// Whether this is its trust anchor, however the text was saved. Any will do if it has none.
+    pub fn accepts(&self, trust_anchor: &str) -> bool {
+        let visible = |text: &str| text.bytes().filter(u8::is_ascii_graphic).collect::<Vec<_>>();
+        self.trust_anchor.as_deref().is_none_or(|own| visible(own) == visible(trust_anchor))
+    }
+
+    /// Checks that the token is there, without a login.
+    pub async fn check_present(&self, store_id: &str) -> Result<(), Fault> {
+        let checked = Pool::new(self.token.clone(), None, Logins::default(), self.timeout)
+            .call(&Request::Check)
+            .await;
+        checked.map(drop).map_err(Fault::from).inspect_err(|fault| fault.log(store_id))
+    }
+}

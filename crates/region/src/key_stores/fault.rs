@@ -1,0 +1,154 @@
+//! What can go wrong with a custom key store, and what AWS's API calls it. For proxies, that follows the
+//! table under "Error codes" in the XKS specification.
+
+use keystead_api::kms::ConnectionErrorCodeType as Code;
+use keystead_api::{Error, ErrorCode, messages};
+use keystead_hsm::Failure;
+use keystead_net::client::SendError;
+use keystead_xks::ErrorName;
+
+/// Callers of the API read these messages.
+#[derive(Debug, thiserror::Error)]
+pub enum Fault {
+    #[error("No [[xks_proxy]] in this node's configuration has this endpoint for your account.")]
+    UnknownProxy,
+    #[error("No [[xks_proxy]] in this node's configuration has this service for your account.")]
+    UnknownService,
+    #[error("The [[xks_proxy]] with this VPC endpoint service has another endpoint.")]
+    OtherService,
+    #[error("The external key store proxy cannot be reached: {0}.")]
+    Unreachable(String),
+    #[error("The TLS connection to the external key store proxy failed: {0}.")]
+    Tls(String),
+    #[error("The external key store proxy did not answer within {0} ms.")]
+    TimedOut(u128),
+    #[error("The external key store proxy rejected the request with {:?}: {}.", .0, .0.meaning())]
+    Rejected(ErrorName),
+    #[error("The external key store proxy answered with HTTP status {0} and no known error.")]
+    Status(u16),
+    #[error("The response of the custom key store is not valid: {0}.")]
+    InvalidResponse(&'static str),
+    #[error("The external key store proxy reports that all its key managers are unavailable.")]
+    Unhealthy,
+    #[error("The external key must be enabled, of type AES_256, and able to encrypt and decrypt.")]
+    UnfitKey,
+    #[error("No [[hsm]] in this node's configuration has this cluster id for your account.")]
+    UnknownHsm,
+    #[error(transparent)]
+    Hsm(#[from] Failure),
+    #[error("Too many requests are waiting for this custom key store.")]
+    Busy,
+    #[error("The node cannot use the credential of this custom key store.")]
+    Internal,
+}
+
+impl From<SendError> for Fault {
+    fn from(error: SendError) -> Self {
+        match error {
+            SendError::Unreachable(cause) => Self::Unreachable(cause),
+            SendError::Tls(cause) => Self::Tls(cause),
+            SendError::Malformed => Self::InvalidResponse("it is too long, or is not HTTP"),
+        }
+    }
+}
+
+impl Fault {
+    /// Why a store did not connect.
+    pub fn connection_error(&self) -> Code {
+        use ErrorName::{
+            AccessDeniedException, AuthenticationFailedException, DependencyTimeoutException,
+            InvalidStateException, InvalidUriPathException, ThrottlingException,
+        };
+        match self {
+            Self::UnknownService => Code::XksVpcEndpointServiceNotFound,
+            Self::OtherService => Code::XksVpcEndpointServiceInvalidConfiguration,
+            Self::Tls(_) => Code::XksProxyInvalidTlsConfiguration,
+            Self::TimedOut(_) | Self::Rejected(DependencyTimeoutException) => {
+                Code::XksProxyTimedOut
+            }
+            Self::UnknownProxy
+            | Self::Unreachable(_)
+            | Self::Unhealthy
+            | Self::Rejected(InvalidStateException | ThrottlingException) => {
+                Code::XksProxyNotReachable
+            }
+            Self::Rejected(AuthenticationFailedException) | Self::Hsm(Failure::WrongPin) => {
+                Code::InvalidCredentials
+            }
+            Self::Rejected(AccessDeniedException) => Code::XksProxyAccessDenied,
+            Self::Rejected(InvalidUriPathException) | Self::UnfitKey => {
+                Code::XksProxyInvalidConfiguration
+            }
+            Self::Rejected(_) | Self::Status(_) | Self::InvalidResponse(_) => {
+                Code::XksProxyInvalidResponse
+            }
+            Self::UnknownHsm => Code::ClusterNotFound,
+            Self::Hsm(Failure::Absent(_)) => Code::InsufficientCloudhsmHsms,
+            Self::Hsm(Failure::Locked(_)) => Code::UserLockedOut,
+            Self::Hsm(Failure::TimedOut) => Code::NetworkErrors,
+            Self::Hsm(_) | Self::Busy | Self::Internal => Code::InternalError,
+        }
+    }
+
+    /// The error of CreateCustomKeyStore and UpdateCustomKeyStore.
+    pub fn in_settings(self) -> Error {
+        let code = match (&self, self.connection_error()) {
+            (Self::UnknownHsm, _) => ErrorCode::CloudHsmClusterNotFoundException,
+            (Self::Hsm(Failure::NoKey), _) => ErrorCode::CloudHsmClusterNotRelatedException,
+            (Self::Hsm(Failure::Absent(_) | Failure::TimedOut), _) => {
+                ErrorCode::CloudHsmClusterNotActiveException
+            }
+            (Self::Hsm(_), _) => ErrorCode::CloudHsmClusterInvalidConfigurationException,
+            (Self::UnknownService, _) => ErrorCode::XksProxyVpcEndpointServiceNotFoundException,
+            (Self::OtherService, _) => {
+                ErrorCode::XksProxyVpcEndpointServiceInvalidConfigurationException
+            }
+            (_, Code::InvalidCredentials) => {
+                ErrorCode::XksProxyIncorrectAuthenticationCredentialException
+            }
+            (_, Code::XksProxyInvalidResponse) => ErrorCode::XksProxyInvalidResponseException,
+            (_, Code::XksProxyInvalidConfiguration) => {
+                ErrorCode::XksProxyInvalidConfigurationException
+            }
+            _ => ErrorCode::XksProxyUriUnreachableException,
+        };
+        self.error(code)
+    }
+
+    /// The error of CreateKey and GenerateRandom.
+    pub fn in_store(self) -> Error {
+        self.error(match self {
+            Self::Rejected(ErrorName::KeyNotFoundException) => ErrorCode::XksKeyNotFoundException,
+            Self::Rejected(ErrorName::AccessDeniedException) => ErrorCode::KMSInvalidStateException,
+            Self::UnfitKey
+            | Self::Rejected(
+                ErrorName::InvalidStateException
+                | ErrorName::InvalidKeyUsageException
+                | ErrorName::UnsupportedOperationException,
+            ) => ErrorCode::XksKeyInvalidConfigurationException,
+            _ => ErrorCode::CustomKeyStoreInvalidStateException,
+        })
+    }
+
+    /// The error of an operation that uses a key.
+    pub fn in_use(self) -> Error {
+        self.error(ErrorCode::KMSInvalidStateException)
+    }
+
+    fn error(&self, code: ErrorCode) -> Error {
+        match self {
+            Self::Busy => Error::new(ErrorCode::ThrottlingException, self.to_string()),
+            Self::Internal => messages::internal(),
+            _ => Error::new(code, self.to_string()),
+        }
+    }
+
+    /// Tells the operator, with details that callers do not get.
+    pub fn log(&self, store: &str) {
+        let detail = match self {
+            Self::Hsm(failure) => failure.detail(),
+            _ => None,
+        };
+        tracing::warn!(store, error = %self, detail, "a call to a custom key store failed");
+    }
+}

@@ -1,0 +1,164 @@
+//! The calls to one custom key store, of either kind.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use keystead_crypto::double::Outer;
+use keystead_hsm::{IV_LEN, Logins, Pool, Request};
+use keystead_state::{Backend, KeyStore, View};
+use keystead_types::KeyId;
+use keystead_xks::RequestMetadata;
+use tokio::sync::Semaphore;
+
+use super::backends::Backends;
+use super::fault::Fault;
+use super::proxy::ProxyClient;
+use crate::metrics;
+
+/// Calls to one store at a time. Even if all ten stores of an account hang, the account has places left
+/// for its other keys.
+const IN_FLIGHT: usize = 128;
+/// A failing store is logged once in this time.
+const LOG_EVERY: Duration = Duration::from_secs(60);
+
+/// The label in an HSM of a key that this incarnation of the cluster creates. A restored cluster has other
+/// labels, so it never destroys a key that the original may still use.
+pub fn label(view: &View, store_id: &str, key: KeyId) -> String {
+    format!("keystead/{store_id}/{key}/{}", view.incarnation().0)
+}
+
+pub struct Link {
+    /// That of the store which it was made for.
+    pub(super) revision: u64,
+    store_id: String,
+    kind: Kind,
+    places: Semaphore,
+    logged: Mutex<Option<Instant>>,
+}
+
+enum Kind {
+    Proxy(Box<ProxyClient>),
+    Hsm(Box<Pool>),
+}
+
+impl Link {
+    pub(super) fn new(
+        backends: &Backends,
+        store: &KeyStore,
+        secret: String,
+        logins: Logins,
+    ) -> Result<Self, Fault> {
+        let kind = match &store.backend {
+            Backend::Proxy(backend) => {
+                let proxy = backends.proxy(store.account, backend)?.clone();
+                Kind::Proxy(Box::new(ProxyClient::new(proxy, backend.clone(), secret)))
+            }
+            Backend::Hsm(backend) => {
+                let hsm = backends.hsm(store.account, backend)?;
+                Kind::Hsm(Box::new(Pool::new(hsm.token.clone(), Some(secret), logins, hsm.timeout)))
+            }
+        };
+        let (revision, store_id) = (store.revision, store.id.clone());
+        Ok(Self {
+            revision,
+            store_id,
+            kind,
+            places: Semaphore::new(IN_FLIGHT),
+            logged: Mutex::default(),
+        })
+    }
+
+    /// Checks that the store accepts the credential, and is healthy.
+    pub async fn check(&self, cause: RequestMetadata) -> Result<(), Fault> {
+        match &self.kind {
+            Kind::Proxy(proxy) => self.call("proxy", proxy.check_health(cause)).await,
+            Kind::Hsm(_) => self.call_hsm(Request::Check).await.map(drop),
+        }
+    }
+
+    /// Checks an external key, or creates a key in the HSM.
+    pub async fn prepare_key(&self, key: &str, cause: RequestMetadata) -> Result<(), Fault> {
+        match &self.kind {
+            Kind::Proxy(proxy) => self.call("proxy", proxy.check_key(key, cause)).await,
+            Kind::Hsm(_) => self.call_hsm(Request::Generate { key: key.into() }).await.map(drop),
+        }
+    }
+
+    /// Destroys a key in the HSM. An external key stays: it belongs to its key manager.
+    pub async fn release_key(&self, key: &str) -> Result<(), Fault> {
+        match &self.kind {
+            Kind::Proxy(_) => Ok(()),
+            Kind::Hsm(_) => self.call_hsm(Request::Destroy { key: key.into() }).await.map(drop),
+        }
+    }
+
+    pub async fn encrypt(
+        &self,
+        key: &str,
+        plaintext: Vec<u8>,
+        aad: &[u8],
+        cause: RequestMetadata,
+    ) -> Result<Outer, Fault> {
+        if let Kind::Proxy(proxy) = &self.kind {
+            return self.call("proxy", proxy.encrypt(key, plaintext, aad, cause)).await;
+        }
+        let length = plaintext.len();
+        let encrypted =
+            self.call_hsm(Request::Encrypt { key: key.into(), plaintext, aad: aad.into() }).await?;
+        let outer = encrypted.split_at_checked(IV_LEN).and_then(|(iv, rest)| {
+            let (ciphertext, tag) = rest.split_at_checked(length)?;
+            let (ciphertext, tag) = (ciphertext.into(), tag.try_into().ok()?);
+            Some(Outer { iv: iv.into(), metadata: Vec::new(), ciphertext, tag })
+        });
+        outer.ok_or(Fault::InvalidResponse("the ciphertext has the wrong length"))
+    }
+
+    pub async fn decrypt(
+        &self,
+        key: &str,
+        outer: Outer,
+        aad: &[u8],
+        cause: RequestMetadata,
+    ) -> Result<Vec<u8>, Fault> {
+        if let Kind::Proxy(proxy) = &self.kind {
+            return self.call("proxy", proxy.decrypt(key, outer, aad, cause)).await;
+        }
+        let encrypted = [&outer.iv[..], &outer.ciphertext, &outer.tag].concat();
+        self.call_hsm(Request::Decrypt { key: key.into(), encrypted, aad: aad.into() }).await
+    }
+
+    /// Checks that the HSM has a key.
+    pub async fn find_key(&self, key: &str) -> Result<(), Fault> {
+        self.call_hsm(Request::Find { key: key.into() }).await.map(drop)
+    }
+
+    /// Random bytes from the HSM.
+    pub async fn random(&self, count: u32) -> Result<Vec<u8>, Fault> {
+        self.call_hsm(Request::Random { count }).await
+    }
+
+    async fn call_hsm(&self, request: Request) -> Result<Vec<u8>, Fault> {
+        let Kind::Hsm(pool) = &self.kind else { return Err(Fault::UnknownHsm) };
+        self.call("hsm", async { Ok(pool.call(&request).await?) }).await
+    }
+
+    async fn call<T>(
+        &self,
+        kind: &'static str,
+        call: impl Future<Output = Result<T, Fault>>,
+    ) -> Result<T, Fault> {
+        let Ok(_place) = self.places.try_acquire() else {
+            metrics::throttled("key_store", "none");
+            return Err(Fault::Busy);
+        };
+        let result = call.await;
+        metrics::key_store_call(kind, result.is_ok());
+        result.inspect_err(|fault| {
+            let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+            if logged.is_none_or(|at| at.elapsed() >= LOG_EVERY) {
+                *logged = Some(Instant::now());
+                fault.log(&self.store_id);
+            }
+        })
+    }
+}

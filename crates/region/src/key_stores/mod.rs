@@ -1,0 +1,100 @@
+//! The connections of this node to the proxies and HSMs of custom key stores.
+//!
+//! The state says which stores exist and whether they may be used. Each node connects by itself when it
+//! first needs a store.
+
+mod backends;
+mod fault;
+mod link;
+mod proxy;
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use keystead_api::{Error, messages};
+use keystead_crypto::keyring::{Keyring, Purpose};
+use keystead_hsm::Logins;
+use keystead_state::limits::KEY_STORES_PER_ACCOUNT;
+use keystead_state::proto::KeyStoreSettings;
+use keystead_state::{KeyStore, View};
+use keystead_types::AccountId;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+pub use backends::{Accounts, Backends, Hsm, Proxy};
+pub use fault::Fault;
+pub use keystead_xks::RequestMetadata;
+pub use link::{Link, label};
+
+/// The links of this node, by the id of their store.
+#[derive(Default)]
+pub struct Links {
+    pub backends: Backends,
+    /// They outlive a connection, so that only new settings try a wrong PIN again.
+    logins: Mutex<HashMap<String, (KeyStoreSettings, Logins)>>,
+    trials: Mutex<HashMap<AccountId, Arc<Semaphore>>>,
+    open: Mutex<HashMap<String, Arc<Link>>>,
+}
+
+impl Links {
+    pub fn new(backends: Backends) -> Self {
+        Self { backends, ..Self::default() }
+    }
+
+    /// The link to a store of the state.
+    pub fn to(&self, store: &KeyStore, keyring: &Keyring) -> Result<Arc<Link>, Fault> {
+        let mut open = lock(&self.open);
+        let known = open.get(&store.id);
+        if let Some(link) = known.filter(|link| link.revision == store.revision) {
+            return Ok(link.clone());
+        }
+        let link = Arc::new(self.trial(store, keyring)?);
+        if known.is_none_or(|known| known.revision < link.revision) {
+            open.insert(store.id.clone(), link.clone());
+        }
+        Ok(link)
+    }
+
+    /// Limits how many settings an account tries at a time: each trial has its own connection or process.
+    pub fn begin_trial(&self, account: AccountId) -> Result<OwnedSemaphorePermit, Fault> {
+        let mut trials = lock(&self.trials);
+        let new = || Arc::new(Semaphore::new(KEY_STORES_PER_ACCOUNT));
+        trials.entry(account).or_insert_with(new).clone().try_acquire_owned().or(Err(Fault::Busy))
+    }
+
+    /// A link that is not kept: to try settings that are not in the state yet.
+    pub fn trial(&self, store: &KeyStore, keyring: &Keyring) -> Result<Link, Fault> {
+        let secret =
+            keyring.open_value(Purpose::Credential, &binding(&store.id), &store.sealed_secret);
+        let secret = secret.ok().and_then(|secret| String::from_utf8(secret.to_vec()).ok());
+        let secret = secret.ok_or(Fault::Internal)?;
+        let mut all = lock(&self.logins);
+        let (settings, logins) = all.entry(store.id.clone()).or_default();
+        if *settings != store.settings() {
+            (*settings, *logins) = (store.settings(), Logins::default());
+        }
+        Link::new(&self.backends, store, secret, logins.clone())
+    }
+
+    /// Closes the links to stores that have changed or are gone.
+    pub fn close_outdated(&self, view: &View) {
+        lock(&self.logins).retain(|id, _| view.key_stores().get(id).is_some());
+        lock(&self.open).retain(|id, link| {
+            view.key_stores().get(id).is_some_and(|store| store.revision <= link.revision)
+        });
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Seals the PIN or the secret access key of a store.
+pub fn seal_secret(keyring: &Keyring, store_id: &str, secret: &str) -> Result<Vec<u8>, Error> {
+    let sealed = keyring.seal_value(Purpose::Credential, &binding(store_id), secret.as_bytes());
+    sealed.map_err(|_| messages::internal())
+}
+
+/// No access key has such an id.
+fn binding(store_id: &str) -> Vec<u8> {
+    format!("key store {store_id}").into_bytes()
+}

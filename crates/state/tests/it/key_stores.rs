@@ -1,0 +1,75 @@
+//! Commands on custom key stores that overtake each other.
+
+use keystead_state::Backend;
+use keystead_state::proto::command::Operation;
+use keystead_state::proto::{self, Connection, Reason};
+use keystead_types::{KeyState, Origin};
+
+use crate::common::*;
+
+const ID: &str = "cks-1";
+
+fn settings() -> Option<proto::KeyStoreSettings> {
+    let backend = Some(Backend::Proxy(proto::ProxyBackend::default()));
+    Some(proto::KeyStoreSettings { name: "store".into(), sealed_secret: vec![1], backend })
+}
+
+fn set(replica: &Replica, connection: Connection) -> Operation {
+    let revision = replica.view.key_stores().get(ID).unwrap().revision;
+    let (id, connection) = (ID.into(), connection.into());
+    Operation::SetConnection(proto::SetConnection {
+        id,
+        revision,
+        connection,
+        ..Default::default()
+    })
+}
+
+fn stored_key(number: u8) -> Operation {
+    let stored = Some(proto::StoredKey { store_id: ID.into(), name: "external".into() });
+    let origin = Origin::ExternalKeyStore.code().into();
+    Operation::CreateKey(proto::CreateKey { stored, origin, ..symmetric_key(number) })
+}
+
+fn delete() -> Operation {
+    Operation::DeleteKeyStore(proto::DeleteKeyStore { id: ID.into() })
+}
+
+fn connected() -> Replica {
+    let mut replica = Replica::initialised();
+    let (id, account, settings) = (ID.into(), symmetric_key(1).account, settings());
+    replica.run(Operation::CreateKeyStore(proto::CreateKeyStore { id, account, settings }));
+    assert_eq!(replica.run(set(&replica, Connection::Connected)), done());
+    replica
+}
+
+#[test]
+fn nothing_that_was_decided_before_a_disconnect_is_applied_after_it() {
+    let mut replica = connected();
+    assert_eq!(replica.run(stored_key(1)), created(1));
+    let (before, reconnect) = (replica.view.applied(), set(&replica, Connection::Connected));
+    assert_eq!(replica.run(set(&replica, Connection::Disconnecting)), done());
+    let update = proto::UpdateKeyStore { id: ID.into(), settings: settings() };
+    for late in [stored_key(2), Operation::UpdateKeyStore(update), delete()] {
+        assert_eq!(replica.run_authorised_at(before, late), stale());
+    }
+    assert_eq!(replica.run(reconnect), stale());
+    let key = replica.view.key_as_of(&key_id(1), replica.view.clock()).unwrap();
+    assert_eq!(key.state, KeyState::Unavailable);
+}
+
+#[test]
+fn a_key_holds_its_store_and_its_external_key_until_it_is_deleted() {
+    let mut replica = connected();
+    for key in [1, 2] {
+        assert_eq!(replica.run(stored_key(key)), created(key));
+        replica.run(schedule(key, 7));
+        replica.reload();
+        assert_eq!(replica.run(stored_key(3)), rejected(Reason::ExternalKeyInUse));
+        assert_eq!(replica.run(delete()), rejected(Reason::KeyStoreHasKeys));
+        replica.wait(8 * DAY);
+        replica.run(delete_due(&[key]));
+    }
+    assert_eq!(replica.run(delete()), done());
+    assert_eq!(replica.run(stored_key(3)), stale());
+}

@@ -1,0 +1,37 @@
+//! Version 1 of AWS's External Key Store Proxy API: its messages, limits and errors. A node is a client
+//! of it, and `keystead xks` is a server.
+
+#![forbid(unsafe_code)]
+#![allow(missing_docs, reason = "the names are those of the specification")]
+
+mod error;
+mod messages;
+
+pub use error::{ErrorName, ErrorResponse};
+pub use messages::*;
+
+/// The service in a signature's scope.
+pub const SERVICE: &str = "kms-xks-proxy";
+/// What follows the optional prefix of a path.
+pub const PATH: &str = "/kms/xks/v1";
+pub const AES_GCM: &str = "AES_GCM";
+pub const AES_256: &str = "AES_256";
+pub const SHA_256: &str = "SHA_256";
+pub const ENABLED: &str = "ENABLED";
+/// What a key must be good for.
+pub const USAGE: [&str; 2] = ["ENCRYPT", "DECRYPT"];
+
+// Limits, in bytes before base64.
+pub const MAX_TEXT: usize = 4300;
+pub const MAX_AAD: usize = 8192;
+pub const MAX_METADATA: usize = 20;
+pub const IV_LENGTHS: [usize; 2] = [12, 16];
+/// More than any message has.
+pub const MAX_BODY: usize = 64 * 1024;
+
+/// Whether a text may be the id of an external key.
+pub fn is_key_id(text: &str) -> bool {
+    let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    // Dots alone would be a step in the path.
+    (1..=128).contains(&text.len()) && text.bytes().all(allowed) && !matches!(text, "." | "..")
+}

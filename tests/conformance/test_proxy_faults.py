@@ -1,0 +1,130 @@
+"""An XKS proxy that fails or lies. The errors are those of the table in AWS's specification."""
+
+import concurrent.futures
+import threading
+
+import pytest
+from expect import refused, refused_saying
+from key_stores import CLOSED, HASTY, MISNAMED, Store, decrypt, encrypt, external
+from node import eventually, serving
+from proxy_faults import check_failure, failing_calls
+from xks_proxy import ANY_CALL, fleet, replace
+
+FAULTS = {name: fault for name, (fault, _) in ANY_CALL.items()}
+UNREACHABLE = "XksProxyUriUnreachableException"
+INVALID = ("XksProxyInvalidResponseException", "XKS_PROXY_INVALID_RESPONSE")
+# The error of CreateCustomKeyStore, and the code of a failed connection. All others are INVALID.
+HEALTH = {
+    "AuthenticationFailedException": (
+        "XksProxyIncorrectAuthenticationCredentialException",
+        "INVALID_CREDENTIALS",
+    ),
+    "InvalidUriPathException": (
+        "XksProxyInvalidConfigurationException",
+        "XKS_PROXY_INVALID_CONFIGURATION",
+    ),
+    "AccessDeniedException": (UNREACHABLE, "XKS_PROXY_ACCESS_DENIED"),
+    "DependencyTimeoutException": (UNREACHABLE, "XKS_PROXY_TIMED_OUT"),
+} | dict.fromkeys(
+    ["ThrottlingException", "InvalidStateException", "hangs-up", "unavailable"],
+    (UNREACHABLE, "XKS_PROXY_NOT_REACHABLE"),
+)
+
+
+@pytest.fixture
+def kms(store_node):
+    return store_node.client(max_pool_connections=200)
+
+
+def test_while_a_store_is_created_updated_or_connected(kms, backends):
+    store = Store(kms)
+    lies = {
+        "unavailable": replace(ekmFleetDetails=fleet("UNAVAILABLE")),
+        "no-fleet": replace(ekmFleetDetails=[]),
+        "no-proxies": replace(xksProxyFleetSize=0),
+    }
+    for name, fault in (FAULTS | lies).items():
+        exception, code = HEALTH.get(name, INVALID)
+        backends.proxy.faults |= {store.name: fault, "faulty": fault}
+        with refused(exception):
+            Store(kms, external(XksProxyUriPath="/faulty/kms/xks/v1"))
+        with refused(exception):
+            store.update(XksProxyUriPath="/faulty/kms/xks/v1")
+        store.connect(error=code)
+        with refused_saying("CustomKeyStoreInvalidStateException", "is FAILED"):
+            store.connect()
+        store.disconnect()
+    del backends.proxy.faults[store.name]
+    store.connect()
+
+
+def test_a_proxy_that_cannot_be_asked(kms, backends):
+    over = threading.Event()
+    backends.proxy.faults["silent"] = lambda request, reply, last: over.wait() and reply
+    for endpoint, words in [(CLOSED, "refused"), (MISNAMED, "TLS"), (HASTY, "within 250 ms")]:
+        with refused_saying(UNREACHABLE, words):
+            Store(kms, external(XksProxyUriEndpoint=endpoint, XksProxyUriPath="/silent/kms/xks/v1"))
+    over.set()
+
+
+def test_a_configuration_that_changed_under_a_store(tmp_path, backends):
+    first = backends.settings["xks_proxy"][0]
+    private = external(
+        XksProxyConnectivity="VPC_ENDPOINT_SERVICE",
+        XksProxyVpcEndpointServiceName=first["vpc_endpoint_service"],
+    )
+    with serving(tmp_path, {"xks_proxy": [first]}) as server:
+        store = Store(server.client(), private)
+        for changes, code in [
+            (backends.settings["attestation"], "XKS_PROXY_INVALID_TLS_CONFIGURATION"),
+            ({"vpc_endpoint_service": "another"}, "XKS_VPC_ENDPOINT_SERVICE_NOT_FOUND"),
+            ({"endpoint": HASTY}, "XKS_VPC_ENDPOINT_SERVICE_INVALID_CONFIGURATION"),
+        ]:
+            assert server.stop() == 0
+            server.settings["xks_proxy"] = [first | changes]
+            store.kms = server.configure().start().client()
+            store.connect(error=code).disconnect()
+
+
+def test_while_a_key_is_created(kms, backends):
+    store = Store(kms).connect()
+    lies = {
+        "short": replace(keySpec="AES_128"),
+        "disabled": replace(keyStatus="DISABLED"),
+        "one-way": replace(keyUsage=["ENCRYPT"]),
+    }
+    unfit = ["InvalidStateException", "InvalidKeyUsageException", "UnsupportedOperationException"]
+    codes = dict.fromkeys([*lies, *unfit], "XksKeyInvalidConfigurationException") | {
+        "KeyNotFoundException": "XksKeyNotFoundException",
+        "AccessDeniedException": "KMSInvalidStateException",
+    }
+    for name, fault in (FAULTS | lies).items():
+        backends.proxy.faults["new-key"] = fault
+        with refused(codes.get(name, "CustomKeyStoreInvalidStateException")):
+            store.key(XksKeyId="new-key")
+    assert kms.list_keys()["Keys"] == []
+
+
+def test_while_a_key_is_used(store_node, kms, backends):
+    store = Store(kms).connect()
+    sound = store.key()
+    for operation, body, words in failing_calls(store, backends.proxy):
+        check_failure(store_node.call(operation, body).text, words)
+        assert decrypt(kms, encrypt(kms, sound)) == b"secret"
+    assert 1 <= store_node.output().count("a call to a custom key store failed") <= 3
+
+
+def test_a_proxy_that_hangs_holds_up_no_other_key(kms, backends):
+    key, over = Store(kms).connect().key(XksKeyId="hangs"), threading.Event()
+    others = [kms.create_key()["KeyMetadata"], Store(kms).connect().key()]
+    backends.proxy.faults["hangs"] = lambda request, reply, last: over.wait() and reply
+    with concurrent.futures.ThreadPoolExecutor(160) as pool:
+        calls = [pool.submit(encrypt, kms, key) for _ in range(160)]
+        try:
+            eventually(lambda: any(call.done() for call in calls), 30, lambda: "all wait")
+            for other in others:
+                assert decrypt(kms, encrypt(kms, other)) == b"secret"
+            assert not all(call.done() for call in calls)
+        finally:
+            over.set()
+    assert any("ThrottlingException" in str(call.exception()) for call in calls)
