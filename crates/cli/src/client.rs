@@ -6,12 +6,13 @@ use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Uri};
 use http_body_util::Full;
+use keystead_net::client::PooledClient;
 use keystead_server::sigv4;
 use keystead_types::UnixMillis;
 use serde_json::Value;
 
 use crate::caller::Credentials;
-use crate::exchange::{ServiceError, exchange, form, text};
+use crate::exchange::{MAX_ANSWER, ServiceError, exchange, form, text};
 use crate::web_identity;
 
 /// Where and as whom to call, as AWS's tools find it out.
@@ -39,7 +40,25 @@ impl Client {
     /// Calls one operation of KMS.
     pub async fn call(&self, operation: &str, input: &Value) -> Result<Value> {
         let request = self.request(operation, serde_json::to_vec(input)?)?;
-        let (status, body) = exchange(&self.endpoint, request).await?;
+        self.output(exchange(&self.endpoint, request).await?)
+    }
+
+    /// The same on a connection that is kept, and without a time limit.
+    pub async fn call_by(
+        &self,
+        pool: &PooledClient,
+        operation: &str,
+        input: &Value,
+    ) -> Result<Value> {
+        let mut request = self.request(operation, serde_json::to_vec(input)?)?;
+        let mut url = self.endpoint.clone().into_parts();
+        url.path_and_query = request.uri().path_and_query().cloned();
+        *request.uri_mut() = url.try_into().context("the endpoint needs https:// or http://")?;
+        let response = pool.send(request, MAX_ANSWER).await;
+        self.output(response.with_context(|| format!("call {}", self.endpoint))?)
+    }
+
+    fn output(&self, (status, body): (u16, Bytes)) -> Result<Value> {
         if status == 200 {
             return if body.is_empty() {
                 Ok(Value::Null)

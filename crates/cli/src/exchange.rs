@@ -18,7 +18,7 @@ use tokio_rustls::TlsConnector;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest answer, in bytes: more than any operation has.
-const MAX_ANSWER: usize = 4 * 1024 * 1024;
+pub const MAX_ANSWER: usize = 4 * 1024 * 1024;
 
 /// An error that the service answered.
 #[derive(Debug)]
@@ -106,7 +106,7 @@ where
 }
 
 /// Trusts the authorities of `AWS_CA_BUNDLE`, or else those of the system.
-fn tls_config() -> Result<rustls::ClientConfig> {
+pub fn tls_config() -> Result<rustls::ClientConfig> {
     let mut roots = rustls::RootCertStore::empty();
     match std::env::var_os("AWS_CA_BUNDLE") {
         Some(path) => {

@@ -35,6 +35,7 @@ mod service;
 mod status;
 mod token;
 mod web_identity;
+mod xks;
 
 use std::process::ExitCode;
 
@@ -66,6 +67,8 @@ enum Command {
     Dev(dev::DevArguments),
     /// Run a node.
     Server(server::ConfigArguments),
+    /// Serve keys to an external key store in AWS, by the XKS proxy API.
+    Xks(xks::XksArguments),
     /// Check configuration files.
     #[command(subcommand)]
     Config(config_check::ConfigCommand),
@@ -166,6 +169,7 @@ fn main() -> ExitCode {
             }
             Command::Dev(arguments) => dev::run(arguments).await,
             Command::Server(arguments) => server::run(arguments).await,
+            Command::Xks(arguments) => xks::run(arguments, VERSION).await,
             Command::Config(command) => config_check::config(command),
             Command::Cluster(command) => cluster::run(command).await,
             Command::Account(command) => account::run(command).await,

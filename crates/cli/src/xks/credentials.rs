@@ -1,0 +1,84 @@
+//! The credentials with which AWS signs its requests.
+
+use std::path::{Path, PathBuf};
+use std::sync::{PoisonError, RwLock};
+
+use anyhow::{Context, Result, bail, ensure};
+use keystead_server::clock;
+use keystead_server::sigv4::{self, Expect, SigningKey};
+use zeroize::Zeroizing;
+
+/// An access key id and a secret. During a rotation, one id may have two.
+type Credential = (String, Zeroizing<String>);
+
+pub struct Credentials {
+    path: PathBuf,
+    known: RwLock<Vec<Credential>>,
+}
+
+impl Credentials {
+    pub fn load(path: PathBuf) -> Result<Self> {
+        Ok(Self { known: RwLock::new(read(&path)?), path })
+    }
+
+    /// Reads the file again; if it is wrong, the former credentials stay.
+    pub fn reload(&self) {
+        match read(&self.path) {
+            Ok(new) => {
+                *self.known.write().unwrap_or_else(PoisonError::into_inner) = new;
+                tracing::info!("SIGHUP: the credentials were read again");
+            }
+            Err(error) => tracing::error!(
+                error = format!("{error:#}"),
+                "SIGHUP: the credentials cannot be read; the former ones stay"
+            ),
+        }
+    }
+
+    /// Whether one of them signed the request. AWS may call from any Region.
+    pub fn signed(&self, request: &sigv4::Request<'_>) -> bool {
+        let Ok(claim) = sigv4::parse(request) else { return false };
+        let regions = [claim.region];
+        let expect = Expect::new(&regions, &[keystead_xks::SERVICE]);
+        // Unlike in IAM, the first letters of an id say nothing about a session.
+        let without_id = sigv4::Authorization { access_key_id: "", ..claim };
+        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        known.iter().filter(|(id, _)| id == claim.access_key_id).any(|(_, secret)| {
+            let key = SigningKey::derive(secret, claim.scope_date, claim.region, claim.service);
+            sigv4::verify(request, &without_id, &key, clock::now(), &expect).is_ok()
+        })
+    }
+}
+
+/// Neither the path nor a line is shown: either may be a secret in the wrong place.
+fn read(path: &Path) -> Result<Vec<Credential>> {
+    let text =
+        Zeroizing::new(std::fs::read_to_string(path).context("read the file of --credentials")?);
+    let credentials = (1..)
+        .zip(text.trim_start_matches('\u{feff}').lines().map(str::trim))
+        .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
+        .map(|(number, line)| parse(line).with_context(|| format!("--credentials, line {number}")))
+        .collect::<Result<Vec<_>>>()?;
+    ensure!(!credentials.is_empty(), "the file of --credentials is empty");
+    Ok(credentials)
+}
+
+fn parse(line: &str) -> Result<Credential> {
+    let words = line.split(|letter: char| letter.is_whitespace() || ":,;\"'".contains(letter));
+    let [id, secret] = words.filter(|word| !word.is_empty()).collect::<Vec<_>>()[..] else {
+        bail!("expected an access key id, a space and a secret");
+    };
+    let is_base32 = id.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'2'..=b'7'));
+    ensure!(
+        is_base32 && (20..=30).contains(&id.len()),
+        "an access key id has 20 to 30 capital letters or digits from 2 to 7"
+    );
+    let is_base64 =
+        secret.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte));
+    // Key stores have 43 to 64 characters; IAM issues 40.
+    ensure!(
+        is_base64 && (40..=64).contains(&secret.len()),
+        "a secret has 40 to 64 characters of base64"
+    );
+    Ok((id.to_owned(), secret.to_owned().into()))
+}

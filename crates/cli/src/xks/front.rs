@@ -1,0 +1,144 @@
+//! The HTTP side of the proxy: signatures, paths and JSON.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::{ALLOW, CONTENT_TYPE};
+use http::{HeaderValue, Method, Request, Response, StatusCode};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
+use keystead_net::listener::{Body, Service};
+use keystead_server::sigv4;
+use keystead_xks::ErrorName::{
+    AuthenticationFailedException, InvalidUriPathException, ValidationException,
+};
+use keystead_xks::{self as xks, ErrorResponse};
+use rustls::ServerConnection;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::credentials::Credentials;
+use super::keys::Keys;
+
+const BODY_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub struct Front {
+    pub path: String,
+    pub credentials: Credentials,
+    pub keys: Keys,
+}
+
+impl Service for Front {
+    type Caller = IpAddr;
+
+    fn caller(&self, peer: IpAddr, _: Option<&ServerConnection>) -> IpAddr {
+        peer
+    }
+
+    async fn answer(self: Arc<Self>, request: Request<Incoming>, peer: IpAddr) -> Response<Body> {
+        // For load balancers, which cannot sign.
+        if request.uri().path() == "/healthz" {
+            return respond(200, &json!({}));
+        }
+        if request.method() != Method::POST {
+            let mut response = respond(405, &json!(ValidationException.because("use POST")));
+            response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
+            return response;
+        }
+        match self.handle(request, peer).await {
+            Ok(output) => respond(200, &output),
+            Err(error) => respond(error.error_name.status(), &json!(error)),
+        }
+    }
+}
+
+impl Front {
+    async fn handle(
+        &self,
+        request: Request<Incoming>,
+        peer: IpAddr,
+    ) -> Result<Value, ErrorResponse> {
+        let (head, body) = request.into_parts();
+        let body = read(body).await?;
+        let path = head.uri.path();
+        let signed = sigv4::Request {
+            method: "POST",
+            path,
+            query: head.uri.query().unwrap_or_default(),
+            headers: &head.headers,
+            authority: head.uri.authority().map(http::uri::Authority::as_str),
+            presigned: None,
+            body: &body,
+        };
+        if !self.credentials.signed(&signed) {
+            return Err(AuthenticationFailedException.into());
+        }
+        let xks::Request { request_metadata: cause, members: () } = parse(&body)?;
+        let result = self.route(path, &cause, &body).await;
+        tracing::info!(
+            %peer,
+            path,
+            kms_request_id = cause.kms_request_id,
+            kms_operation = cause.kms_operation,
+            kms_key_arn = cause.kms_key_arn,
+            kms_via_service = cause.kms_via_service,
+            aws_principal_arn = cause.aws_principal_arn,
+            error = result.as_ref().err().map(|error| tracing::field::debug(error.error_name)),
+            "XKS request"
+        );
+        result
+    }
+
+    async fn route(
+        &self,
+        path: &str,
+        cause: &xks::RequestMetadata,
+        body: &[u8],
+    ) -> Result<Value, ErrorResponse> {
+        let route = path.strip_prefix(&self.path).ok_or(InvalidUriPathException)?;
+        let (name, operation) = match route.split('/').collect::<Vec<_>>()[..] {
+            ["", "health"] => return Ok(json!(self.keys.health().await)),
+            ["", "keys", name, operation @ ("metadata" | "encrypt" | "decrypt")] => {
+                (name, operation)
+            }
+            _ => return Err(InvalidUriPathException.into()),
+        };
+        if cause.aws_principal_arn.is_none()
+            || (operation != "metadata" && cause.kms_key_arn.is_none())
+        {
+            return Err(ValidationException.because("awsPrincipalArn or kmsKeyArn is missing"));
+        }
+        let key = self.keys.find(name)?;
+        Ok(match operation {
+            "encrypt" => json!(self.keys.encrypt(key, parse(body)?).await?),
+            "decrypt" => json!(self.keys.decrypt(key, parse(body)?).await?),
+            _ => json!(self.keys.metadata(key).await?),
+        })
+    }
+}
+
+async fn read(body: Incoming) -> Result<Bytes, ErrorResponse> {
+    match tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, xks::MAX_BODY).collect()).await {
+        Ok(Ok(body)) => Ok(body.to_bytes()),
+        _ => Err(ValidationException.because("the body is incomplete, or longer than 64 KiB")),
+    }
+}
+
+/// The parser's own message is not passed on: it may quote plaintext.
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorResponse> {
+    serde_json::from_slice(body).map_err(|error| match error.is_data() {
+        true => {
+            ValidationException.because("a member is missing, or has the wrong type or encoding")
+        }
+        false => ValidationException.because("the body is not JSON"),
+    })
+}
+
+fn respond(status: u16, body: &Value) -> Response<Body> {
+    let mut response = Response::new(Body::new(Full::<Bytes>::from(body.to_string())));
+    *response.status_mut() = status.try_into().unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    response
+}

@@ -1,0 +1,164 @@
+//! The four calls of the XKS API.
+//!
+//! A ciphertext may be no longer than its plaintext, and its metadata has 20 bytes: too few for a wrapped
+//! data key. So the metadata is a salt, and the AES key of each message is the MAC of that salt.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Result, ensure};
+use keystead_crypto::{gcm, random};
+use keystead_xks::ErrorName::{
+    DependencyTimeoutException, InternalException, InvalidCiphertextException,
+    KeyNotFoundException, UnsupportedOperationException, ValidationException,
+};
+use keystead_xks::{self as xks, Blob, ErrorResponse, HealthStatus};
+use serde_json::{Value, json};
+use zeroize::Zeroizing;
+
+use super::kms::{Kms, error_name};
+use crate::exchange::text;
+
+const SPEC: &str = "HMAC_256";
+const LABEL: &[u8] = b"keystead.v1.xks\0";
+/// The first byte of the metadata.
+const VERSION: u8 = 1;
+
+type Answer<T> = Result<T, ErrorResponse>;
+
+pub struct Keys {
+    /// The id or ARN of each key, by its XksKeyId.
+    pub names: BTreeMap<String, String>,
+    pub kms: Kms,
+    pub version: &'static str,
+}
+
+impl Keys {
+    /// Refuses keys of the wrong kind. A cluster that is away, or one revoked key, must not stop the start.
+    pub async fn check(&self) -> Result<()> {
+        for key in self.names.values() {
+            match self.describe(key).await {
+                Ok(found) => ensure!(
+                    found["KeySpec"] == SPEC,
+                    "--key {key} is a {} key; create one with the spec {SPEC} and the usage \
+                     GENERATE_VERIFY_MAC",
+                    text(&found, "KeySpec")
+                ),
+                Err(error) if error.error_name == DependencyTimeoutException => break,
+                Err(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    pub fn find(&self, name: &str) -> Answer<&str> {
+        valid(xks::is_key_id(name), "a key id has 1 to 128 letters, digits, '.', '_' or '-'")?;
+        Ok(self.names.get(name).ok_or(KeyNotFoundException)?)
+    }
+
+    /// Any answer about a key shows that the cluster has a quorum and accepts the proxy's credentials.
+    pub async fn health(&self) -> xks::Health {
+        let key = self.names.values().next().map_or("", String::as_str);
+        let health_status = match self.describe(key).await.map_err(|error| error.error_name) {
+            Ok(_) => HealthStatus::Active,
+            Err(DependencyTimeoutException | InternalException) => HealthStatus::Unavailable,
+            Err(_) => HealthStatus::Degraded,
+        };
+        let cluster =
+            xks::KeyManager { id: "cluster".into(), model: "Keystead".into(), health_status };
+        xks::Health {
+            xks_proxy_fleet_size: 1,
+            xks_proxy_vendor: "Keystead".into(),
+            xks_proxy_model: format!("keystead xks {}", self.version),
+            ekm_vendor: "Keystead".into(),
+            ekm_fleet_details: vec![cluster],
+        }
+    }
+
+    pub async fn metadata(&self, key: &str) -> Answer<xks::KeyMetadata> {
+        let found = self.describe(key).await?;
+        let (spec, usage) = match text(&found, "KeySpec") {
+            SPEC => (xks::AES_256, xks::USAGE.map(Into::into).into()),
+            other => (other, Vec::new()),
+        };
+        let status = if found["Enabled"] == true { xks::ENABLED } else { "DISABLED" };
+        Ok(xks::KeyMetadata { key_spec: spec.into(), key_usage: usage, key_status: status.into() })
+    }
+
+    pub async fn encrypt(&self, key: &str, request: xks::Encrypt) -> Answer<xks::Encrypted> {
+        let (plaintext, aad) =
+            (request.plaintext.0, request.additional_authenticated_data.unwrap_or_default().0);
+        check(&request.encryption_algorithm, &plaintext, &aad)?;
+        let integrity = request.ciphertext_data_integrity_value_algorithm;
+        valid(
+            integrity.as_ref().is_none_or(|name| name == xks::SHA_256),
+            "the CDIV needs SHA_256",
+        )?;
+        let mut metadata = random::bytes::<{ xks::MAX_METADATA }>().or(Err(InternalException))?;
+        metadata[0] = VERSION;
+        let (aes, mut text) = (self.derive(key, &metadata).await?, plaintext.clone());
+        let (iv, tag) =
+            gcm::encrypt(&aes, &gcm_aad(&aad, &metadata), &mut text).or(Err(InternalException))?;
+        let parts = xks::Ciphertext {
+            ciphertext: Blob(text),
+            ciphertext_metadata: Some(Blob(metadata.into())),
+            initialization_vector: Blob(iv),
+            authentication_tag: Blob(tag),
+        };
+        // In this order: the integrity value promises that what it covers can be decrypted.
+        let integrity = integrity.map(|_| Blob(parts.integrity_value(&aad).into()));
+        open(&aes, &aad, &parts).filter(|opened| *opened == plaintext).ok_or(InternalException)?;
+        Ok(xks::Encrypted { parts, ciphertext_data_integrity_value: integrity })
+    }
+
+    pub async fn decrypt(&self, key: &str, request: xks::Decrypt) -> Answer<xks::Decrypted> {
+        let (parts, aad) =
+            (request.parts, request.additional_authenticated_data.unwrap_or_default().0);
+        check(&request.encryption_algorithm, &parts.ciphertext.0, &aad)?;
+        let iv = &parts.initialization_vector.0;
+        valid(xks::IV_LENGTHS.contains(&iv.len()), "an IV has 12 or 16 bytes")?;
+        valid(parts.authentication_tag.0.len() == gcm::TAG_LEN, "a tag has 16 bytes")?;
+        valid(parts.metadata().len() <= xks::MAX_METADATA, "metadata has at most 20 bytes")?;
+        let aes = self.derive(key, parts.metadata()).await?;
+        let plaintext = open(&aes, &aad, &parts).ok_or(InvalidCiphertextException)?;
+        Ok(xks::Decrypted { plaintext: Blob(plaintext) })
+    }
+
+    async fn describe(&self, key: &str) -> Answer<Value> {
+        let described = self.kms.call("DescribeKey", json!({ "KeyId": key })).await;
+        Ok(described.map_err(|error| error_name(&error))?["KeyMetadata"].clone())
+    }
+
+    /// The AES key of one message. It is never kept, so a key that is disabled stops working at once.
+    async fn derive(&self, key: &str, metadata: &[u8]) -> Answer<Zeroizing<Vec<u8>>> {
+        let message = Blob([LABEL, metadata].concat());
+        let input = json!({ "KeyId": key, "MacAlgorithm": "HMAC_SHA_256", "Message": message });
+        let output =
+            self.kms.call("GenerateMac", input).await.map_err(|error| error_name(&error))?;
+        let Blob(mac) = serde_json::from_value(output["Mac"].clone()).or(Err(InternalException))?;
+        Ok(mac.into())
+    }
+}
+
+fn check(algorithm: &str, text: &[u8], aad: &[u8]) -> Answer<()> {
+    valid(algorithm == xks::AES_GCM, "encryptionAlgorithm must be AES_GCM")?;
+    if text.len() > xks::MAX_TEXT || aad.len() > xks::MAX_AAD {
+        let limits = "a text has at most 4300 bytes, and additional data at most 8192";
+        return Err(UnsupportedOperationException.because(limits));
+    }
+    Ok(())
+}
+
+fn valid(holds: bool, otherwise: &'static str) -> Answer<()> {
+    holds.then_some(()).ok_or(ValidationException.because(otherwise))
+}
+
+fn open(aes: &[u8], aad: &[u8], parts: &xks::Ciphertext) -> Option<Vec<u8>> {
+    let (iv, tag) = (&parts.initialization_vector.0, &parts.authentication_tag.0[..]);
+    let aad = gcm_aad(aad, parts.metadata());
+    gcm::decrypt(aes, &aad, iv, &parts.ciphertext.0, tag.try_into().ok()?).ok()
+}
+
+/// As the specification prescribes it. Both lengths were checked.
+fn gcm_aad(aad: &[u8], metadata: &[u8]) -> Vec<u8> {
+    [&(aad.len() as u16).to_be_bytes()[..], aad, &[metadata.len() as u8], metadata].concat()
+}

@@ -1,0 +1,77 @@
+//! The proxy's calls to the cluster, and their errors in the words of the XKS API.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use keystead_net::client::PooledClient;
+use keystead_xks::ErrorName;
+use serde_json::Value;
+use tokio::sync::Mutex;
+
+use crate::client::Client;
+use crate::exchange::{ServiceError, tls_config};
+
+/// AWS gives up after 250 ms. A slower call still leaves a connection or a session for the next one.
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// The errors for credentials that no longer work.
+const SIGNED_OUT: [&str; 3] =
+    ["ExpiredTokenException", "UnrecognizedClientException", "InvalidSignatureException"];
+
+pub struct Kms {
+    endpoint: Option<String>,
+    client: Mutex<Arc<Client>>,
+    pool: PooledClient,
+}
+
+impl Kms {
+    pub async fn new(endpoint: Option<String>) -> Result<Self> {
+        let client = Mutex::new(Arc::new(Client::from_environment(endpoint.as_deref()).await?));
+        Ok(Self { endpoint, client, pool: PooledClient::new(tls_config()?, None) })
+    }
+
+    /// Calls an operation that changes nothing. Looks for new credentials if the last ones have ended.
+    pub async fn call(&self, operation: &str, input: Value) -> Result<Value> {
+        let calling = async {
+            let client = self.client.lock().await.clone();
+            match client.call_by(&self.pool, operation, &input).await {
+                Err(error) if code(&error).is_some_and(|code| SIGNED_OUT.contains(&code)) => {}
+                result => return result,
+            }
+            self.renew(&client).await?.call_by(&self.pool, operation, &input).await
+        };
+        tokio::time::timeout(TIMEOUT, calling).await.context("no answer from the cluster")?
+    }
+
+    /// Of all requests that failed with the same credentials, only the first looks for new ones.
+    async fn renew(&self, failed: &Arc<Client>) -> Result<Arc<Client>> {
+        let mut current = self.client.lock().await;
+        if Arc::ptr_eq(&current, failed) {
+            *current = Arc::new(Client::from_environment(self.endpoint.as_deref()).await?);
+        }
+        Ok(current.clone())
+    }
+}
+
+/// What AWS is told about a failed call. Logs what the operator has to mend.
+pub fn error_name(error: &anyhow::Error) -> ErrorName {
+    let name = match code(error) {
+        Some("DisabledException" | "KMSInvalidStateException") => {
+            return ErrorName::InvalidStateException;
+        }
+        Some("ThrottlingException") => return ErrorName::ThrottlingException,
+        Some("NotFoundException") => ErrorName::KeyNotFoundException,
+        Some("InvalidKeyUsageException") => ErrorName::InvalidKeyUsageException,
+        Some("AccessDeniedException") => ErrorName::AccessDeniedException,
+        None | Some("KMSInternalException" | "ServiceUnavailableException") => {
+            ErrorName::DependencyTimeoutException
+        }
+        Some(_) => ErrorName::InternalException,
+    };
+    tracing::warn!(error = format!("{error:#}"), "the XKS proxy cannot use a key");
+    name
+}
+
+fn code(error: &anyhow::Error) -> Option<&str> {
+    error.downcast_ref::<ServiceError>().map(|error| error.code.as_str())
+}

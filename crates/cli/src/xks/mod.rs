@@ -1,0 +1,115 @@
+//! `keystead xks`: an XKS proxy, so that keys held here protect data in AWS.
+//!
+//! It faces AWS, so it is a process of its own and an ordinary client of the cluster. It holds no key
+//! material, and policies, key states and the audit trail apply to each of its calls.
+
+mod credentials;
+mod front;
+mod keys;
+mod kms;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use keystead_server::Listener;
+use keystead_server::tls::TlsIdentity;
+use keystead_types::{KeyArn, KeyId};
+
+use crate::output::line;
+use crate::{logging, serve};
+
+const GRACE: Duration = Duration::from_secs(5);
+
+/// Arguments of `keystead xks`.
+#[derive(Args)]
+pub struct XksArguments {
+    /// HMAC_256 key to serve, by id or ARN; NAME is its XksKeyId in AWS, by default the key id. Repeatable.
+    #[arg(long = "key", required = true, value_parser = named_key, value_name = "[NAME=]KEY")]
+    keys: Vec<(String, String)>,
+    /// File with the credentials of AWS's key stores: an access key id and its secret on each line.
+    #[arg(long, value_name = "FILE")]
+    credentials: PathBuf,
+    /// Address to listen on.
+    #[arg(long, default_value = "127.0.0.1:9475", value_name = "ADDR")]
+    listen: SocketAddr,
+    /// PEM file with the certificate chain; read again when it changes.
+    #[arg(long, requires = "tls_key", value_name = "FILE")]
+    tls_certificate: Option<PathBuf>,
+    /// PEM file with its private key.
+    #[arg(long, requires = "tls_certificate", value_name = "FILE")]
+    tls_key: Option<PathBuf>,
+    /// Accept other machines without TLS, such as a load balancer that ends it.
+    #[arg(long, conflicts_with = "tls_certificate")]
+    allow_plain_http: bool,
+    /// The key store's XksProxyUriPath.
+    #[arg(long, default_value = keystead_xks::PATH, value_parser = uri_path, value_name = "PATH")]
+    uri_path: String,
+    /// Endpoint of the service; default: AWS_ENDPOINT_URL_KMS, else http://127.0.0.1:9470.
+    #[arg(long, value_name = "URL")]
+    endpoint_url: Option<String>,
+}
+
+/// Runs `keystead xks`.
+pub async fn run(arguments: XksArguments, version: &'static str) -> Result<()> {
+    logging::install(true);
+    let (mut signals, mut hangups) = (serve::Signals::watch()?, serve::hangups()?);
+    serve::harden();
+    let listener = Listener::bind(arguments.listen, tls(&arguments)?).await?;
+    let mut names = BTreeMap::new();
+    for (name, key) in arguments.keys {
+        ensure!(names.insert(name.clone(), key).is_none(), "--key: the name {name} is used twice");
+    }
+    let credentials = credentials::Credentials::load(arguments.credentials)?;
+    let kms = kms::Kms::new(arguments.endpoint_url).await?;
+    let keys = keys::Keys { names, kms, version };
+    keys.check().await?;
+    let front = Arc::new(front::Front { path: arguments.uri_path, credentials, keys });
+    line(&format!("Serving the XKS proxy API on {}", listener.address()))?;
+    let stop = async {
+        loop {
+            tokio::select! {
+                () = signals.received() => return,
+                _ = hangups.recv() => front.credentials.reload(),
+            }
+        }
+    };
+    listener.serve(front.clone(), Box::pin(stop), GRACE).await;
+    Ok(())
+}
+
+fn tls(arguments: &XksArguments) -> Result<Option<TlsIdentity>> {
+    if let (Some(certificate), Some(key)) = (&arguments.tls_certificate, &arguments.tls_key) {
+        return Ok(Some(TlsIdentity::load(certificate, key, &[])?));
+    }
+    ensure!(
+        arguments.listen.ip().is_loopback() || arguments.allow_plain_http,
+        "{} accepts other machines; use --tls-certificate and --tls-key, or --allow-plain-http",
+        arguments.listen
+    );
+    Ok(None)
+}
+
+fn named_key(text: &str) -> Result<(String, String)> {
+    let (name, key) = text.split_once('=').map_or((None, text), |(name, key)| (Some(name), key));
+    let key = key.trim();
+    let id = key.parse::<KeyId>().ok().or_else(|| Some(key.parse::<KeyArn>().ok()?.id));
+    let id = id.context("use the key's id or ARN; an alias may point to another key later")?;
+    let name = name.map_or_else(|| id.to_string(), |name| name.trim().to_owned());
+    ensure!(keystead_xks::is_key_id(&name), "a name has 1 to 128 letters, digits, '.', '_' or '-'");
+    Ok((name, key.to_owned()))
+}
+
+fn uri_path(text: &str) -> Result<String> {
+    let path = text.trim().trim_end_matches('/');
+    let allowed = |letter: char| letter.is_ascii_alphanumeric() || "/_-".contains(letter);
+    ensure!(
+        path.starts_with('/') && path.ends_with(keystead_xks::PATH) && path.chars().all(allowed),
+        "expected /kms/xks/v1 or /PREFIX/kms/xks/v1"
+    );
+    Ok(path.to_owned())
+}
