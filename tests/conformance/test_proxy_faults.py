@@ -1,14 +1,15 @@
 """An XKS proxy that fails or lies. The errors are those of the table in AWS's specification."""
 
-import concurrent.futures
+import http.client
+import selectors
 import threading
 
 import pytest
 from expect import refused, refused_saying
 from key_stores import CLOSED, HASTY, MISNAMED, Store, decrypt, encrypt, external
-from node import eventually, serving
+from node import serving
 from proxy_faults import check_failure, failing_calls
-from xks_proxy import ANY_CALL, fleet, replace
+from xks_proxy import ANY_CALL, as_json, fleet, replace
 
 FAULTS = {name: fault for name, (fault, _) in ANY_CALL.items()}
 UNREACHABLE = "XksProxyUriUnreachableException"
@@ -33,7 +34,7 @@ HEALTH = {
 
 @pytest.fixture
 def kms(store_node):
-    return store_node.client(max_pool_connections=200)
+    return store_node.client()
 
 
 def test_while_a_store_is_created_updated_or_connected(kms, backends):
@@ -114,17 +115,25 @@ def test_while_a_key_is_used(store_node, kms, backends):
     assert 1 <= store_node.output().count("a call to a custom key store failed") <= 3
 
 
-def test_a_proxy_that_hangs_holds_up_no_other_key(kms, backends):
+def test_a_proxy_that_hangs_holds_up_no_other_key(store_node, kms, backends):
     key, over = Store(kms).connect().key(XksKeyId="hangs"), threading.Event()
     others = [kms.create_key()["KeyMetadata"], Store(kms).connect().key()]
     backends.proxy.faults["hangs"] = lambda request, reply, last: over.wait() and reply
-    with concurrent.futures.ThreadPoolExecutor(160) as pool:
-        calls = [pool.submit(encrypt, kms, key) for _ in range(160)]
-        try:
-            eventually(lambda: any(call.done() for call in calls), 30, lambda: "all wait")
-            for other in others:
-                assert decrypt(kms, encrypt(kms, other)) == b"secret"
-            assert not all(call.done() for call in calls)
-        finally:
-            over.set()
-    assert any("ThrottlingException" in str(call.exception()) for call in calls)
+    body = as_json({"KeyId": key["KeyId"], "Plaintext": b"secret"})
+    headers, waiting = dict(store_node.sign("TrentService.Encrypt", body).headers), {}
+    # One more than a store may have.
+    for _ in range(129):
+        connection = http.client.HTTPConnection(store_node.host, store_node.port)
+        connection.request("POST", "/", body, headers)
+        waiting[connection.sock] = connection
+    with selectors.DefaultSelector() as answered:
+        for socket, connection in waiting.items():
+            answered.register(socket, selectors.EVENT_READ, connection)
+        [(first, _)] = answered.select(30)
+        assert b"ThrottlingException" in first.data.getresponse().read()
+        for other in others:
+            assert decrypt(kms, encrypt(kms, other)) == b"secret"
+        assert len(answered.select(0)) < 128
+    over.set()
+    for connection in waiting.values():
+        connection.close()

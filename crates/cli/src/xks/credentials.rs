@@ -28,10 +28,13 @@ impl Credentials {
                 *self.known.write().unwrap_or_else(PoisonError::into_inner) = new;
                 tracing::info!("SIGHUP: the credentials were read again");
             }
-            Err(error) => tracing::error!(
-                error = format!("{error:#}"),
-                "SIGHUP: the credentials cannot be read; the former ones stay"
-            ),
+            Err(error) => {
+                let error = format!("{error:#}");
+                tracing::error!(
+                    error,
+                    "SIGHUP: the credentials cannot be read; the former ones stay"
+                );
+            }
         }
     }
 

@@ -68,7 +68,8 @@ pub fn error_name(error: &anyhow::Error) -> ErrorName {
         }
         Some(_) => ErrorName::InternalException,
     };
-    tracing::warn!(error = format!("{error:#}"), "the XKS proxy cannot use a key");
+    let error = format!("{error:#}");
+    tracing::warn!(error, "the XKS proxy cannot use a key");
     name
 }
 
