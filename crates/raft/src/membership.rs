@@ -286,6 +286,20 @@ impl Core {
     }
 
     async fn apply_change(&self, change: ChangeMembers<u64, Member>) -> Result<(), ChangeError> {
+        let membership = self.membership();
+        let voters = next_voters(&membership);
+        if voters.contains(&self.node_id.0) {
+            return self.propose_change(change).await;
+        }
+        // This node was elected while it was being removed. openraft lets it lead for a moment after
+        // that, but not append another membership. It completes its removal, and its successor goes on.
+        if is_changing(&membership) {
+            self.propose_change(ChangeMembers::ReplaceAllVoters(voters)).await?;
+        }
+        Err(ChangeError::NoLeader { leader: None })
+    }
+
+    async fn propose_change(&self, change: ChangeMembers<u64, Member>) -> Result<(), ChangeError> {
         let changing = self.raft.change_membership(change, false);
         match timeout(CHANGE_TIMEOUT, changing).await {
             Ok(Ok(_)) => Ok(()),
