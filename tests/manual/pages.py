@@ -5,6 +5,11 @@ import re
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGES = ("README.md", "deploy/README.md", *(f"docs/{p.name}" for p in (ROOT / "docs").glob("*.md")))
+# tests/clients runs these, and checks that it leaves out no block.
+CLIENT_PAGES = (
+    "docs/clients.md",
+    *(f"docs/clients/{p.name}" for p in (ROOT / "docs/clients").glob("*.md")),
+)
 PART = re.compile(r"^(#+) ([^\n]+)$|^ *```(\w+)\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 SHELL = ("sh", "bash", "console")
 NOT_RUN = pathlib.Path(__file__).with_name("not-run.md")

@@ -1,7 +1,7 @@
 """Every command of the README and the manual runs here, or stands in not-run.md with its reason."""
 
 import pytest
-from pages import PAGES, blocks, first_line, not_run
+from pages import CLIENT_PAGES, PAGES, blocks, first_line, not_run
 
 
 def test_every_command_runs(request):
@@ -9,7 +9,8 @@ def test_every_command_runs(request):
     if not marks:
         pytest.skip("only some of the tests were asked for")
     run = {(mark.args[0], heading) for mark in marks for heading in mark.args[1:]}
-    there = {(page, heading) for page in PAGES for heading in blocks(page, left_out=not_run())}
+    pages = set(PAGES) - set(CLIENT_PAGES)
+    there = {(page, heading) for page in pages for heading in blocks(page, left_out=not_run())}
     assert there - run == set(), "no test runs the commands under these headings"
     assert run - there == set(), "tests name headings without commands"
 

@@ -1,0 +1,51 @@
+"""Every section has a test. conftest.py checks that a test runs all blocks of its section."""
+
+import re
+
+import pytest
+import test_recipes
+from pages import CLIENT_PAGES, ROOT
+from recipes import prints, sections
+
+TEXT = "".join((ROOT / page).read_text() for page in CLIENT_PAGES)
+PINS = (
+    "clients/conda-large.txt",
+    "clients/conda-small.txt",
+    "clients/go/go.mod",
+    "clients/java/pom.xml",
+    "clients/requirements.txt",
+    "conformance/js/package.json",
+)
+VERSION = re.compile(r"\d+(?:\.\d+)+")
+
+
+def test_every_section_has_a_test():
+    tests = [test for name, test in vars(test_recipes).items() if name.startswith("test_")]
+    run = {mark.args[0] for test in tests for mark in test.pytestmark if mark.name == "recipe"}
+    assert run | {"Set up"} == sections().keys()
+
+
+def test_every_block_is_found():
+    assert TEXT.count("```") == 2 * sum(map(len, sections().values()))
+
+
+def test_the_tables_name_pinned_versions():
+    pinned = set(VERSION.findall("".join((ROOT / "tests" / name).read_text() for name in PINS)))
+    rows = dict(re.findall(r"^\| \[(.+?)\](.+)", TEXT, re.MULTILINE))
+    assert rows.keys() | {"Set up"} == sections().keys()
+    for heading, row in rows.items():
+        assert set() < set(VERSION.findall(row)) <= pinned, heading
+
+
+@pytest.mark.parametrize(
+    ("expected", "found"),
+    [
+        ("Error: key … is\n  disabled.\n", True),
+        ("… is disabled.\n", True),
+        ("Error: key … is deleted.\n", False),
+        ("Error: key 17\n", False),
+        ("is disabled.\n", False),
+    ],
+)
+def test_messages_match_whole_lines(expected, found):
+    assert prints("starting\nError: key 17 is disabled.\n", expected) == found
