@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from .formats import prefix
-from .release import ARCHITECTURE, LICENSE, SUMMARY, Release
+from .release import ARCHITECTURE, LICENSE, SUMMARY, Release, source
 from .tools import ROOT
 from .tree import Entry, Tree, compressed, tar, under
 
@@ -24,7 +24,9 @@ def image(release: Release, system: Tree, output: Path) -> None:
         files[path_of(descriptor)] = Entry(data)
         return descriptor
 
-    archives = [tar(system, 0), tar(under("usr/local", prefix(release)), release.time)]
+    script = source("deploy/container/docker-entrypoint.sh", 0o755)
+    local = prefix(release) | {"bin/docker-entrypoint.sh": script}
+    archives = [tar(system, 0), tar(under("usr/local", local), release.time)]
     layers = [blob("layer.v1.tar+gzip", compressed(data, release.level)) for data in archives]
     about = {"version": release.version, "description": SUMMARY, "licenses": LICENSE}
     platform = {"architecture": ARCHITECTURE, "os": "linux"}
