@@ -9,6 +9,8 @@ ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 CACHE="${KEYSTEAD_CACHE:-$HOME/.cache/keystead}"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$CACHE/target}"
 export PATH="$CACHE/tools/bin:$HOME/.cargo/bin:$PATH"
+# As in .cargo/config.toml, which Cargo reads only if it is started in the checkout.
+export AWS_LC_SYS_NO_JITTER_ENTROPY=1
 
 # say TEXT...: one line about what happens next.
 say() { printf '== %s\n' "$*" >&2; }
