@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import datetime
+import json
 import os
 import re
 import shutil
@@ -13,7 +14,7 @@ import pytest
 from botocore.exceptions import ClientError
 from expect import refused, refused_saying
 from key_stores import Store, decrypt, encrypt
-from node import ACCOUNT, OTHER_ACCOUNT, Server, eventually, serving
+from node import ACCOUNT, OTHER_ACCOUNT, Node, Server, eventually, serving
 from policies import policy, statement, text_of
 
 MODULE = "/usr/lib/softhsm/libsofthsm2.so"
@@ -288,3 +289,17 @@ def test_settings_that_are_refused(tmp_path, settings, words):
     done = Server(tmp_path, settings).configure().run("config", "check")
     assert done.returncode == 1
     assert words in done.stderr
+
+
+def test_a_fixed_id_cannot_destroy_the_key_that_has_it(tmp_path, tokens):
+    settings = (f"{name} = {json.dumps(value)}" for name, value in ENTRY.items())
+    (tmp_path / "hsm.toml").write_text("\n".join(["[[hsm]]", *settings]))
+    dev = Node(["--ephemeral", "--config", tmp_path / "hsm.toml"], tokens.environment).start()
+    try:
+        store = new_store(dev.client()).connect()
+        key, before = store.key(), tokens.objects()
+        with refused("TagException"):
+            store.key(Tags=[{"TagKey": "_custom_id_", "TagValue": key["KeyId"]}])
+        assert tokens.objects() == before
+    finally:
+        dev.stop()

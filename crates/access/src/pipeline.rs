@@ -129,6 +129,9 @@ pub async fn run<W: Way>(
     request: &WireRequest,
     record: &mut Record,
 ) -> Result<W::Answer, W::Fault> {
+    if let Some(faults) = &region.faults {
+        faults.inject(record.operation()).await?;
+    }
     if let Some(token) = authenticate::issued_token(request) {
         region.issuers.expect(token).await;
     }

@@ -28,7 +28,6 @@ mod region;
 mod root;
 mod seal;
 mod secret;
-mod seed;
 mod serve;
 mod server;
 mod service;

@@ -1,10 +1,13 @@
 //! Running a front until it is told to stop.
 
+use std::borrow::Borrow;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use futures::future::select_all;
+use keystead_net::listener::Service;
 use keystead_server::regions::Exchange;
 use keystead_server::{
     AuditTrail, Front, Listener, OperationsPort, Readiness, RegionServer, metrics,
@@ -14,6 +17,7 @@ use keystead_telemetry::{Exporters, Metrics};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 
 /// For so long requests are taken after a process said that it is not ready any more.
 const DRAIN: Duration = Duration::from_millis(300);
@@ -29,7 +33,7 @@ pub fn harden() {
 pub async fn operations(
     address: SocketAddr,
     any_port: bool,
-    readiness: Arc<Readiness>,
+    readiness: watch::Receiver<Arc<Readiness>>,
     exporters: Option<&Exporters>,
 ) -> Result<SocketAddr> {
     let listener = match TcpListener::bind(address).await {
@@ -113,35 +117,67 @@ pub async fn shut_down(regions: &[Arc<RegionServer>], outcome: Result<()>) -> Re
     outcome.and(stopped)
 }
 
+/// Regions that are served, and their work in the background.
+pub struct Running {
+    pub front: Arc<Front>,
+    pub readiness: Arc<Readiness>,
+    tasks: Vec<JoinHandle<()>>,
+}
+
+impl Running {
+    pub fn start(front: Front, exchanges: Vec<Arc<Exchange>>, readiness: Arc<Readiness>) -> Self {
+        let mut tasks = vec![tokio::spawn(readiness.clone().report())];
+        for exchange in exchanges {
+            tasks.push(tokio::spawn(upkeep::run(exchange, front.audit().clone())));
+        }
+        Self { front: Arc::new(front), readiness, tasks }
+    }
+
+    /// Stops Regions that others have replaced.
+    pub async fn discard(&self) -> Result<()> {
+        self.tasks.iter().for_each(JoinHandle::abort);
+        self.readiness.drain();
+        shut_down(self.front.regions(), Ok(())).await
+    }
+}
+
+/// Waits until a node stops that was not replaced, and returns the reason.
+async fn failure<R: Borrow<Running>>(mut running: watch::Receiver<Arc<R>>) -> String {
+    loop {
+        let watched = running.borrow_and_update().clone();
+        let regions = R::borrow(&watched).front.regions().iter();
+        let stopped = select_all(regions.map(|region| Box::pin(region.node().stopped())));
+        tokio::select! {
+            Ok(()) = running.changed() => {}
+            (reason, ..) = stopped => {
+                if !running.has_changed().unwrap_or(false) {
+                    return reason;
+                }
+            }
+        }
+    }
+}
+
 /// Serves until SIGTERM or SIGINT, or until a node fails for good. `stopping` becomes true when
 /// no connection is taken any more, for listeners beside this one.
-pub async fn until_stopped(
+pub async fn until_stopped<R: Borrow<Running> + Send + Sync>(
     listener: Listener,
-    (front, exchanges): (Arc<Front>, Vec<Arc<Exchange>>),
-    readiness: Arc<Readiness>,
+    service: Arc<impl Service>,
+    running: watch::Receiver<Arc<R>>,
     grace: Duration,
     mut signals: Signals,
     stopping: watch::Sender<bool>,
 ) -> Result<()> {
-    tokio::spawn(readiness.clone().report());
-    for exchange in exchanges {
-        tokio::spawn(upkeep::run(exchange, front.audit().clone()));
-    }
-    let (failed, mut failure) = tokio::sync::mpsc::channel::<String>(1);
-    for region in front.regions() {
-        let (stopped, failed) = (region.node().stopped(), failed.clone());
-        tokio::spawn(async move {
-            // Only the first failure matters; the others find the channel full or closed.
-            let _ = failed.try_send(stopped.await);
-        });
-    }
+    let current = || watch::Receiver::borrow(&running).clone();
     let mut reason = None;
     let stop = async {
         tokio::select! {
             () = signals.received() => {}
-            failed = failure.recv() => reason = failed,
+            failed = failure(running.clone()) => reason = Some(failed),
         }
         tracing::info!("stopping");
+        let last = current();
+        let Running { front, readiness, .. } = R::borrow(&last);
         readiness.drain();
         // Still taking requests: whoever follows readiness has time to go elsewhere, and the next
         // leader is there before this one is gone.
@@ -151,8 +187,8 @@ pub async fn until_stopped(
         tokio::time::sleep(DRAIN).await;
         stopping.send_replace(true);
     };
-    listener.serve(front.clone(), Box::pin(stop), grace).await;
-    front.finish(grace).await;
+    listener.serve(service, Box::pin(stop), grace).await;
+    R::borrow(&current()).front.finish(grace).await;
     match reason {
         Some(reason) => bail!("a node failed and must be restarted: {reason}"),
         None => Ok(()),

@@ -106,8 +106,8 @@ async fn run_node(
     };
     let operators = bind_operators(config).await?;
     let readiness = Arc::new(Readiness::starting().behind(gate.clone()).recorded_in(audit.clone()));
-    let operations =
-        serve::operations(config.operations, false, readiness.clone(), exporters).await?;
+    let (_, reported) = watch::channel(readiness.clone());
+    let operations = serve::operations(config.operations, false, reported, exporters).await?;
 
     let starting = async {
         let place = Place::Folder(config.data_dir.clone());
@@ -450,10 +450,11 @@ impl Serving<'_> {
             let (region, seeds) = (region.clone(), config.cluster.seeds.clone());
             tokio::spawn(async move { cluster::enrol(&region, &seeds).await });
         }
-        let options = FrontOptions::default();
+        let options = FrontOptions { jwks_account: config.jwks_account, ..FrontOptions::default() };
         let front = Front::new(vec![region], audit, readiness.clone(), options)
             .behind(config.proxies.clone());
-        let front = (Arc::new(front), vec![exchange]);
+        let running = Arc::new(serve::Running::start(front, vec![exchange], readiness));
+        let (front, (_, running)) = (running.front.clone(), watch::channel(running));
         let stopping = watch::Sender::new(false);
         let [mut stopped, mut stopped_too] = [stopping.subscribe(), stopping.subscribe()];
         let others = async {
@@ -466,7 +467,7 @@ impl Serving<'_> {
             admin.close().await;
         };
         let grace = config.shutdown_grace;
-        let clients = serve::until_stopped(clients, front, readiness, grace, signals, stopping);
+        let clients = serve::until_stopped(clients, front, running, grace, signals, stopping);
         tokio::join!(clients, operators, others).0
     }
 }

@@ -22,6 +22,7 @@ mod ffi;
 pub mod gcm;
 pub mod import;
 pub mod jose;
+pub mod jwk;
 pub mod kbkdf;
 pub mod keyring;
 pub mod material;

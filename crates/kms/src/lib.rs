@@ -9,5 +9,6 @@ pub mod import_token;
 pub mod managed_keys;
 pub mod operations;
 pub mod propose;
+pub mod published;
 mod recipient;
 pub mod registry;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
 use keystead_crypto::material::KeyMaterial;
+use keystead_crypto::random;
 use keystead_crypto::seal::{self, Seal, SealError, SealedRoot};
-use keystead_crypto::{Key32, random};
 use keystead_raft::seams::{NoPeers, Store, Transport};
 use keystead_raft::{
     DiskGuard, Format, InitialiseError, MemStore, Member, MinFree, Node, NodeOptions, Reads,
@@ -18,7 +18,7 @@ use keystead_region::error::RegionError;
 use keystead_region::region::{MaterialOf, RegionServer};
 use keystead_state::proto::{self, command};
 use keystead_types::{
-    AccountId, AliasName, ClusterId, Incarnation, KeyId, KeySpec, KeyUsage, NodeId, Origin, Region,
+    AccountId, AliasName, ClusterId, Incarnation, KeyId, KeyUsage, NodeId, Origin, Region,
     UnixMillis,
 };
 
@@ -36,14 +36,17 @@ pub const DATABASE: &str = "db";
 /// The snapshots in a data folder.
 pub const SNAPSHOTS: &str = "snapshots";
 
-/// A symmetric key with a fixed id and material.
+/// A key with a fixed id and material.
+#[derive(Clone)]
 pub struct NewKey {
     /// The account that owns it.
     pub account: AccountId,
     /// Its id.
     pub id: KeyId,
     /// Its material.
-    pub material: zeroize::Zeroizing<[u8; 32]>,
+    pub material: Arc<KeyMaterial>,
+    /// What it is for.
+    pub usage: KeyUsage,
     /// What is said about it.
     pub description: String,
     /// The names that point at it.
@@ -133,11 +136,10 @@ pub fn ensure_key(server: &RegionServer, new: NewKey) -> BoxFuture<'_, Result<()
         if view.key(&new.id).is_some() {
             return Ok(());
         }
-        let (spec, usage) = (KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt);
+        let (spec, usage) = (new.material.spec(), new.usage);
         let of =
             MaterialOf { account: new.account, id: new.id, spec, usage, origin: Origin::AwsKms };
-        let material = KeyMaterial::Symmetric(Key32::from_bytes(&new.material)?);
-        let material = server.wrap_material(&view, &of, &material)?;
+        let material = server.wrap_material(&view, &of, &new.material)?;
         let key = Some(new.id.into());
         server
             .carry_out(command::Operation::CreateKey(proto::CreateKey {

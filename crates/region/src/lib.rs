@@ -11,6 +11,7 @@ pub mod backups;
 pub mod clock;
 pub mod convert;
 pub mod error;
+pub mod faults;
 pub mod issuer_keys;
 pub mod key_stores;
 pub mod metrics;

@@ -32,6 +32,7 @@ use zeroize::Zeroizing;
 use crate::ask_peers::{AskPeers, ReplicaStanding};
 use crate::backups::Schedule;
 use crate::error::RegionError;
+use crate::faults::Faults;
 use crate::key_stores::{Backends, Links};
 use crate::next_root::NextRootKey;
 use crate::peer_news::PeersHeard;
@@ -73,6 +74,9 @@ pub struct RegionServer {
     pub key_stores: Links,
     /// The CAs of attestation documents, if any are configured.
     pub attestation: Option<Arc<Roots>>,
+    /// Whether tags of CreateKey may fix a key's id and material: on development nodes only.
+    pub takes_fixed_keys: bool,
+    pub faults: Option<Arc<Faults>>,
     pub throttle: Throttle,
     pub quotas: Quotas,
     workloads: Vec<Workload>,
@@ -160,6 +164,8 @@ impl RegionServer {
             issuers: Issuers::default(),
             key_stores: Links::default(),
             attestation: None,
+            takes_fixed_keys: false,
+            faults: None,
             throttle: Throttle::new(RequestQuotas::default()),
             quotas: Quotas::default(),
             workloads: Vec::new(),
@@ -227,6 +233,12 @@ impl RegionServer {
     #[must_use]
     pub fn with_attestation(self, attestation: Option<Arc<Roots>>) -> Self {
         Self { attestation, ..self }
+    }
+
+    /// Lets test suites fix keys and inject faults.
+    #[must_use]
+    pub fn for_development(self, faults: Arc<Faults>) -> Self {
+        Self { takes_fixed_keys: true, faults: Some(faults), ..self }
     }
 
     /// The same, in which these workloads have roles.

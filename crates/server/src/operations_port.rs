@@ -14,7 +14,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use keystead_telemetry::Metrics;
 use tokio::net::TcpListener;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 use crate::gauges;
 use crate::readiness::Readiness;
@@ -27,7 +27,8 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What the operations listener tells of.
 pub struct OperationsPort {
-    readiness: Arc<Readiness>,
+    /// A reset of a development node replaces it.
+    readiness: watch::Receiver<Arc<Readiness>>,
     metrics: Option<Metrics>,
     /// Held during a refresh, so that a disk that hangs costs one thread.
     refreshing: Arc<Mutex<()>>,
@@ -35,7 +36,7 @@ pub struct OperationsPort {
 
 impl OperationsPort {
     /// For this process, with the recorder's metrics if there is one.
-    pub fn new(readiness: Arc<Readiness>, metrics: Option<Metrics>) -> Self {
+    pub fn new(readiness: watch::Receiver<Arc<Readiness>>, metrics: Option<Metrics>) -> Self {
         Self { readiness, metrics, refreshing: Arc::default() }
     }
 
@@ -61,11 +62,15 @@ impl OperationsPort {
         }
     }
 
+    fn readiness(&self) -> Arc<Readiness> {
+        self.readiness.borrow().clone()
+    }
+
     async fn refresh(self: Arc<Self>) {
         let turn = self.refreshing.clone().lock_owned().await;
         let refreshing = tokio::task::spawn_blocking(move || {
             self.metrics.iter().for_each(Metrics::refresh);
-            gauges::refresh(&self.readiness);
+            gauges::refresh(&self.readiness());
             drop(turn);
         });
         // It fails only while the runtime shuts down.
@@ -90,7 +95,7 @@ impl OperationsPort {
         match path {
             // Alive means that this answers; it never depends on a quorum.
             "/healthz" => text(StatusCode::OK, "ok\n".into()),
-            "/readyz" => match self.readiness.check().await {
+            "/readyz" => match self.readiness().check().await {
                 Ok(()) => text(StatusCode::OK, "ready\n".into()),
                 Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")),
             },

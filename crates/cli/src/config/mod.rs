@@ -26,7 +26,7 @@ use keystead_server::{
     AutomaticSeals, ClientAuthority, IssuerConfig, ProxyOptions, Quotas, Reads, secure_url,
 };
 use keystead_telemetry::Otlp;
-use keystead_types::Region;
+use keystead_types::{AccountId, Region};
 use read::{Reader, from_environment, from_home, misspelt, size};
 use settings::{KEYS, LISTS};
 
@@ -93,6 +93,8 @@ pub struct Config {
     pub quotas: Quotas,
     /// Issuers of tokens whose keys come from where it says.
     pub issuers: Vec<IssuerConfig>,
+    /// The account whose published keys are at `/.well-known/jwks.json`.
+    pub jwks_account: Option<AccountId>,
     /// The collector of metrics and traces.
     pub otlp: Option<Otlp>,
     /// Proxies, HSMs and the CAs of attestation documents.
@@ -208,6 +210,7 @@ impl Config {
             min_free: read.parsed("storage", "min_free", size)?,
             quotas: quotas::quotas(&read)?,
             issuers: oidc::issuers(&read)?,
+            jwks_account: read.parsed("jwks", "account", |id| Ok(id.parse()?))?,
             otlp: otlp::otlp(&read)?,
             external: External::read(&read)?,
         })

@@ -30,6 +30,11 @@ pub const KEYS: &[Key] = &[
     ("proxies", "forwarded", "trusted proxies send X-Forwarded-For; default: false"),
     ("tls", "certificate", "PEM file with the certificate chain for clients"),
     ("tls", "key", "PEM file with its private key"),
+    (
+        "jwks",
+        "account",
+        "account whose published keys are at /.well-known/jwks.json; default: none",
+    ),
     ("admin", "listen", "address for operators on other machines; default: none"),
     ("admin", "client_ca", "PEM file with the CA of the operators' certificates"),
     (

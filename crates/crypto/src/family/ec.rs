@@ -48,6 +48,13 @@ impl EcKey {
         Self::in_our_form(spec, curve, pair)
     }
 
+    /// A key in PKCS#8, or a bare `ECPrivateKey`.
+    pub(crate) fn from_any_der(spec: KeySpec, der: &[u8]) -> Result<Self, MaterialError> {
+        let curve = curve(spec).ok_or(MaterialError::Unsupported(spec))?;
+        let pair = EcdsaKeyPair::from_private_key_der(curve.signing, der);
+        Self::in_our_form(spec, curve, pair.map_err(|_| MaterialError::Malformed)?)
+    }
+
     /// A key as it is stored, in PKCS#8; its form is kept, whatever the library would make of it.
     pub(crate) fn from_stored(spec: KeySpec, der: &[u8]) -> Result<Self, MaterialError> {
         let curve = curve(spec).ok_or(MaterialError::Unsupported(spec))?;

@@ -86,6 +86,25 @@ impl KeyMaterial {
         }
     }
 
+    /// Material that a test suite has fixed, for development nodes only. Beside the forms of
+    /// [`import`](Self::import) it takes those of emulators: secrets of any length, and SEC 1.
+    ///
+    /// # Errors
+    /// [`MaterialError`].
+    pub fn fixed(spec: KeySpec, bytes: &[u8]) -> Result<Self, MaterialError> {
+        /// The smallest block of the hashes. HMAC itself pads its key with zeros to a block.
+        const BLOCK: usize = 64;
+        match kind_of(spec)? {
+            _ if bytes.is_empty() => Err(MaterialError::Malformed),
+            kind::SYMMETRIC if bytes.len() != 32 => Self::import(spec, &digest::sha256(bytes)),
+            kind::HMAC if bytes.len() < BLOCK => {
+                Self::import(spec, &Zeroizing::new([bytes, &[0; BLOCK]].concat())[..BLOCK])
+            }
+            kind::EC => EcKey::from_any_der(spec, bytes).map(Self::Ec),
+            _ => Self::import(spec, bytes),
+        }
+    }
+
     /// Whether there is any material of this spec that can be imported.
     pub fn is_importable(spec: KeySpec) -> bool {
         let kind = kind_of(spec);

@@ -7,9 +7,11 @@ use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec;
 use keystead_region::audit::Parameters;
+use keystead_region::region::MaterialOf;
 use keystead_state::proto::{self, outcome};
 use keystead_types::{KeyArn, KeyId, KeySpec, KeyUsage, Origin};
 
+use super::fixed_key::{self, Fixed};
 use super::private_key::named;
 use super::{Operation, metadata, put_key_policy, stored_key, tags};
 use crate::call::Call;
@@ -62,11 +64,19 @@ impl Operation for CreateKey {
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let (spec, usage) = spec_and_usage(input)?;
-        let id = KeyId::from_random(call.region.entropy()?, input.multi_region());
-        let (tags, origin) = (tags::to_map(call, &input.tags)?, origin(input));
+        let (mut tags, origin) = (tags::to_map(call, &input.tags)?, origin(input));
         let (region, account) = (call.region, call.account());
-        let material = match origin {
-            Origin::External => None,
+        let fixed = match region.takes_fixed_keys {
+            true => Fixed::take(&mut tags, spec, origin, input.multi_region())?,
+            false => Fixed::default(),
+        };
+        let id = fixed.id.unwrap_or(KeyId::from_random(region.entropy()?, input.multi_region()));
+        let material = match (origin, &fixed.material) {
+            (Origin::External, _) => None,
+            (_, Some(material)) => {
+                let of = MaterialOf { account, id, spec, usage, origin };
+                Some(region.wrap_material(&call.view, &of, material)?)
+            }
             _ => Some(region.new_material(&call.view, account, id, spec, usage).await?),
         };
         let facts = KeyFacts {
@@ -108,6 +118,9 @@ impl Operation for CreateKey {
         }
         let created = match result? {
             outcome::Result::KeyCreated(created) => created,
+            outcome::Result::Rejected(no) if no.reason() == proto::Reason::KeyExists => {
+                return Err(fixed_key::exists(id).into());
+            }
             outcome::Result::Rejected(no) => {
                 return Err(propose::rejection(call, no.reason()).into());
             }

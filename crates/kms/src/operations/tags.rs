@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use keystead_api::{Error, kms, messages};
 use serde_json::{Value, json};
 
+use super::fixed_key;
 use crate::call::Call;
 
 /// The tags of a request, none reserved, none with a strange character, none twice, not too many.
@@ -39,5 +40,9 @@ pub(super) fn refuse_reserved(name: &str) -> Result<(), Error> {
 
 /// The tags of a request, for the audit trail.
 pub(super) fn record(tags: &[kms::Tag]) -> Vec<Value> {
-    tags.iter().map(|tag| json!({ "tagKey": tag.tag_key(), "tagValue": tag.tag_value() })).collect()
+    let recorded = |tag: &kms::Tag| {
+        let value = if tag.tag_key() == fixed_key::MATERIAL { "(hidden)" } else { tag.tag_value() };
+        json!({ "tagKey": tag.tag_key(), "tagValue": value })
+    };
+    tags.iter().map(recorded).collect()
 }

@@ -1,9 +1,11 @@
 use std::sync::Arc;
 
+use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::random;
 use keystead_crypto::seal::Seal;
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::region::RegionServer;
+use keystead_types::{KeySpec, KeyUsage};
 
 use super::*;
 use crate::boot::{self, NewKey, Place, Setup};
@@ -19,9 +21,10 @@ async fn region() -> (RegionServer, [Seal; 1]) {
     accounts::ensure_account(&region, &NewAccount::generate(account).unwrap()).await.unwrap();
     for _ in 0..KEYS {
         let id = keystead_types::KeyId::new(random::bytes().unwrap(), false);
-        let material = random::bytes().unwrap().into();
+        let material = KeyMaterial::generate(KeySpec::SymmetricDefault).unwrap().into();
         let (description, aliases) = (format!("key {id}"), Vec::new());
-        let key = NewKey { account, id, material, description, aliases };
+        let key =
+            NewKey { account, id, material, usage: KeyUsage::EncryptDecrypt, description, aliases };
         boot::ensure_key(&region, key).await.unwrap();
     }
     (region, seals)

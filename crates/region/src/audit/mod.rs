@@ -4,10 +4,12 @@ mod event;
 mod file;
 mod operator;
 mod parameters;
+mod recent;
 mod shown;
 
 use std::io::{self, Write};
 use std::path::Path;
+use std::sync::Arc;
 
 use file::LineFile;
 use serde::Serialize;
@@ -15,6 +17,7 @@ use serde::Serialize;
 pub use event::KeyEvent;
 pub use operator::{Operator, OperatorRecord};
 pub use parameters::Parameters;
+pub use recent::Recent;
 pub use shown::{AsText, ResourceEntry};
 
 /// What most lines have room in.
@@ -24,6 +27,7 @@ const LINE_BYTES: usize = 1536;
 #[derive(Debug)]
 pub struct AuditTrail {
     sink: Sink,
+    copies: Option<Arc<Recent>>,
 }
 
 #[derive(Debug)]
@@ -38,7 +42,7 @@ impl AuditTrail {
     /// # Errors
     /// The file cannot be opened for appending.
     pub fn file(path: &Path) -> io::Result<Self> {
-        Ok(Self { sink: Sink::File(LineFile::open(path)?) })
+        Ok(Self { sink: Sink::File(LineFile::open(path)?), copies: None })
     }
 
     /// Whether there is room for further lines.
@@ -70,7 +74,13 @@ impl AuditTrail {
 
     /// Writes to standard error.
     pub fn standard_error() -> Self {
-        Self { sink: Sink::StandardError }
+        Self { sink: Sink::StandardError, copies: None }
+    }
+
+    /// Keeps a copy of each record in memory.
+    #[must_use]
+    pub fn copied_to(self, copies: Option<Arc<Recent>>) -> Self {
+        Self { copies, ..self }
     }
 
     /// Writes one record as one line, in one write, so that lines never mix.
@@ -81,6 +91,9 @@ impl AuditTrail {
         let mut line = Vec::with_capacity(LINE_BYTES);
         serde_json::to_writer(&mut line, record)?;
         line.push(b'\n');
+        if let Some(copies) = &self.copies {
+            copies.push(&line);
+        }
         match &self.sink {
             Sink::File(file) => file.append(&line),
             Sink::StandardError => io::stderr().lock().write_all(&line),

@@ -5,6 +5,7 @@ mod grpc;
 mod grpc_sts;
 mod health;
 mod json;
+mod jwks;
 mod query;
 mod to_its_end;
 
@@ -26,7 +27,7 @@ use keystead_net::proxies::{Proxies, ProxyOptions};
 use keystead_region::audit::AuditTrail;
 use keystead_region::region::RegionServer;
 use keystead_region::throttle::{Connection, Turns};
-use keystead_types::{Region, RequestId};
+use keystead_types::{AccountId, Region, RequestId};
 use rustls::ServerConnection;
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
@@ -54,6 +55,8 @@ pub struct FrontOptions {
     pub bearer_tokens: bool,
     /// Refuse requests that a browser sent on behalf of a page.
     pub refuse_origin: bool,
+    /// The account whose published keys are at `/.well-known/jwks.json`.
+    pub jwks_account: Option<AccountId>,
 }
 
 /// All Regions behind one listener.
@@ -168,6 +171,9 @@ impl Front {
         peer: IpAddr,
         way: (Arc<Connection>, Option<Secured>),
     ) -> Response<Body> {
+        if let Some(prefix) = request.uri().path().strip_suffix(jwks::PATH) {
+            return Box::pin(jwks::serve(self, request.method(), prefix)).await;
+        }
         if self.options.refuse_origin && request.headers().contains_key(header::ORIGIN) {
             return plain(StatusCode::FORBIDDEN, "Requests from web pages are refused.\n");
         }

@@ -1,24 +1,28 @@
 //! `keystead dev`: one process, no setup, well-known credentials, this machine only.
 
+mod controls;
+mod faults;
+mod local_kms;
+mod regions;
+mod seed;
+
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use keystead_server::accounts::{self, NewAccount};
+use keystead_server::Listener;
+use keystead_server::accounts::NewAccount;
 use keystead_server::admin::AdminSocket;
-use keystead_server::boot::{Place, Setup};
-use keystead_server::process::seal::{self, Seal};
-use keystead_server::regions::{Exchange, LocalRegionTransport};
-use keystead_server::{AuditTrail, Front, FrontOptions, Listener, Readiness, RegionServer};
 use keystead_types::Region;
 
 use crate::config::External;
 use crate::output::line;
-use crate::seed::{self, Seed};
-use crate::{apply, declared, logging, serve};
+use crate::{declared, logging, serve};
+use regions::{DevNode, Plan};
+use seed::Seed;
 
 /// Arguments of `keystead dev`.
 #[derive(Args)]
@@ -32,7 +36,7 @@ pub struct DevArguments {
     /// Directory for the data.
     #[arg(long, default_value = "keystead-data", value_name = "DIR")]
     data_dir: PathBuf,
-    /// Keep all data in memory; it is lost when the process ends.
+    /// Keep all data in memory; it is lost when the process ends, or by POST /_keystead/reset.
     #[arg(long, conflicts_with = "data_dir")]
     ephemeral: bool,
     /// Region to serve; repeat for several Regions, which then share multi-Region keys.
@@ -46,7 +50,7 @@ pub struct DevArguments {
         value_name = "ID[:ACCESS_KEY:SECRET]"
     )]
     accounts: Vec<seed::AccountSeed>,
-    /// TOML file with accounts, aliases, and keys with fixed ids and key material.
+    /// TOML file with accounts, aliases, and keys with fixed ids and key material; or the YAML file of local-kms.
     #[arg(long, value_name = "FILE")]
     seed: Option<PathBuf>,
     /// TOML file with users, groups, roles and policies, in the format of `keystead apply`.
@@ -67,63 +71,51 @@ pub async fn run(arguments: DevArguments) -> Result<()> {
     let signals = serve::Signals::watch()?;
     serve::harden();
     check_address(&arguments)?;
-    let seed = arguments.seed.as_deref().map(Seed::read).transpose()?.unwrap_or_default();
-    let listener = Listener::bind(arguments.listen, None).await?;
-    let mut regions = Vec::new();
-    let outcome = serve_all(&arguments, &seed, &mut regions, listener, signals).await;
-    serve::shut_down(&regions, outcome).await
+    let address = arguments.listen;
+    let plan = plan(arguments)?;
+    let listener = Listener::bind(address, None).await?;
+    let node = Arc::new(DevNode::start(plan).await?);
+    let outcome = serve_node(&node, listener, signals).await;
+    serve::shut_down(node.current().running.front.regions(), outcome).await
 }
 
-async fn serve_all(
-    arguments: &DevArguments,
-    seed: &Seed,
-    regions: &mut Vec<Arc<RegionServer>>,
+fn plan(arguments: DevArguments) -> Result<Plan> {
+    let seed = match &arguments.seed {
+        Some(path) if local_kms::is_yaml(path) => Seed::read(path, local_kms::parse)?,
+        Some(path) => Seed::read(path, Seed::parse)?,
+        None => Seed::default(),
+    };
+    let accounts = arguments.accounts.iter().chain(&seed.accounts);
+    let accounts = accounts.map(seed::AccountSeed::to_new).collect::<Result<Vec<_>>>()?;
+    let declared = arguments.apply.as_deref().map(declared::read).transpose()?;
+    Ok(Plan {
+        folder: (!arguments.ephemeral).then_some(arguments.data_dir),
+        regions: arguments.regions,
+        keys: seed.to_keys(accounts.first().context("there is no account")?.account)?,
+        accounts,
+        declared: arguments.apply.zip(declared),
+        external: External::load(arguments.config.as_deref()).context("read --config")?,
+    })
+}
+
+async fn serve_node(
+    node: &Arc<DevNode>,
     listener: Listener,
     signals: serve::Signals,
 ) -> Result<()> {
-    let accounts = arguments.accounts.iter().chain(&seed.accounts);
-    let accounts = accounts.map(seed::AccountSeed::to_new).collect::<Result<Vec<_>>>()?;
-    let external = External::load(arguments.config.as_deref()).context("read --config")?;
-    for name in &arguments.regions {
-        let (backends, attestation) = (external.backends(name)?, external.attestation()?);
-        let region = open(arguments, name).await.with_context(|| format!("start {name}"))?;
-        regions.push(Arc::new(region.with_key_stores(backends).with_attestation(attestation)));
+    if let Some(folder) = &node.plan.folder {
+        let admin = AdminSocket::bind(&folder.join(AdminSocket::NAME)).await?;
+        let running = &node.current().running;
+        let (readiness, audit) = (running.readiness.clone(), running.front.audit().clone());
+        tokio::spawn(admin.serve(readiness, audit, Box::pin(std::future::pending())));
     }
-    let audit = Arc::new(AuditTrail::standard_error());
-    let exchanges = regions.iter().map(|region| Exchange::new(region.clone(), audit.clone()));
-    let exchanges: Vec<_> = exchanges.collect();
-    LocalRegionTransport::connect(&exchanges).await?;
-    let declared = arguments.apply.as_deref();
-    let declared = declared.map(|path| Ok::<_, anyhow::Error>((path, declared::read(path)?)));
-    let declared = declared.transpose()?;
-    for region in regions.iter() {
-        for account in &accounts {
-            accounts::ensure_account(region, account).await?;
-        }
-        seed.plant(region).await?;
-        if let Some((path, state)) = &declared {
-            apply::at_start(region, &audit, state, path).await?;
-        }
-    }
-    let readiness = Arc::new(Readiness::new(regions.clone()));
-    if !arguments.ephemeral {
-        let admin = AdminSocket::bind(&arguments.data_dir.join(AdminSocket::NAME)).await?;
-        tokio::spawn(admin.serve(
-            readiness.clone(),
-            audit.clone(),
-            Box::pin(std::future::pending()),
-        ));
-    }
-    let operations =
-        serve::operations(SocketAddr::from(OPERATIONS), true, readiness.clone(), None).await?;
-    let options = FrontOptions { bearer_tokens: true, refuse_origin: true };
-    let front = Arc::new(Front::new(regions.clone(), audit, readiness.clone(), options));
-    if let (Some(account), Some(region)) = (accounts.first(), arguments.regions.first()) {
+    let readiness = node.readiness.subscribe();
+    let operations = serve::operations(SocketAddr::from(OPERATIONS), true, readiness, None).await?;
+    if let (Some(account), Some(region)) = (node.plan.accounts.first(), node.plan.regions.first()) {
         announce(account, region, listener.address(), operations)?;
     }
-    let stopping = tokio::sync::watch::Sender::new(false);
-    let front = (front, exchanges);
-    serve::until_stopped(listener, front, readiness, GRACE, signals, stopping).await
+    let (running, stopping) = (node.regions.subscribe(), tokio::sync::watch::Sender::new(false));
+    serve::until_stopped(listener, node.clone(), running, GRACE, signals, stopping).await
 }
 
 fn check_address(arguments: &DevArguments) -> Result<()> {
@@ -139,23 +131,6 @@ fn check_address(arguments: &DevArguments) -> Result<()> {
     }
     tracing::warn!(address = %arguments.listen, "serving plain HTTP to other machines");
     Ok(())
-}
-
-async fn open(arguments: &DevArguments, region: &Region) -> Result<RegionServer> {
-    let (place, seal) = if arguments.ephemeral {
-        (Place::Memory, Seal::in_memory()?)
-    } else {
-        let folder = arguments.data_dir.join(region.as_str());
-        std::fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
-        let seal = seal_file(&folder.join("seal.key"))?;
-        (Place::Folder(folder), seal)
-    };
-    Ok(Setup::alone(region, &place, &[seal]).open_or_initialise().await?)
-}
-
-/// The seal beside the data: convenient, and no protection at all.
-fn seal_file(path: &Path) -> Result<Seal> {
-    Ok(if path.exists() { seal::file::open(path)? } else { seal::file::create(path)? })
 }
 
 /// Prints what a shell needs so that none of its calls leaves the machine.
@@ -191,5 +166,8 @@ fn announce(
         keystead.kms.v1.KeyManagementService/ListKeys"
     ))?;
     line(&format!("# Older tools: aws --endpoint-url {endpoint} kms list-keys"))?;
-    line(&format!("# Health and metrics: http://{operations}/readyz /healthz /metrics"))
+    line(&format!("# Health and metrics: http://{operations}/readyz /healthz /metrics"))?;
+    // Testcontainers waits for this line. Scripts may have closed the pipe after the one before.
+    let _ = line("# Ready.");
+    Ok(())
 }

@@ -1,0 +1,112 @@
+//! The routes below `/_keystead/`, by which a test suite controls an ephemeral node.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow};
+use bytes::Bytes;
+use http::{HeaderValue, Method, Request, Response, StatusCode, header};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
+use keystead_net::listener::{Body, Service};
+use keystead_server::{Front, Recent};
+use rustls::ServerConnection;
+use serde::Deserialize;
+
+use super::faults;
+use super::regions::DevNode;
+
+const PREFIX: &str = "/_keystead/";
+const ROUTES: &str = "use POST /_keystead/reset; GET or DELETE /_keystead/calls; \
+                      GET, POST or DELETE /_keystead/faults";
+const MAX_BODY: usize = 4096;
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Service for DevNode {
+    type Caller = <Front as Service>::Caller;
+
+    fn caller(&self, peer: IpAddr, session: Option<&ServerConnection>) -> Self::Caller {
+        self.current().running.front.caller(peer, session)
+    }
+
+    async fn answer(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+        caller: Self::Caller,
+    ) -> Response<Body> {
+        if !request.uri().path().starts_with(PREFIX) {
+            let front = self.current().running.front.clone();
+            return front.answer(request, caller).await;
+        }
+        // They take no credentials: so neither a web page nor a node with lasting data may have them.
+        if request.headers().contains_key(header::ORIGIN) {
+            return refusal(StatusCode::FORBIDDEN, "requests from web pages are refused");
+        }
+        if self.plan.folder.is_some() {
+            return refusal(StatusCode::NOT_FOUND, "this route needs `keystead dev --ephemeral`");
+        }
+        let response = Box::pin(control(self, request)).await;
+        response.unwrap_or_else(|error| refusal(StatusCode::BAD_REQUEST, &format!("{error:#}")))
+    }
+}
+
+/// An error is a mistake in the request.
+async fn control(node: Arc<DevNode>, request: Request<Incoming>) -> Result<Response<Body>> {
+    let (head, body) = request.into_parts();
+    let body = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY).collect()).await;
+    let body = body.context("the body did not arrive in time")?;
+    let body = body.map_err(|error| anyhow!("read a body of at most {MAX_BODY} bytes: {error}"))?;
+    let regions = node.current();
+    let route = head.uri.path().trim_start_matches(PREFIX).trim_end_matches('/');
+    match (head.method, route, head.uri.query().filter(|query| !query.is_empty())) {
+        (Method::GET, "calls", query) => return Ok(json(calls(&regions.calls, query)?)),
+        (_, _, Some(_)) => return Err(anyhow!("only GET /_keystead/calls takes a query")),
+        (Method::GET, "faults", _) => return Ok(json(faults::list(&regions.faults))),
+        (Method::POST, "faults", _) => faults::add(&regions.faults, &body.to_bytes())?,
+        (Method::DELETE, "faults", _) => regions.faults.list().clear(),
+        (Method::DELETE, "calls", _) => regions.calls.clear(),
+        (Method::POST, "reset", _) => {
+            // In a task, it comes to its end even if the caller leaves.
+            let reset = tokio::spawn(node.reset()).await.unwrap_or_else(|error| Err(error.into()));
+            if let Err(error) = reset {
+                return Ok(refusal(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error:#}")));
+            }
+        }
+        _ => return Ok(refusal(StatusCode::NOT_FOUND, ROUTES)),
+    }
+    Ok(Response::builder().status(StatusCode::NO_CONTENT).body(Body::empty())?)
+}
+
+fn calls(recent: &Recent, query: Option<&str>) -> Result<Vec<u8>> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Named<'a> {
+        event_name: &'a str,
+    }
+    let name = query.map_or(Some("*"), |query| query.strip_prefix("operation="));
+    let wanted = faults::operation(name.context("the only query is ?operation=NAME")?)?;
+    let is_wanted = |line: &&[u8]| {
+        let name = || serde_json::from_slice::<Named>(line).ok().map(|named| named.event_name);
+        wanted.is_none() || wanted == name()
+    };
+    let kept = recent.read();
+    let lines: Vec<_> = kept.lines.iter().map(|line| &**line).filter(is_wanted).collect();
+    let start = format!(r#"{{"dropped":{},"calls":["#, kept.dropped);
+    Ok([start.as_bytes(), &lines.join(&b','), b"]}"].concat())
+}
+
+fn json(body: impl Into<Bytes>) -> Response<Body> {
+    response(StatusCode::OK, "application/json", body.into())
+}
+
+fn refusal(status: StatusCode, reason: &str) -> Response<Body> {
+    response(status, "text/plain; charset=utf-8", format!("{reason}\n").into())
+}
+
+fn response(status: StatusCode, content_type: &'static str, body: Bytes) -> Response<Body> {
+    let mut response = Response::new(Body::new(Full::new(body)));
+    *response.status_mut() = status;
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}

@@ -1,0 +1,68 @@
+//! Faults in the JSON of `/_keystead/faults`.
+
+use std::num::NonZeroU32;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use keystead_api::{ErrorCode, iam_operations, operations, sts_operations};
+use keystead_server::faults::{Fault, Faults};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+const MAX_FAULTS: usize = 1000;
+const MAX_DELAY_MS: u64 = 300_000;
+
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+struct Written {
+    operation: String,
+    error: Option<String>,
+    delay_ms: Option<u64>,
+    times: Option<NonZeroU32>,
+}
+
+pub fn add(faults: &Faults, body: &[u8]) -> Result<()> {
+    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    let Written { operation: name, error, delay_ms, times } = serde_json::from_slice(body)
+        .context(
+            r#"expected JSON such as {"operation":"Decrypt","error":"ThrottlingException"}"#,
+        )?;
+    ensure!(error.is_some() || delay_ms.is_some(), "a fault needs error or delay_ms");
+    ensure!(delay_ms <= Some(MAX_DELAY_MS), "delay_ms must be at most {MAX_DELAY_MS}");
+    let fault = Fault {
+        operation: operation(&name)?,
+        delay: Duration::from_millis(delay_ms.unwrap_or(0)),
+        error: error.as_deref().map(error_code).transpose()?,
+        times,
+    };
+    let mut list = faults.list();
+    ensure!(list.len() < MAX_FAULTS, "there are {MAX_FAULTS} faults; delete them first");
+    list.push(fault);
+    Ok(())
+}
+
+pub fn list(faults: &Faults) -> String {
+    let written = |fault: &Fault| Written {
+        operation: fault.operation.unwrap_or("*").into(),
+        error: fault.error.map(|code| code.as_str().into()),
+        delay_ms: fault.delay.as_millis().try_into().ok(),
+        times: fault.times,
+    };
+    json!({ "faults": faults.list().iter().map(written).collect::<Vec<_>>() }).to_string()
+}
+
+/// `None` for `*`. A misspelt name is an error: a test with it would pass for the wrong reason.
+pub fn operation(name: &str) -> Result<Option<&'static str>> {
+    let all = operations().iter().chain(iam_operations()).chain(sts_operations());
+    let found = all.map(|operation| operation.name).find(|known| *known == name);
+    ensure!(
+        found.is_some() || name == "*",
+        "{name:?} is no operation; use * or a name such as Decrypt"
+    );
+    Ok(found)
+}
+
+fn error_code(name: &str) -> Result<ErrorCode> {
+    let found = ErrorCode::ALL.iter().copied().find(|code| code.as_str() == name);
+    found.with_context(|| format!("{name:?} is no error of KMS, such as ThrottlingException"))
+}

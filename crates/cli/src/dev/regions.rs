@@ -1,0 +1,140 @@
+//! The Regions of a development node: how they start, and how a reset replaces them.
+
+use std::borrow::Borrow;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use keystead_server::accounts::{self, NewAccount};
+use keystead_server::boot::{self, NewKey, Place, Setup};
+use keystead_server::declared::DeclaredState;
+use keystead_server::faults::Faults;
+use keystead_server::process::seal::{self, Seal};
+use keystead_server::regions::{Exchange, LocalRegionTransport};
+use keystead_server::{AuditTrail, Front, FrontOptions, Readiness, Recent, RegionServer};
+use keystead_types::Region;
+use tokio::sync::{Mutex, watch};
+
+use crate::apply;
+use crate::config::External;
+use crate::serve::{self, Running};
+
+/// What the node starts with. Its files are read once, so each reset gives the same state.
+pub struct Plan {
+    /// `None` for an ephemeral node.
+    pub folder: Option<PathBuf>,
+    pub regions: Vec<Region>,
+    pub accounts: Vec<NewAccount>,
+    pub keys: Vec<NewKey>,
+    pub declared: Option<(PathBuf, DeclaredState)>,
+    pub external: External,
+}
+
+/// All that a reset replaces. A request from before it changes nothing of the new ones.
+pub struct Regions {
+    pub running: Running,
+    pub calls: Arc<Recent>,
+    pub faults: Arc<Faults>,
+}
+
+impl Borrow<Running> for Regions {
+    fn borrow(&self) -> &Running {
+        &self.running
+    }
+}
+
+pub struct DevNode {
+    pub plan: Plan,
+    pub regions: watch::Sender<Arc<Regions>>,
+    /// That of the current Regions.
+    pub readiness: watch::Sender<Arc<Readiness>>,
+    resetting: Mutex<()>,
+}
+
+impl DevNode {
+    pub async fn start(plan: Plan) -> Result<Self> {
+        let first = plan.start().await?;
+        let readiness = watch::Sender::new(first.running.readiness.clone());
+        Ok(Self { plan, regions: watch::Sender::new(first), readiness, resetting: Mutex::new(()) })
+    }
+
+    pub fn current(&self) -> Arc<Regions> {
+        watch::Sender::borrow(&self.regions).clone()
+    }
+
+    /// Replaces the Regions of an ephemeral node by new ones. Connections stay open.
+    pub async fn reset(self: Arc<Self>) -> Result<()> {
+        let _alone = self.resetting.lock().await;
+        let new = self.plan.start().await?;
+        self.readiness.send_replace(new.running.readiness.clone());
+        self.regions.send_replace(new).running.discard().await
+    }
+}
+
+impl Plan {
+    async fn start(&self) -> Result<Arc<Regions>> {
+        let mut opened = Vec::new();
+        let started = Box::pin(self.start_all(&mut opened)).await;
+        if started.is_err() {
+            // The first error is the cause.
+            let _ = serve::shut_down(&opened, Ok(())).await;
+        }
+        started.map(Arc::new)
+    }
+
+    async fn start_all(&self, regions: &mut Vec<Arc<RegionServer>>) -> Result<Regions> {
+        let (calls, faults) = (Arc::<Recent>::default(), Arc::<Faults>::default());
+        for name in &self.regions {
+            let (backends, roots) = (self.external.backends(name)?, self.external.attestation()?);
+            let region = self.open(name).await.with_context(|| format!("start {name}"))?;
+            let region = region.with_key_stores(backends).with_attestation(roots);
+            regions.push(Arc::new(region.for_development(faults.clone())));
+        }
+        let copies = self.folder.is_none().then(|| calls.clone());
+        let audit = Arc::new(AuditTrail::standard_error().copied_to(copies));
+        let exchanges = regions.iter().map(|region| Exchange::new(region.clone(), audit.clone()));
+        let exchanges: Vec<_> = exchanges.collect();
+        LocalRegionTransport::connect(&exchanges).await?;
+        for region in regions.iter() {
+            self.fill(region, &audit).await?;
+        }
+        // The steps of --apply are no calls of a test.
+        calls.clear();
+        let readiness = Arc::new(Readiness::new(regions.clone()));
+        let jwks_account = self.accounts.first().map(|first| first.account);
+        let options = FrontOptions { bearer_tokens: true, refuse_origin: true, jwks_account };
+        let front = Front::new(regions.clone(), audit, readiness.clone(), options);
+        Ok(Regions { running: Running::start(front, exchanges, readiness), calls, faults })
+    }
+
+    async fn open(&self, region: &Region) -> Result<RegionServer> {
+        let (place, seal) = match &self.folder {
+            None => (Place::Memory, Seal::in_memory()?),
+            Some(all) => {
+                let folder = all.join(region.as_str());
+                let created = std::fs::create_dir_all(&folder);
+                created.with_context(|| format!("create {}", folder.display()))?;
+                // Beside the data: convenient, and no protection at all.
+                let path = folder.join("seal.key");
+                let seal = if path.exists() { seal::file::open } else { seal::file::create };
+                (Place::Folder(folder), seal(&path)?)
+            }
+        };
+        Ok(Setup::alone(region, &place, &[seal]).open_or_initialise().await?)
+    }
+
+    /// Creates what is not there yet.
+    async fn fill(&self, region: &Arc<RegionServer>, audit: &Arc<AuditTrail>) -> Result<()> {
+        for account in &self.accounts {
+            accounts::ensure_account(region, account).await?;
+        }
+        for key in &self.keys {
+            let created = boot::ensure_key(region, key.clone()).await;
+            created.with_context(|| format!("seed key {}", key.id))?;
+        }
+        if let Some((path, state)) = &self.declared {
+            apply::at_start(region, audit, state, path).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,159 @@
+//! What a development node begins with: accounts, keys with fixed ids and material, aliases.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use keystead_crypto::material::KeyMaterial;
+use keystead_crypto::spec;
+use keystead_server::accounts::NewAccount;
+use keystead_server::boot::NewKey;
+use keystead_types::{AccessKeyId, AccountId, AliasName, KeyId, KeySpec, KeyUsage};
+use rustls::pki_types::PrivateKeyDer;
+use rustls::pki_types::pem::PemObject;
+use serde::Deserialize;
+
+/// The secret of accounts for which none is given.
+const DEFAULT_SECRET: &str = "test";
+
+/// A seed file.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Seed {
+    /// `[[account]]`
+    #[serde(default, rename = "account")]
+    pub accounts: Vec<AccountSeed>,
+    /// `[[key]]`
+    #[serde(default, rename = "key")]
+    pub keys: Vec<KeySeed>,
+}
+
+/// An account and its root's access key.
+#[derive(Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AccountSeed {
+    id: String,
+    access_key_id: Option<String>,
+    secret_access_key: Option<String>,
+}
+
+/// A key with a fixed id and material.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct KeySeed {
+    pub account: Option<String>,
+    pub id: String,
+    /// A secret in base64, or a private key in PEM.
+    pub material: String,
+    pub spec: Option<String>,
+    pub usage: Option<String>,
+    #[serde(default)]
+    pub description: String,
+    #[serde(default)]
+    pub aliases: Vec<String>,
+}
+
+/// Reads `ID` or `ID:ACCESS_KEY:SECRET`.
+pub fn account(text: &str) -> Result<AccountSeed, String> {
+    let mut parts = text.splitn(3, ':').map(str::to_owned);
+    let seed = AccountSeed {
+        id: parts.next().unwrap_or_default(),
+        access_key_id: parts.next(),
+        secret_access_key: parts.next(),
+    };
+    if seed.access_key_id.is_some() != seed.secret_access_key.is_some() {
+        return Err("expected ID or ID:ACCESS_KEY:SECRET".into());
+    }
+    seed.check().map_err(|error| format!("{error:#}"))?;
+    Ok(seed)
+}
+
+impl AccountSeed {
+    fn check(&self) -> Result<(AccountId, AccessKeyId)> {
+        // Where no access key is given the account's id is one, as the AWS emulators have it.
+        let access_key_id = self.access_key_id.as_ref().unwrap_or(&self.id);
+        Ok((self.id.parse()?, access_key_id.parse()?))
+    }
+
+    /// The account to create.
+    pub fn to_new(&self) -> Result<NewAccount> {
+        let (account, access_key_id) = self.check()?;
+        let secret = self.secret_access_key.as_deref().unwrap_or(DEFAULT_SECRET);
+        Ok(NewAccount { account, access_key_id, secret: secret.to_owned().into(), service: None })
+    }
+}
+
+impl Seed {
+    /// Reads a seed file.
+    pub fn read(path: &Path, parse: fn(&str) -> Result<Self>) -> Result<Self> {
+        let failed = || format!("read seed file {}", path.display());
+        let text = std::fs::read_to_string(path).with_context(failed)?;
+        parse(text.trim_start_matches('\u{feff}')).with_context(failed)
+    }
+
+    /// Parses TOML.
+    pub fn parse(text: &str) -> Result<Self> {
+        toml::from_str(text).map_err(|error| {
+            // The error itself would quote the line, which may hold key material.
+            let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+            anyhow!("line {}: {}", before.split('\n').count(), error.message())
+        })
+    }
+
+    /// The keys to create; those without an account belong to `owner`.
+    pub fn to_keys(&self, owner: AccountId) -> Result<Vec<NewKey>> {
+        let new = |key: &KeySeed| key.to_new(owner).with_context(|| format!("seed key {}", key.id));
+        self.keys.iter().map(new).collect()
+    }
+}
+
+impl KeySeed {
+    fn to_new(&self, owner: AccountId) -> Result<NewKey> {
+        let material = self.material()?;
+        let spec = material.spec();
+        let usage = match (&self.usage, &material) {
+            (Some(usage), _) => usage.parse()?,
+            (None, KeyMaterial::Symmetric(_)) => KeyUsage::EncryptDecrypt,
+            (None, KeyMaterial::Hmac(_)) => KeyUsage::GenerateVerifyMac,
+            (None, _) => KeyUsage::SignVerify,
+        };
+        ensure!(spec::of(spec).usage(usage).is_some(), "{spec} keys cannot have the usage {usage}");
+        let aliases = self.aliases.iter().map(|name| name.parse::<AliasName>());
+        Ok(NewKey {
+            account: self.account.as_deref().map_or(Ok(owner), str::parse)?,
+            id: self.id.parse::<KeyId>()?,
+            material: material.into(),
+            usage,
+            description: self.description.clone(),
+            aliases: aliases.collect::<Result<_, _>>()?,
+        })
+    }
+
+    fn material(&self) -> Result<KeyMaterial> {
+        let named: Option<KeySpec> = self.spec.as_deref().map(str::parse).transpose()?;
+        if self.material.contains("-----BEGIN") {
+            let key = private_key(&self.material).context(
+                "material is no unencrypted RSA or ECDSA private key of a size that KMS has, in \
+                PKCS#8; convert it with `openssl pkey`",
+            )?;
+            ensure!(
+                named.is_none_or(|spec| spec == key.spec()),
+                "material has the spec {}",
+                key.spec()
+            );
+            return Ok(key);
+        }
+        let bytes = STANDARD.decode(self.material.trim()).context("material is not base64")?;
+        let spec = named.unwrap_or(KeySpec::SymmetricDefault);
+        ensure!(spec != KeySpec::SymmetricDefault || bytes.len() == 32, "material is not 32 bytes");
+        KeyMaterial::fixed(spec, &bytes).with_context(|| format!("read material for {spec}"))
+    }
+}
+
+fn private_key(pem: &str) -> Option<KeyMaterial> {
+    let unindented: Vec<_> = pem.lines().map(str::trim).collect();
+    let der = PrivateKeyDer::from_pem_slice(unindented.join("\n").as_bytes()).ok()?;
+    let mut specs = KeySpec::ALL.iter().filter(|spec| spec::of(**spec).public_key);
+    specs.find_map(|spec| KeyMaterial::fixed(*spec, der.secret_der()).ok())
+}

@@ -1,0 +1,50 @@
+//! The numbers of a public key, as a JSON Web Key has them (RFC 7518, RFC 8037 and RFC 8812).
+
+use keystead_types::KeySpec;
+
+use crate::der;
+use crate::public::PublicKey;
+
+/// The members of a JWK that follow from the key.
+#[derive(Debug)]
+pub struct Jwk<'a> {
+    /// `kty`, and for curves `crv` and `alg`. An RSA key signs with several algorithms.
+    pub names: Vec<(&'static str, &'static str)>,
+    /// The members whose values are in base64url.
+    pub numbers: Vec<(&'static str, &'a [u8])>,
+}
+
+impl<'a> Jwk<'a> {
+    /// `None` for ML-DSA and ML-KEM.
+    pub fn of(key: &'a PublicKey) -> Option<Self> {
+        let (_, _algorithm, rest) = der::element(der::sequence(key.der())?)?;
+        // A BIT STRING starts with the number of its unused bits.
+        let bits = der::element(rest)?.1.get(1..)?;
+        match key.spec() {
+            KeySpec::Rsa2048 | KeySpec::Rsa3072 | KeySpec::Rsa4096 => Self::rsa(bits),
+            KeySpec::EccNistP256 => Self::point("P-256", "ES256", bits),
+            KeySpec::EccNistP384 => Self::point("P-384", "ES384", bits),
+            KeySpec::EccNistP521 => Self::point("P-521", "ES512", bits),
+            KeySpec::EccSecgP256k1 => Self::point("secp256k1", "ES256K", bits),
+            KeySpec::EccNistEdwards25519 => Some(Self {
+                names: vec![("kty", "OKP"), ("crv", "Ed25519"), ("alg", "EdDSA")],
+                numbers: vec![("x", bits)],
+            }),
+            _ => None,
+        }
+    }
+
+    fn rsa(sequence: &'a [u8]) -> Option<Self> {
+        let (_, n, rest) = der::element(der::sequence(sequence)?)?;
+        let (_, e, _) = der::element(rest)?;
+        let unsigned = |integer: &'a [u8]| integer.strip_prefix(&[0]).unwrap_or(integer);
+        let numbers = vec![("n", unsigned(n)), ("e", unsigned(e))];
+        Some(Self { names: vec![("kty", "RSA")], numbers })
+    }
+
+    fn point(curve: &'static str, algorithm: &'static str, uncompressed: &'a [u8]) -> Option<Self> {
+        let (x, y) = uncompressed.get(1..)?.split_at(uncompressed.len() / 2);
+        let names = vec![("kty", "EC"), ("crv", curve), ("alg", algorithm)];
+        Some(Self { names, numbers: vec![("x", x), ("y", y)] })
+    }
+}

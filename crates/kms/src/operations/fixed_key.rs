@@ -1,0 +1,68 @@
+//! LocalStack's tags, by which a test suite fixes the id and the material of a new key.
+
+use std::collections::BTreeMap;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use keystead_api::{Error, ErrorCode};
+use keystead_crypto::material::KeyMaterial;
+use keystead_types::{KeyId, KeySpec, Origin};
+use zeroize::Zeroizing;
+
+const ID: &str = "_custom_id_";
+pub(super) const MATERIAL: &str = "_custom_key_material_";
+
+#[derive(Default)]
+pub(super) struct Fixed {
+    pub(super) id: Option<KeyId>,
+    pub(super) material: Option<KeyMaterial>,
+}
+
+impl Fixed {
+    /// Reads both tags, and removes the one with the material.
+    pub(super) fn take(
+        tags: &mut BTreeMap<String, String>,
+        spec: KeySpec,
+        origin: Origin,
+        multi_region: bool,
+    ) -> Result<Self, Error> {
+        // The id names the key in an HSM, and the clean-up after a duplicate would destroy the first one.
+        if origin == Origin::AwsCloudHsm && tags.contains_key(ID) {
+            return Err(invalid(format!("The tag {ID} does not work with the origin {origin}.")));
+        }
+        Ok(Self {
+            id: tags.get(ID).map(|text| id(text, multi_region)).transpose()?,
+            material: tags
+                .remove(MATERIAL)
+                .map(|text| material(&text, spec, origin))
+                .transpose()?,
+        })
+    }
+}
+
+pub(super) fn exists(id: KeyId) -> Error {
+    Error::new(ErrorCode::AlreadyExistsException, format!("A key with the id {id} exists already."))
+}
+
+fn id(text: &str, multi_region: bool) -> Result<KeyId, Error> {
+    let id = text.trim().parse::<KeyId>().ok().filter(|id| id.multi_region() == multi_region);
+    let form = if multi_region { "mrk- and 32 hexadecimal digits" } else { "a UUID" };
+    id.ok_or_else(|| invalid(format!("The tag {ID} of this key must be {form}, in lower case.")))
+}
+
+fn material(text: &str, spec: KeySpec, origin: Origin) -> Result<KeyMaterial, Error> {
+    if origin != Origin::AwsKms || !KeyMaterial::is_importable(spec) {
+        return Err(invalid(format!(
+            "The tag {MATERIAL} does not work with the spec {spec} and the origin {origin}."
+        )));
+    }
+    let bytes = STANDARD.decode(text.trim()).map(Zeroizing::new);
+    let bytes = bytes.map_err(|_| invalid(format!("The tag {MATERIAL} is not base64.")))?;
+    KeyMaterial::fixed(spec, &bytes).map_err(|_| {
+        invalid(format!("The tag {MATERIAL} is no {spec} key; a private key must be in DER."))
+    })
+}
+
+fn invalid(text: String) -> Error {
+    Error::new(ErrorCode::TagException, text)
+}

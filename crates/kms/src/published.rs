@@ -1,0 +1,56 @@
+//! The public keys that an account has published, as a JWK Set (RFC 7517).
+//!
+//! An alias publishes a key. Policies can limit aliases by name, and the state has them in order, so a
+//! request without credentials never walks through all keys.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use keystead_api::{Error, messages};
+use keystead_crypto::jwk::Jwk;
+use keystead_region::clock;
+use keystead_region::region::RegionServer;
+use keystead_types::{AccountId, AliasName, KeyId, KeyState, KeyUsage};
+use serde_json::{Value, json};
+
+const PREFIX: &str = "alias/well-known/jwks/";
+/// How many of an account's aliases with that prefix count.
+const MAX_ALIASES: usize = 100;
+const DEADLINE: Duration = Duration::from_secs(5);
+
+/// The enabled signing keys that an account has published. An unknown account has none.
+///
+/// # Errors
+/// The node cannot confirm that its state is current.
+pub async fn key_set(region: &RegionServer, account: AccountId) -> Result<Value, Error> {
+    let _inside = region.throttle.enter()?;
+    let view = region.barrier(Instant::now() + DEADLINE).await?;
+    let now = clock::now().max(view.clock());
+    let prefix: AliasName = PREFIX.parse().map_err(|_| messages::internal())?;
+    let aliases = view.aliases_of(account, Some(&prefix));
+    let aliases = aliases.take_while(|alias| alias.name.as_str().starts_with(PREFIX));
+    let ids: BTreeSet<KeyId> = aliases.take(MAX_ALIASES).map(|alias| alias.target).collect();
+    let mut keys = Vec::new();
+    for key in ids.iter().filter_map(|id| view.key_as_of(id, now)) {
+        let is_usable = matches!(key.state, KeyState::Enabled | KeyState::Updating);
+        if is_usable && key.usage == KeyUsage::SignVerify {
+            let current = key.current().ok_or_else(messages::internal)?;
+            let material = region.material(&view, &key, current)?;
+            keys.extend(material.public_key().and_then(Jwk::of).map(|jwk| to_json(key.id, jwk)));
+        }
+    }
+    Ok(json!({ "keys": keys }))
+}
+
+fn to_json(id: KeyId, jwk: Jwk<'_>) -> Value {
+    let mut members = json!({ "kid": id.to_string(), "use": "sig" });
+    for (name, text) in jwk.names {
+        members[name] = text.into();
+    }
+    for (name, number) in jwk.numbers {
+        members[name] = URL_SAFE_NO_PAD.encode(number).into();
+    }
+    members
+}

@@ -1,0 +1,59 @@
+//! The latest audit records in memory, for the assertions of test suites.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// Some 30,000 records.
+const MAX_BYTES: usize = 32 * 1024 * 1024;
+
+#[derive(Debug, Default)]
+pub struct Recent(Mutex<Kept>);
+
+#[derive(Debug, Default, Clone)]
+pub struct Kept {
+    /// In JSON, oldest first.
+    pub lines: VecDeque<Arc<[u8]>>,
+    /// How many older ones had to make room.
+    pub dropped: u64,
+    bytes: usize,
+}
+
+impl Recent {
+    pub(super) fn push(&self, line: &[u8]) {
+        let mut kept = self.lock();
+        kept.bytes += line.len();
+        kept.lines.push_back(line.into());
+        while kept.bytes > MAX_BYTES
+            && let Some(oldest) = kept.lines.pop_front()
+        {
+            kept.bytes -= oldest.len();
+            kept.dropped += 1;
+        }
+    }
+
+    pub fn read(&self) -> Kept {
+        self.lock().clone()
+    }
+
+    pub fn clear(&self) {
+        *self.lock() = Kept::default();
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Kept> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_oldest_lines_make_room_and_are_counted() {
+        let recent = Recent::default();
+        (0..5).for_each(|number| recent.push(&vec![number; MAX_BYTES / 3]));
+        let kept = recent.read();
+        let first_bytes: Vec<_> = kept.lines.iter().map(|line| line[0]).collect();
+        assert_eq!((first_bytes, kept.dropped), (vec![2, 3, 4], 2));
+    }
+}

@@ -1,0 +1,49 @@
+//! Delays and errors that a test suite has asked for. Only development nodes have any.
+
+use std::num::NonZeroU32;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use keystead_api::{Error, ErrorCode, messages};
+
+/// What happens to calls before they are carried out.
+#[derive(Debug, Clone, Copy)]
+pub struct Fault {
+    /// `None` for all operations.
+    pub operation: Option<&'static str>,
+    pub delay: Duration,
+    pub error: Option<ErrorCode>,
+    /// How many more calls get it; `None` for all.
+    pub times: Option<NonZeroU32>,
+}
+
+/// The faults, oldest first.
+#[derive(Debug, Default)]
+pub struct Faults(Mutex<Vec<Fault>>);
+
+impl Faults {
+    pub fn list(&self) -> MutexGuard<'_, Vec<Fault>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Delays or fails a call, as the oldest fault for its operation says.
+    pub async fn inject(&self, operation: &str) -> Result<(), Error> {
+        let Some(fault) = self.take(operation) else { return Ok(()) };
+        tokio::time::sleep(fault.delay).await;
+        match fault.error {
+            None => Ok(()),
+            Some(ErrorCode::ThrottlingException) => Err(messages::throttled()),
+            Some(code) => Err(Error::new(code, "A test set this error at /_keystead/faults.")),
+        }
+    }
+
+    fn take(&self, operation: &str) -> Option<Fault> {
+        let mut list = self.list();
+        let at = list.iter().position(|one| one.operation.is_none_or(|name| name == operation))?;
+        match list[at].times.map(|times| NonZeroU32::new(times.get() - 1)) {
+            Some(None) => return Some(list.remove(at)),
+            left => list[at].times = left.flatten(),
+        }
+        Some(list[at])
+    }
+}

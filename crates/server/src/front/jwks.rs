@@ -1,0 +1,45 @@
+//! `GET /.well-known/jwks.json`: published keys, for everybody.
+//!
+//! A verifier trusts every key of a set. So each account has a set of its own: in a common one, any
+//! account could sign the tokens of all others.
+
+use http::{HeaderValue, Method, Response, StatusCode, header};
+use keystead_kms::published;
+use tonic::body::Body;
+
+use super::{Front, full, json, plain};
+
+pub(super) const PATH: &str = "/.well-known/jwks.json";
+
+/// For so long a cache may show a key that was withdrawn, or lack a new one.
+const CACHING: &str = "public, max-age=60";
+
+/// `prefix` is the part of the path before [`PATH`].
+pub(super) async fn serve(front: &Front, method: &Method, prefix: &str) -> Response<Body> {
+    if method != Method::GET && method != Method::HEAD {
+        let mut response = plain(StatusCode::METHOD_NOT_ALLOWED, "Use GET.\n");
+        response.headers_mut().insert(header::ALLOW, HeaderValue::from_static("GET, HEAD"));
+        return response;
+    }
+    let account = match prefix.strip_prefix('/') {
+        Some(id) => id.parse().ok(),
+        None => front.options.jwks_account,
+    };
+    let (Some(account), Some(region)) = (account, front.default_region()) else {
+        let text = "Use /ACCOUNT/.well-known/jwks.json with an account id of 12 digits. \
+                    The path without an account needs the setting jwks.account.\n";
+        return plain(StatusCode::NOT_FOUND, text);
+    };
+    let set = match published::key_set(region, account).await {
+        Ok(set) => set,
+        Err(error) => return json::error(&error, None),
+    };
+    let mut response = full(StatusCode::OK, "application/json", set.to_string().into());
+    let headers = response.headers_mut();
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(CACHING));
+    headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
+    if method == Method::HEAD {
+        *response.body_mut() = Body::empty();
+    }
+    response
+}
