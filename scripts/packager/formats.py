@@ -20,7 +20,7 @@ from .tools import ROOT, run
 from .tree import Entry, Tree, compressed, tar, under, write
 
 CONFIGURATION = "etc/keystead/keystead.toml"
-UNIT = "lib/systemd/system/keystead.service"
+UNITS = sorted((ROOT / "deploy/systemd").glob("*.service"))
 # The scripts in deploy/packages, and their names for dpkg and for rpm.
 SCRIPTS = [
     ("before-install", "preinst", "pre"),
@@ -31,10 +31,11 @@ SCRIPTS = [
 
 
 def archive(release: Release, output: Path) -> None:
-    """Laid out for /usr/local. The unit and the configuration are examples there."""
-    unit = (ROOT / "deploy/systemd/keystead.service").read_bytes()
+    """Laid out for /usr/local. The units and the configuration are examples there."""
     examples = {
-        "keystead.service": Entry(unit.replace(b"/usr/bin/", b"/usr/local/bin/")),
+        unit.name: Entry(unit.read_bytes().replace(b"/usr/bin/", b"/usr/local/bin/"))
+        for unit in UNITS
+    } | {
         "keystead.toml": source("deploy/packages/keystead.toml"),
         "create-user": source("deploy/packages/before-install", 0o755),
     }
@@ -140,7 +141,8 @@ def prefix(release: Release) -> Tree:
 
 def installed(release: Release) -> Tree:
     """The files of a system's package."""
-    files = under("usr", prefix(release) | {UNIT: source("deploy/systemd/keystead.service")})
+    units = {f"lib/systemd/system/{unit.name}": Entry(unit.read_bytes()) for unit in UNITS}
+    files = under("usr", prefix(release) | units)
     return files | {CONFIGURATION: source("deploy/packages/keystead.toml")}
 
 

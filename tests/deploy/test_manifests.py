@@ -22,6 +22,11 @@ def test_kubernetes_would_take_it(manifest):
     kubernetes_validate.validate(manifest, KUBERNETES, strict=True)
 
 
+def test_kubernetes_would_take_the_static_pod():
+    pod = yaml.safe_load((FOLDER.parent / "static-pod/keystead-kms.yaml").read_text())
+    kubernetes_validate.validate(pod, KUBERNETES, strict=True)
+
+
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="there is no kubectl")
 def test_kustomize_makes_the_same_of_it():
     built = subprocess.run(["kubectl", "kustomize", FOLDER], check=True, capture_output=True)

@@ -96,9 +96,9 @@ def starts(program, peers):
         name: [statistics.median(each[name][at] for each in rounds) for at in (0, 1)]
         for name in servers
     }
-    figure = "; ".join(f"{name} {ms:.0f} ms, {mb:.0f} MB" for name, (ms, mb) in medians.items())
+    figure = "; ".join(f"{name} {ms:.0f} ms, {mb:.1f} MB" for name, (ms, mb) in medians.items())
     ms, mb = medians["Keystead"]
-    return figure, ms <= 150 and mb <= 40
+    return figure, ms <= 100 and mb < 30
 
 
 with tempfile.TemporaryDirectory() as folder:

@@ -49,7 +49,9 @@ impl Credentials {
         match name {
             Some(name) => bail!("the shared credentials file has no access key for profile {name}"),
             None => bail!(
-                "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
+                "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, \
+                or write the profile [default] to {}",
+                profile::path()?.display()
             ),
         }
     }

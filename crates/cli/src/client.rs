@@ -37,6 +37,12 @@ impl Client {
         Ok(Self { endpoint, region, credentials })
     }
 
+    /// Signs for this Region, if one is given.
+    #[must_use]
+    pub fn in_region(self, region: Option<&str>) -> Self {
+        Self { region: region.map_or(self.region, str::to_owned), ..self }
+    }
+
     /// Calls one operation of KMS.
     pub async fn call(&self, operation: &str, input: &Value) -> Result<Value> {
         let request = self.request(operation, serde_json::to_vec(input)?)?;

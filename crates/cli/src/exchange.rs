@@ -15,6 +15,7 @@ use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest answer, in bytes: more than any operation has.
@@ -49,25 +50,42 @@ pub async fn exchange(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<(
 }
 
 async fn unhurried(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<(u16, Bytes)> {
-    let host = endpoint.host().context("the endpoint has no host")?;
-    let secure = endpoint.scheme_str() == Some("https");
-    let port = endpoint.port_u16().unwrap_or(if secure { 443 } else { 80 });
-    let stream = TcpStream::connect((host.trim_matches(['[', ']']), port))
-        .await
-        .with_context(|| format!("connect to {endpoint}"))?;
-    if secure {
-        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())?;
-        let connector = TlsConnector::from(Arc::new(tls_config()?));
-        let connected = connector.connect(name, stream).await;
-        let connected = connected.with_context(|| {
-            format!("TLS handshake with {endpoint} (AWS_CA_BUNDLE names the file of a private CA)")
-        })?;
-        send(connected, request).await
+    if is_https(endpoint) {
+        send(connect_tls(endpoint, tls_config()?).await?, request).await
     } else {
-        send(stream, request).await.with_context(|| {
+        send(connect(endpoint).await?, request).await.with_context(|| {
             format!("call {endpoint}; if the server has a certificate, use https://")
         })
     }
+}
+
+/// Whether an endpoint has TLS.
+pub fn is_https(endpoint: &Uri) -> bool {
+    endpoint.scheme_str() == Some("https")
+}
+
+fn host(endpoint: &Uri) -> Result<&str> {
+    Ok(endpoint.host().context("the endpoint has no host")?.trim_matches(['[', ']']))
+}
+
+async fn connect(endpoint: &Uri) -> Result<TcpStream> {
+    let port = endpoint.port_u16().unwrap_or(if is_https(endpoint) { 443 } else { 80 });
+    let stream = TcpStream::connect((host(endpoint)?, port)).await;
+    let stream = stream.with_context(|| format!("connect to {endpoint}"))?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+/// A new connection with TLS.
+pub async fn connect_tls(
+    endpoint: &Uri,
+    tls: rustls::ClientConfig,
+) -> Result<TlsStream<TcpStream>> {
+    let name = ServerName::try_from(host(endpoint)?.to_owned())?;
+    let connected = TlsConnector::from(Arc::new(tls)).connect(name, connect(endpoint).await?).await;
+    connected.with_context(|| {
+        format!("TLS handshake with {endpoint} (AWS_CA_BUNDLE names the file of a private CA)")
+    })
 }
 
 /// The body of a form with these fields.

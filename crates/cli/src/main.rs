@@ -19,6 +19,7 @@ mod exchange;
 mod explain;
 mod import;
 mod key;
+mod kubernetes;
 mod logging;
 mod login;
 mod manual;
@@ -68,6 +69,9 @@ enum Command {
     Server(server::ConfigArguments),
     /// Serve keys to an external key store in AWS, by the XKS proxy API.
     Xks(xks::XksArguments),
+    /// Encrypt the Secrets of a Kubernetes cluster.
+    #[command(subcommand)]
+    Kubernetes(kubernetes::KubernetesCommand),
     /// Check configuration files.
     #[command(subcommand)]
     Config(config_check::ConfigCommand),
@@ -169,6 +173,7 @@ fn main() -> ExitCode {
             Command::Dev(arguments) => dev::run(arguments).await,
             Command::Server(arguments) => server::run(arguments).await,
             Command::Xks(arguments) => xks::run(arguments, VERSION).await,
+            Command::Kubernetes(command) => kubernetes::run(command).await,
             Command::Config(command) => config_check::config(command),
             Command::Cluster(command) => cluster::run(command).await,
             Command::Account(command) => account::run(command).await,

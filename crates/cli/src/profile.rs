@@ -88,7 +88,7 @@ pub fn read_profile(name: &str) -> Result<Option<Value>> {
 }
 
 /// Where AWS's tools look for credentials.
-fn path() -> Result<PathBuf> {
+pub fn path() -> Result<PathBuf> {
     if let Some(path) = std::env::var_os("AWS_SHARED_CREDENTIALS_FILE") {
         return Ok(path.into());
     }
@@ -135,7 +135,11 @@ fn replaced(file: &str, name: &str, section: &str) -> Option<Zeroizing<String>> 
 
 /// The profile that a line begins.
 fn header(line: &str) -> Option<&str> {
-    line.trim().strip_prefix('[')?.split_once(']').map(|(name, _)| name.trim())
+    line.trim_start_matches('\u{feff}')
+        .trim()
+        .strip_prefix('[')?
+        .split_once(']')
+        .map(|(name, _)| name.trim())
 }
 
 /// Replaces a file at once, by one that only its owner reads.

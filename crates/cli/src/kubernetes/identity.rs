@@ -1,0 +1,82 @@
+//! One call to one node, with an access key or with a certificate.
+//!
+//! An API server makes a few calls a minute. So each call reads its files and opens its own
+//! connection: renewed credentials, new addresses and dead connections need no further care.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Result, anyhow};
+use http::Uri;
+use hyper::client::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use keystead_api::{Message, Wire};
+use keystead_net::cause::first_cause;
+use keystead_net::tls;
+use keystead_types::Region;
+use rustls::sign::SingleCertAndKey;
+use tokio::task::JoinSet;
+use tonic::client::Grpc;
+use tonic_prost::ProstCodec;
+use tonic_types::StatusExt;
+
+use crate::client::Client;
+use crate::exchange::{ServiceError, connect_tls, tls_config};
+
+pub enum Identity {
+    /// Found where AWS's tools find it. The Region is that of the key, if its name has one.
+    AccessKey { region: Option<Region> },
+    /// Nodes take certificates with gRPC only.
+    Certificate { chain: PathBuf, key: PathBuf },
+}
+
+impl Identity {
+    /// An error that the node answered is a [`ServiceError`].
+    pub async fn call<I: Message, O: Message>(&self, node: &Uri, input: I) -> Result<O> {
+        let operation = I::NAME.trim_end_matches("Request");
+        match self {
+            Self::Certificate { chain, key } => by_grpc(node, (chain, key), operation, input).await,
+            Self::AccessKey { region } => {
+                let client = Client::from_environment(Some(&node.to_string())).await?;
+                let client = client.in_region(region.as_ref().map(Region::as_str));
+                let output = client.call(operation, &serde_json::to_value(input)?).await?;
+                Ok(keystead_api::decode(Wire::AwsJson, &serde_json::to_vec(&output)?)?)
+            }
+        }
+    }
+}
+
+async fn by_grpc<I: Message, O: Message>(
+    node: &Uri,
+    (chain, key): (&Path, &Path),
+    operation: &str,
+    input: I,
+) -> Result<O> {
+    let mut config = tls_config()?;
+    let own = tls::load_certified_key(chain, key, &tls::provider())?;
+    config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(own));
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    // In TLS 1.3 a client learns only after its handshake that its certificate was refused.
+    let broken = |error: &(dyn std::error::Error + 'static)| {
+        let cause = first_cause(error).unwrap_or_else(|| error.to_string());
+        let chain = chain.display();
+        anyhow!("the connection broke ({cause}); check that {chain} is valid and from a client_ca")
+    };
+    let stream = TokioIo::new(connect_tls(node, config).await?);
+    let handshake = http2::handshake(TokioExecutor::new(), stream).await;
+    let (mut sender, connection) = handshake.map_err(|error| broken(&error))?;
+    let mut ends_with_the_call = JoinSet::new();
+    ends_with_the_call.spawn(connection);
+    let service = tower::service_fn(move |request| sender.send_request(request));
+    let path = format!("/keystead.kms.v1.KeyManagementService/{operation}").parse()?;
+    let mut client = Grpc::with_origin(service, node.clone());
+    match client.unary(tonic::Request::new(input), path, ProstCodec::default()).await {
+        Ok(response) => Ok(response.into_inner()),
+        Err(status) => Err(match status.get_details_error_info() {
+            Some(info) => {
+                ServiceError { code: info.reason, message: status.message().into() }.into()
+            }
+            None => broken(&status),
+        }),
+    }
+}

@@ -1,0 +1,116 @@
+//! `keystead kubernetes kms`: the KMS v2 plugin of a Kubernetes API server.
+//!
+//! It is an ordinary client of the cluster, and keeps neither keys nor state.
+
+mod identity;
+mod nodes;
+mod plugin;
+mod socket;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use clap::{Args, Subcommand};
+use http::Uri;
+use keystead_types::{AliasArn, AliasName, KeyArn, KeyId, Region};
+
+use crate::exchange::is_https;
+use crate::output::line;
+use crate::{config, logging, serve};
+use identity::Identity;
+use nodes::Nodes;
+use plugin::Plugin;
+
+/// The commands of `keystead kubernetes`.
+#[derive(Subcommand)]
+pub enum KubernetesCommand {
+    /// Serve the KMS v2 plugin API to the API server on this machine.
+    Kms(KmsArguments),
+}
+
+/// Arguments of `keystead kubernetes kms`.
+#[derive(Args)]
+pub struct KmsArguments {
+    /// Symmetric key for new data keys: its id, ARN, alias name or alias ARN.
+    #[arg(long, value_parser = key)]
+    key: String,
+    /// URL of a node or of a load balancer; repeat it or separate URLs with commas.
+    #[arg(
+        long = "endpoint-url",
+        env = "AWS_ENDPOINT_URL_KMS",
+        required = true,
+        value_delimiter = ',',
+        value_parser = endpoint,
+        value_name = "URL"
+    )]
+    endpoints: Vec<Uri>,
+    /// Unix socket to listen on.
+    #[arg(long, default_value = "/run/keystead-kms/kms.sock", value_parser = socket::path, value_name = "PATH")]
+    socket: PathBuf,
+    /// Value of kubernetes-cluster in the encryption context; never change it for a cluster.
+    #[arg(long, default_value = "kubernetes", value_name = "NAME")]
+    cluster: String,
+    /// PEM file with a client certificate, in place of an access key.
+    #[arg(long, requires = "tls_key", value_name = "FILE")]
+    tls_certificate: Option<PathBuf>,
+    /// PEM file with its private key.
+    #[arg(long, requires = "tls_certificate", value_name = "FILE")]
+    tls_key: Option<PathBuf>,
+    /// How long to try the nodes for one request; keep it below the API server's timeout.
+    #[arg(long, default_value = "2500ms", value_parser = timeout, value_name = "DURATION")]
+    timeout: Duration,
+}
+
+/// Runs `keystead kubernetes`.
+pub async fn run(KubernetesCommand::Kms(arguments): KubernetesCommand) -> Result<()> {
+    logging::install(true);
+    let (mut signals, _ignored) = (serve::Signals::watch()?, serve::hangups()?);
+    serve::harden();
+    let identity = identity(&arguments)?;
+    let KmsArguments { key, endpoints, socket, cluster, timeout, .. } = arguments;
+    let plugin = Arc::new(Plugin::new(Nodes::new(endpoints, identity), key, cluster, timeout));
+    let listener = socket::listen(&socket).await;
+    let listener = listener.with_context(|| format!("listen on {}", socket.display()))?;
+    line(&format!("Serving the KMS v2 plugin API on unix://{}", socket.display()))?;
+    // The log shows a mistake before an API server depends on it.
+    let probed = plugin.clone();
+    tokio::spawn(async move { probed.probe().await });
+    socket::serve(listener, plugin.into_service(), signals.received(), timeout).await
+}
+
+fn identity(arguments: &KmsArguments) -> Result<Identity> {
+    if let Some((chain, key)) = arguments.tls_certificate.clone().zip(arguments.tls_key.clone()) {
+        ensure!(arguments.endpoints.iter().all(is_https), "--tls-certificate needs https:// URLs");
+        return Ok(Identity::Certificate { chain, key });
+    }
+    Ok(Identity::AccessKey { region: region_in(&arguments.key) })
+}
+
+fn region_in(arn: &str) -> Option<Region> {
+    let of_key = arn.parse().map(|arn: KeyArn| arn.region).ok();
+    of_key.or_else(|| arn.parse().map(|arn: AliasArn| arn.region).ok())
+}
+
+fn key(text: &str) -> Result<String> {
+    let key = text.trim();
+    ensure!(
+        key.parse::<KeyId>().is_ok()
+            || key.parse::<AliasName>().is_ok()
+            || region_in(key).is_some(),
+        "expected a key id, an ARN or alias/NAME"
+    );
+    Ok(key.to_owned())
+}
+
+fn endpoint(text: &str) -> Result<Uri> {
+    keystead_server::secure_url(text.trim())
+        .context("expected https://HOST:PORT; http:// works only on the loopback address")
+}
+
+fn timeout(text: &str) -> Result<Duration> {
+    let (timeout, allowed) = (config::duration(text)?, 100..=60_000);
+    ensure!(allowed.contains(&timeout.as_millis()), "expected 100ms to 60s");
+    Ok(timeout)
+}

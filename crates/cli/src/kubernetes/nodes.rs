@@ -1,0 +1,87 @@
+//! Calls that go on to the next node if one fails or is slow.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use http::Uri;
+use keystead_api::{ErrorCode, Message};
+use tokio::time::{Instant, sleep_until};
+use tonic::Status;
+
+use super::identity::Identity;
+use crate::exchange::ServiceError;
+
+/// After so long without an answer the next node is asked, too. The first may still answer.
+const PATIENCE: Duration = Duration::from_millis(400);
+/// The pause after all nodes have failed.
+const PAUSE: Duration = Duration::from_millis(200);
+
+pub struct Nodes {
+    urls: Vec<Uri>,
+    identity: Identity,
+    /// The node that answered last.
+    preferred: AtomicUsize,
+}
+
+impl Nodes {
+    /// There must be at least one URL.
+    pub fn new(urls: Vec<Uri>, identity: Identity) -> Self {
+        Self { urls, identity, preferred: AtomicUsize::new(0) }
+    }
+
+    /// Calls an operation that changes nothing, until a node gives a final answer.
+    pub async fn call<I: Message + Clone, O: Message>(
+        &self,
+        input: &I,
+        deadline: Instant,
+    ) -> Result<O, Status> {
+        let (first, count) = (self.preferred.load(Ordering::Relaxed), self.urls.len());
+        let attempt = |at: usize| async move {
+            (at, self.identity.call(&self.urls[at], input.clone()).await)
+        };
+        let mut failures = vec!["no answer in time".to_owned(); count];
+        let (mut running, mut started, mut next) = (FuturesUnordered::new(), 0, Instant::now());
+        loop {
+            let (at, result) = tokio::select! {
+                biased;
+                Some(ended) = running.next() => ended,
+                () = sleep_until(deadline) => return Err(self.unavailable(&failures)),
+                () = sleep_until(next) => {
+                    running.push(attempt((first + started) % count));
+                    (started, next) = (started + 1, Instant::now() + PATIENCE);
+                    continue;
+                }
+            };
+            let error = match result {
+                Ok(output) => {
+                    self.preferred.store(at, Ordering::Relaxed);
+                    return Ok(output);
+                }
+                Err(error) => error,
+            };
+            if let Some(refusal) = final_refusal(&error) {
+                return Err(refusal);
+            }
+            failures[at] = format!("{error:#}");
+            next = Instant::now() + if started % count == 0 { PAUSE } else { Duration::ZERO };
+        }
+    }
+
+    fn unavailable(&self, failures: &[String]) -> Status {
+        let each = self.urls.iter().zip(failures).map(|(url, failure)| match url.to_string() {
+            url if failure.contains(&url) => failure.clone(),
+            url => format!("{url}: {failure}"),
+        });
+        Status::unavailable(each.collect::<Vec<_>>().join("; "))
+    }
+}
+
+/// An error that every node would answer.
+fn final_refusal(error: &anyhow::Error) -> Option<Status> {
+    let ServiceError { code, message } = error.downcast_ref()?;
+    let code = ErrorCode::ALL.iter().find(|known| known.as_str() == code && !known.retryable())?;
+    let message = if message.is_empty() { code.meaning() } else { message };
+    Some(Status::new(code.grpc_code().into(), format!("{code}: {message}")))
+}

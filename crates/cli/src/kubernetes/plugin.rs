@@ -1,0 +1,165 @@
+//! Status, Encrypt and Decrypt.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use keystead_api::kms;
+use keystead_crypto::blob::ParsedBlob;
+use tokio::time::Instant;
+use tonic::service::Routes;
+use tonic::{Code, Request, Response, Status};
+
+use super::nodes::Nodes;
+use v2::key_management_service_server::{KeyManagementService, KeyManagementServiceServer};
+
+#[allow(clippy::all, unused_qualifications, reason = "generated")]
+mod v2 {
+    tonic::include_proto!("v2");
+}
+
+/// Kubernetes' limit for a ciphertext and for a key id.
+const MAX_FIELD: usize = 1024;
+/// With so much, the ciphertext of every kind of key stays below that limit. API servers send 32 bytes.
+const MAX_PLAINTEXT: usize = 768;
+/// Leaves room for the 32 kB of annotations that Kubernetes allows.
+const MAX_REQUEST: usize = 64 * 1024;
+/// In the encryption context, so that the socket opens no ciphertexts of other applications.
+const CLUSTER: &str = "kubernetes-cluster";
+/// Between the key's ARN and its material in a key id.
+const SEPARATOR: char = '#';
+
+pub struct Plugin {
+    nodes: Nodes,
+    key: String,
+    context: BTreeMap<String, String>,
+    timeout: Duration,
+    /// The key id of the last probe, if that succeeded.
+    healthy: Mutex<Option<String>>,
+}
+
+impl Plugin {
+    pub fn new(nodes: Nodes, key: String, cluster: String, timeout: Duration) -> Self {
+        let context = BTreeMap::from([(CLUSTER.to_owned(), cluster)]);
+        Self { nodes, key, context, timeout, healthy: Mutex::default() }
+    }
+
+    pub fn into_service(self: Arc<Self>) -> Routes {
+        Routes::new(
+            KeyManagementServiceServer::from_arc(self).max_decoding_message_size(MAX_REQUEST),
+        )
+    }
+
+    /// Returns the current key id. It decrypts, too: an API server that could only encrypt would
+    /// write objects that it cannot read after its next start.
+    pub async fn probe(&self) -> Result<String, Status> {
+        let deadline = self.deadline();
+        let probing = async {
+            let request = v2::EncryptRequest { plaintext: b"status".into(), uid: "status".into() };
+            let v2::EncryptResponse { ciphertext, key_id } = self.wrap(request, deadline).await?;
+            let request =
+                v2::DecryptRequest { ciphertext, key_id: key_id.clone(), uid: "status".into() };
+            self.open(request, deadline).await.map(|_| key_id)
+        };
+        let result = probing.await;
+        let mut healthy = self.healthy.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(key_id) = result.as_ref().ok().filter(|id| healthy.as_ref() != Some(id)) {
+            tracing::info!(key_id, "the key works");
+        }
+        *healthy = result.as_ref().ok().cloned();
+        result
+    }
+
+    fn deadline(&self) -> Instant {
+        Instant::now() + self.timeout
+    }
+
+    async fn wrap(
+        &self,
+        v2::EncryptRequest { plaintext, uid }: v2::EncryptRequest,
+        deadline: Instant,
+    ) -> Result<v2::EncryptResponse, Status> {
+        check_length("plaintext", plaintext.len(), MAX_PLAINTEXT)?;
+        let input = kms::EncryptRequest {
+            key_id: Some(self.key.clone()),
+            plaintext: Some(plaintext.into()),
+            encryption_context: self.context.clone(),
+            ..Default::default()
+        };
+        let failed = |status| failed("kms:Encrypt", &self.key, &uid, &status);
+        let output: kms::EncryptResponse =
+            self.nodes.call(&input, deadline).await.map_err(failed)?;
+        // Taken from the ciphertext, the material is the right one also during a rotation.
+        let blob = ParsedBlob::parse(output.ciphertext_blob())
+            .map_err(|_| failed(Status::internal("the endpoint is not Keystead")))?;
+        let material = hex::encode(blob.material_id_prefix());
+        let key_id = format!("{}{SEPARATOR}{material}", output.key_id());
+        Ok(v2::EncryptResponse { ciphertext: output.ciphertext_blob().to_vec(), key_id })
+    }
+
+    /// The ciphertext selects the key, so objects stay readable after `--key` or its alias has changed.
+    async fn open(
+        &self,
+        v2::DecryptRequest { ciphertext, key_id, uid }: v2::DecryptRequest,
+        deadline: Instant,
+    ) -> Result<v2::DecryptResponse, Status> {
+        check_length("ciphertext", ciphertext.len(), MAX_FIELD)?;
+        check_length("key id", key_id.len(), MAX_FIELD)?;
+        let input = kms::DecryptRequest {
+            ciphertext_blob: Some(ciphertext.into()),
+            encryption_context: self.context.clone(),
+            ..Default::default()
+        };
+        let key = key_id.split(SEPARATOR).next().unwrap_or_default();
+        let output =
+            self.nodes.call(&input, deadline).await.map_err(|status| match status.code() {
+                Code::InvalidArgument => Status::invalid_argument(format!(
+                    "{} Check that this plugin wrote it, with the same --cluster.",
+                    status.message()
+                )),
+                _ => status,
+            });
+        let output: kms::DecryptResponse =
+            output.map_err(|status| failed("kms:Decrypt", key, &uid, &status))?;
+        Ok(v2::DecryptResponse { plaintext: output.plaintext().to_vec() })
+    }
+}
+
+#[tonic::async_trait]
+impl KeyManagementService for Plugin {
+    async fn status(
+        &self,
+        _: Request<v2::StatusRequest>,
+    ) -> Result<Response<v2::StatusResponse>, Status> {
+        let key_id = self.probe().await?;
+        Ok(Response::new(v2::StatusResponse { version: "v2".into(), healthz: "ok".into(), key_id }))
+    }
+
+    async fn encrypt(
+        &self,
+        request: Request<v2::EncryptRequest>,
+    ) -> Result<Response<v2::EncryptResponse>, Status> {
+        self.wrap(request.into_inner(), self.deadline()).await.map(Response::new)
+    }
+
+    async fn decrypt(
+        &self,
+        request: Request<v2::DecryptRequest>,
+    ) -> Result<Response<v2::DecryptResponse>, Status> {
+        self.open(request.into_inner(), self.deadline()).await.map(Response::new)
+    }
+}
+
+fn check_length(what: &str, length: usize, most: usize) -> Result<(), Status> {
+    if (1..=most).contains(&length) {
+        return Ok(());
+    }
+    Err(Status::invalid_argument(format!("the {what} has {length} bytes; expected 1 to {most}")))
+}
+
+/// Logs a failure, and names the permission and the key for the log of the API server.
+fn failed(action: &str, key: &str, uid: &str, cause: &Status) -> Status {
+    let error = format!("{action} with the key {key} failed: {}", cause.message());
+    tracing::warn!(error, uid, "the Kubernetes plugin cannot use a key");
+    Status::new(cause.code(), error)
+}

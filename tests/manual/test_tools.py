@@ -1,0 +1,40 @@
+"""The pages about Kubernetes, test suites and published keys."""
+
+import json
+
+import jwt
+import pytest
+from machine import eventually
+
+KUBERNETES, SUITES, JWKS = "docs/kubernetes.md", "docs/test-suites.md", "docs/jwks.md"
+
+
+@pytest.mark.runs(KUBERNETES, "Create a key and a user")
+def test_the_plugin_works_with_the_key_and_the_settings(configured, text):
+    node, control_plane = configured("kms-0", "control-plane")
+    node.follow("keystead cluster init --account 111122223333\nkeystead server")
+    endpoint = {"AWS_ENDPOINT_URL": "https://kms-0.example:9470", "AWS_CA_BUNDLE": "ca.pem"}
+    node.environment |= node.exports() | endpoint | {"AWS_DEFAULT_REGION": "eu-central-1"}
+    node.run(*text(KUBERNETES, "Create a key and a user"))
+    for name in ("credentials", "ca.pem"):
+        control_plane.write(f"/etc/keystead-kms/{name}", node.read(f"{node.folder}/{name}"))
+    control_plane.run(*text(KUBERNETES, "Run the plugin", "ini"))
+    control_plane.serve("keystead kubernetes kms $OPTIONS --timeout 30s")
+    eventually(lambda: "the key works" in control_plane.read("/tmp/served"))
+
+
+@pytest.mark.runs(SUITES, "Start a node", "Control the node", "Come from an emulator")
+@pytest.mark.runs(JWKS, "Publish a key", "Sign a token")
+def test_a_node_for_tests_signs_a_token(machines, text):
+    [machine] = machines("suite")
+    machine.write("/root/seed.toml", *text(SUITES, "Start a node", "toml"))
+    machine.follow(*text(SUITES, "Start a node"))
+    machine.environment |= machine.exports()
+    calls = json.loads(machine.run(*text(SUITES, "Control the node")))["calls"]
+    assert [call.get("errorCode") for call in calls] == ["ThrottlingException"] * 2 + [None]
+    assert "key/00000000-0000" in machine.run(*text(SUITES, "Come from an emulator"))
+    published = machine.run(*text(JWKS, "Publish a key"))
+    assert machine.run("curl $AWS_ENDPOINT_URL_KMS/.well-known/jwks.json") == published
+    token = machine.run(*text(JWKS, "Sign a token")).strip()
+    key = jwt.PyJWKSet.from_json(published)[jwt.get_unverified_header(token)["kid"]]
+    assert jwt.decode(token, key, ["RS256"]) == {"sub": "alice"}
