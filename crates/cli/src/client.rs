@@ -75,7 +75,7 @@ impl Client {
         let Ok(error) = serde_json::from_slice::<Value>(&body) else {
             bail!(
                 "{} answered with status {status} and not with AWS JSON; check that the endpoint \
-                is a KMS",
+                is a KMS, and write https:// if it has TLS",
                 self.endpoint
             );
         };

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
 use http::{Request, Uri};
 use http_body_util::{BodyExt, Full, Limited};
@@ -133,6 +133,7 @@ pub fn tls_config() -> Result<rustls::ClientConfig> {
             for certificate in CertificateDer::pem_file_iter(path).with_context(failed)? {
                 roots.add(certificate.with_context(failed)?)?;
             }
+            ensure!(!roots.is_empty(), "AWS_CA_BUNDLE {} has no certificate", path.display());
         }
         None => {
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);

@@ -122,11 +122,11 @@ impl KeySeed {
         let aliases = self.aliases.iter().map(|name| name.parse::<AliasName>());
         Ok(NewKey {
             account: self.account.as_deref().map_or(Ok(owner), str::parse)?,
-            id: self.id.parse::<KeyId>()?,
+            id: self.id.parse::<KeyId>().context("the id must be a UUID in lower case")?,
             material: material.into(),
             usage,
             description: self.description.clone(),
-            aliases: aliases.collect::<Result<_, _>>()?,
+            aliases: aliases.collect::<Result<_, _>>().context("write aliases as alias/NAME")?,
         })
     }
 

@@ -159,7 +159,12 @@ fn check_length(what: &str, length: usize, most: usize) -> Result<(), Status> {
 
 /// Logs a failure, and names the permission and the key for the log of the API server.
 fn failed(action: &str, key: &str, uid: &str, cause: &Status) -> Status {
-    let error = format!("{action} with the key {key} failed: {}", cause.message());
+    let hint = match cause.code() {
+        Code::PermissionDenied => " (a key that does not exist gives the same error)",
+        Code::Unauthenticated => " (check the credentials, AWS_REGION and the clock)",
+        _ => "",
+    };
+    let error = format!("{action} with the key {key} failed: {}{hint}", cause.message());
     tracing::warn!(error, uid, "the Kubernetes plugin cannot use a key");
     Status::new(cause.code(), error)
 }

@@ -183,7 +183,8 @@ impl Front {
         }
         let is_action = query::is_in_url(&request);
         if (request.method() != Method::POST && !is_action) || request.uri().path() != "/" {
-            return plain(StatusCode::NOT_FOUND, "There is nothing here but POST /.\n");
+            let text = "There is nothing here but POST / and GET /ACCOUNT/.well-known/jwks.json.\n";
+            return plain(StatusCode::NOT_FOUND, text);
         }
         let (parts, body) = request.into_parts();
         let body = if parts.headers.contains_key(header::CONTENT_ENCODING) {
