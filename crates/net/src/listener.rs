@@ -76,11 +76,23 @@ pub trait Service: Send + Sync + 'static {
     fn caller(&self, peer: IpAddr, session: Option<&ServerConnection>) -> Self::Caller;
 
     /// Answers one request.
-    fn answer(
-        self: Arc<Self>,
-        request: Request<Incoming>,
-        caller: Self::Caller,
-    ) -> impl Future<Output = Response<Body>> + Send;
+    fn answer(self: Arc<Self>, request: Request<Incoming>, caller: Self::Caller) -> Answering;
+}
+
+/// A response on its way.
+pub type Answering = BoxFuture<'static, Response<Body>>;
+
+/// Answers the requests of one connection.
+type Answerer = Box<dyn Fn(Request<Incoming>) -> Answering + Send>;
+
+/// A service without its type. Otherwise the program would have a copy of hyper for each service.
+type AnyService = Arc<dyn Fn(IpAddr, Option<&ServerConnection>) -> Answerer + Send + Sync>;
+
+fn any(service: Arc<impl Service>) -> AnyService {
+    Arc::new(move |peer, session| {
+        let (service, caller) = (service.clone(), service.caller(peer, session));
+        Box::new(move |request| service.clone().answer(request, caller.clone()))
+    })
 }
 
 /// A bound listener.
@@ -128,24 +140,9 @@ impl Listener {
     }
 
     /// Serves until `stop` resolves, then finishes what was begun, for at most `grace`.
-    pub fn serve(
-        self,
-        service: Arc<impl Service>,
-        stop: BoxFuture<'_, ()>,
-        grace: Duration,
-    ) -> BoxFuture<'_, ()> {
-        Box::pin(self.serve_by(service, stop, grace))
-    }
-
-    /// The same, whoever it is that answers.
-    pub async fn serve_by(
-        self,
-        service: Arc<impl Service>,
-        stop: BoxFuture<'_, ()>,
-        grace: Duration,
-    ) {
+    pub async fn serve(self, service: Arc<impl Service>, stop: BoxFuture<'_, ()>, grace: Duration) {
         let watching = self.tls.as_ref().map(|tls| tokio::spawn(tls.watch()));
-        let begun = self.accept_all(&service, stop).await;
+        let begun = self.accept_all(any(service), stop).await;
         drop(self.listener);
         if tokio::time::timeout(grace, begun.shutdown()).await.is_err() {
             tracing::warn!("some requests were aborted at the end of shutdown_grace");
@@ -168,7 +165,7 @@ impl Listener {
         }
         let mut happened = None;
         let stop = async { happened = Some(event.await) };
-        let begun = self.accept_all(&meanwhile, Box::pin(stop)).await;
+        let begun = self.accept_all(any(meanwhile), Box::pin(stop)).await;
         // Whoever keeps a connection would be told the same for ever.
         if tokio::time::timeout(CLOSED_GRACE, begun.shutdown()).await.is_err() {
             tracing::debug!("somebody is still being told that the node is sealed");
@@ -177,31 +174,33 @@ impl Listener {
     }
 
     /// Accepts connections until `stop` resolves; what is left are those that were begun.
-    async fn accept_all(
-        &self,
-        service: &Arc<impl Service>,
-        mut stop: BoxFuture<'_, ()>,
-    ) -> GracefulShutdown {
-        let acceptor = self.tls.as_ref().map(|tls| TlsAcceptor::from(tls.server_config()));
-        let slots = Arc::new(Semaphore::new(self.max_connections));
-        let graceful = GracefulShutdown::new();
-        loop {
-            let accepted = tokio::select! {
-                // Who stops at once turns nobody away.
-                biased;
-                () = &mut stop => return graceful,
-                accepted = accept(&self.listener, &slots) => accepted,
-            };
-            let Some((stream, peer, slot)) = accepted else { continue };
-            let (service, acceptor) = (service.clone(), acceptor.clone());
-            let proxies = self.proxies.clone();
-            let watcher = graceful.watcher();
-            tokio::spawn(async move {
-                let _slot = slot;
-                let Some((stream, peer)) = opened(stream, peer, &proxies).await else { return };
-                connection(stream, peer, acceptor, service, watcher).await;
-            });
-        }
+    fn accept_all<'a>(
+        &'a self,
+        service: AnyService,
+        mut stop: BoxFuture<'a, ()>,
+    ) -> BoxFuture<'a, GracefulShutdown> {
+        Box::pin(async move {
+            let acceptor = self.tls.as_ref().map(|tls| TlsAcceptor::from(tls.server_config()));
+            let slots = Arc::new(Semaphore::new(self.max_connections));
+            let graceful = GracefulShutdown::new();
+            loop {
+                let accepted = tokio::select! {
+                    // Who stops at once turns nobody away.
+                    biased;
+                    () = &mut stop => return graceful,
+                    accepted = accept(&self.listener, &slots) => accepted,
+                };
+                let Some((stream, peer, slot)) = accepted else { continue };
+                let (service, acceptor) = (service.clone(), acceptor.clone());
+                let proxies = self.proxies.clone();
+                let watcher = graceful.watcher();
+                tokio::spawn(async move {
+                    let _slot = slot;
+                    let Some((stream, peer)) = opened(stream, peer, &proxies).await else { return };
+                    connection(stream, peer, acceptor, service, watcher).await;
+                });
+            }
+        })
     }
 }
 
@@ -250,18 +249,17 @@ async fn connection(
     stream: TcpStream,
     peer: IpAddr,
     acceptor: Option<TlsAcceptor>,
-    service: Arc<impl Service>,
+    service: AnyService,
     watcher: Watcher,
 ) {
     let Some(acceptor) = acceptor else {
-        let caller = service.caller(peer, None);
-        return http(stream, peer, caller, service, watcher).await;
+        return http(stream, peer, service(peer, None), watcher).await;
     };
     match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake(stream, &acceptor)).await {
         Ok(Ok(None)) => {}
         Ok(Ok(Some(stream))) => {
-            let caller = service.caller(peer, Some(stream.get_ref().1));
-            http(stream, peer, caller, service, watcher).await;
+            let answerer = service(peer, Some(stream.get_ref().1));
+            http(stream, peer, answerer, watcher).await;
         }
         Ok(Err(error)) => tracing::debug!(%error, %peer, "TLS handshake failed"),
         Err(_) => tracing::debug!(%peer, "TLS handshake took too long"),
@@ -281,19 +279,14 @@ async fn handshake(
     acceptor.accept(stream).await.map(Some)
 }
 
-async fn http<S, A: Service>(
-    stream: S,
-    peer: IpAddr,
-    caller: A::Caller,
-    service: Arc<A>,
-    watcher: Watcher,
-) where
+async fn http<S>(stream: S, peer: IpAddr, answerer: Answerer, watcher: Watcher)
+where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let progress = Arc::new(Progress::default());
     let stream = Patient::new(stream, OPENING_TIMEOUT, HEADER_TIMEOUT, progress.clone());
     let service = service_fn(move |request: Request<Incoming>| {
-        let answering = service.clone().answer(request, caller.clone());
+        let answering = answerer(request);
         let begun = progress.clone().begin();
         async move {
             let response = answering.await;

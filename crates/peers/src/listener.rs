@@ -5,9 +5,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use http::{Request, Response};
+use http::Request;
 use hyper::body::Incoming;
-use keystead_net::listener::{Listener, ListenerError, Service};
+use keystead_net::listener::{Answering, Listener, ListenerError, Service};
 use keystead_net::tls::TlsIdentity;
 use keystead_raft::peer::{IdentityError, PeerIdentity, is_member};
 use keystead_region::region::RegionServer;
@@ -21,7 +21,6 @@ use rustls::{
     SignatureScheme,
 };
 use tonic::Status;
-use tonic::body::Body;
 use tower::ServiceExt;
 
 use super::wire::Signed;
@@ -88,7 +87,7 @@ impl RegionListener {
                 .max_decoding_message_size(MAX_MESSAGE)
                 .max_encoding_message_size(MAX_MESSAGE);
             let nodes = Nodes { region: Arc::clone(self.exchange.region()), calls };
-            self.listener.serve_by(Arc::new(nodes), stop, GRACE).await;
+            self.listener.serve(Arc::new(nodes), stop, GRACE).await;
         })
     }
 }
@@ -164,18 +163,16 @@ impl Service for Nodes {
         peer_of(&self.region, session?.peer_certificates()?)
     }
 
-    async fn answer(
-        self: Arc<Self>,
-        mut request: Request<Incoming>,
-        caller: Self::Caller,
-    ) -> Response<Body> {
-        if let Some(region) = caller {
-            request.extensions_mut().insert(region);
-        }
-        match tokio::time::timeout(CALL_TIME, self.calls.clone().oneshot(request)).await {
-            Ok(answer) => answer.unwrap_or_else(|never| match never {}),
-            Err(_) => Status::deadline_exceeded("The call took too long.").into_http(),
-        }
+    fn answer(self: Arc<Self>, mut request: Request<Incoming>, caller: Self::Caller) -> Answering {
+        Box::pin(async move {
+            if let Some(region) = caller {
+                request.extensions_mut().insert(region);
+            }
+            match tokio::time::timeout(CALL_TIME, self.calls.clone().oneshot(request)).await {
+                Ok(answer) => answer.unwrap_or_else(|never| match never {}),
+                Err(_) => Status::deadline_exceeded("The call took too long.").into_http(),
+            }
+        })
     }
 }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
-use keystead_net::listener::{Body, Service};
+use keystead_net::listener::{Answering, Body, Service};
 use keystead_server::{Front, Recent};
 use rustls::ServerConnection;
 use serde::Deserialize;
@@ -30,24 +30,25 @@ impl Service for DevNode {
         self.current().running.front.caller(peer, session)
     }
 
-    async fn answer(
-        self: Arc<Self>,
-        request: Request<Incoming>,
-        caller: Self::Caller,
-    ) -> Response<Body> {
-        if !request.uri().path().starts_with(PREFIX) {
-            let front = self.current().running.front.clone();
-            return front.answer(request, caller).await;
-        }
-        // They take no credentials: so neither a web page nor a node with lasting data may have them.
-        if request.headers().contains_key(header::ORIGIN) {
-            return refusal(StatusCode::FORBIDDEN, "requests from web pages are refused");
-        }
-        if self.plan.folder.is_some() {
-            return refusal(StatusCode::NOT_FOUND, "this route needs `keystead dev --ephemeral`");
-        }
-        let response = Box::pin(control(self, request)).await;
-        response.unwrap_or_else(|error| refusal(StatusCode::BAD_REQUEST, &format!("{error:#}")))
+    fn answer(self: Arc<Self>, request: Request<Incoming>, caller: Self::Caller) -> Answering {
+        Box::pin(async move {
+            if !request.uri().path().starts_with(PREFIX) {
+                let front = self.current().running.front.clone();
+                return front.answer(request, caller).await;
+            }
+            // They take no credentials: so neither a web page nor a node with lasting data may have them.
+            if request.headers().contains_key(header::ORIGIN) {
+                return refusal(StatusCode::FORBIDDEN, "requests from web pages are refused");
+            }
+            if self.plan.folder.is_some() {
+                return refusal(
+                    StatusCode::NOT_FOUND,
+                    "this route needs `keystead dev --ephemeral`",
+                );
+            }
+            let response = Box::pin(control(self, request)).await;
+            response.unwrap_or_else(|error| refusal(StatusCode::BAD_REQUEST, &format!("{error:#}")))
+        })
     }
 }
 

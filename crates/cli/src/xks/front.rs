@@ -9,7 +9,7 @@ use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
-use keystead_net::listener::{Body, Service};
+use keystead_net::listener::{Answering, Body, Service};
 use keystead_server::sigv4;
 use keystead_xks::ErrorName::{
     AuthenticationFailedException, InvalidUriPathException, ValidationException,
@@ -37,20 +37,22 @@ impl Service for Front {
         peer
     }
 
-    async fn answer(self: Arc<Self>, request: Request<Incoming>, peer: IpAddr) -> Response<Body> {
-        // For load balancers, which cannot sign.
-        if request.uri().path() == "/healthz" {
-            return respond(200, &json!({}));
-        }
-        if request.method() != Method::POST {
-            let mut response = respond(405, &json!(ValidationException.because("use POST")));
-            response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
-            return response;
-        }
-        match self.handle(request, peer).await {
-            Ok(output) => respond(200, &output),
-            Err(error) => respond(error.error_name.status(), &json!(error)),
-        }
+    fn answer(self: Arc<Self>, request: Request<Incoming>, peer: IpAddr) -> Answering {
+        Box::pin(async move {
+            // For load balancers, which cannot sign.
+            if request.uri().path() == "/healthz" {
+                return respond(200, &json!({}));
+            }
+            if request.method() != Method::POST {
+                let mut response = respond(405, &json!(ValidationException.because("use POST")));
+                response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
+                return response;
+            }
+            match self.handle(request, peer).await {
+                Ok(output) => respond(200, &output),
+                Err(error) => respond(error.error_name.status(), &json!(error)),
+            }
+        })
     }
 }
 

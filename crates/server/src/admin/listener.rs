@@ -5,13 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use http::{Request, Response};
+use http::Request;
 use hyper::body::Incoming;
-use keystead_net::listener::{Listener, ListenerError, Service};
+use keystead_net::listener::{Answering, Listener, ListenerError, Service};
 use keystead_region::audit::{AuditTrail, Operator};
 use rustls::ServerConnection;
 use tonic::Status;
-use tonic::body::Body;
 use tonic::service::Routes;
 use tower::ServiceExt;
 
@@ -51,7 +50,7 @@ impl AdminListener {
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let calls = super::calls(AdminService::new(served, audit));
-            self.0.serve_by(Arc::new(Remote { calls }), stop, grace).await;
+            self.0.serve(Arc::new(Remote { calls }), stop, grace).await;
         })
     }
 }
@@ -71,18 +70,16 @@ impl Service for Remote {
         Some(Operator::Remote { name, address: peer })
     }
 
-    async fn answer(
-        self: Arc<Self>,
-        mut request: Request<Incoming>,
-        caller: Self::Caller,
-    ) -> Response<Body> {
-        if let Some(operator) = caller {
-            request.extensions_mut().insert(operator);
-        }
-        let answering = self.calls.clone().oneshot(request);
-        match tokio::time::timeout(CALL_TIMEOUT, answering).await {
-            Ok(answer) => answer.unwrap_or_else(|never| match never {}),
-            Err(_) => Status::deadline_exceeded("The call took too long.").into_http(),
-        }
+    fn answer(self: Arc<Self>, mut request: Request<Incoming>, caller: Self::Caller) -> Answering {
+        Box::pin(async move {
+            if let Some(operator) = caller {
+                request.extensions_mut().insert(operator);
+            }
+            let answering = self.calls.clone().oneshot(request);
+            match tokio::time::timeout(CALL_TIMEOUT, answering).await {
+                Ok(answer) => answer.unwrap_or_else(|never| match never {}),
+                Err(_) => Status::deadline_exceeded("The call took too long.").into_http(),
+            }
+        })
     }
 }

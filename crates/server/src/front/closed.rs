@@ -3,14 +3,13 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use http::{Request, Response};
+use http::Request;
 use hyper::body::Incoming;
 use keystead_api::messages;
 use keystead_crypto::random;
-use keystead_net::listener::Listener;
+use keystead_net::listener::{Answering, Listener};
 use keystead_types::RequestId;
 use rustls::ServerConnection;
-use tonic::body::Body;
 
 use super::{grpc, is_form, is_grpc, json, query};
 use crate::front::Service;
@@ -23,16 +22,18 @@ impl Service for Closed {
 
     fn caller(&self, _peer: IpAddr, _session: Option<&ServerConnection>) {}
 
-    async fn answer(self: Arc<Self>, request: Request<Incoming>, (): ()) -> Response<Body> {
-        let (headers, error) = (request.headers(), messages::sealed());
-        let id = random::bytes().ok().map(RequestId::from_random);
-        if is_grpc(headers) {
-            grpc::status(&error, id).into_http()
-        } else if is_form(headers) && !headers.contains_key("x-amz-target") {
-            query::unavailable(headers, error, id)
-        } else {
-            json::error(&error, id)
-        }
+    fn answer(self: Arc<Self>, request: Request<Incoming>, (): ()) -> Answering {
+        Box::pin(async move {
+            let (headers, error) = (request.headers(), messages::sealed());
+            let id = random::bytes().ok().map(RequestId::from_random);
+            if is_grpc(headers) {
+                grpc::status(&error, id).into_http()
+            } else if is_form(headers) && !headers.contains_key("x-amz-target") {
+                query::unavailable(headers, error, id)
+            } else {
+                json::error(&error, id)
+            }
+        })
     }
 }
 

@@ -22,7 +22,7 @@ use keystead_access::request::{Secured, WireRequest};
 use keystead_api::{Error, ErrorCode};
 use keystead_kms::handle::Reply;
 use keystead_kms::registry::Registry;
-use keystead_net::listener::Service;
+use keystead_net::listener::{Answering, Service};
 use keystead_net::proxies::{Proxies, ProxyOptions};
 use keystead_region::audit::AuditTrail;
 use keystead_region::region::RegionServer;
@@ -138,29 +138,31 @@ impl Service for Front {
         Caller { peer, connection: Connection::new(peer), tls: session.map(Secured::by), running }
     }
 
-    async fn answer(
+    fn answer(
         self: Arc<Self>,
         request: http::Request<Incoming>,
         Caller { peer, connection, tls, running }: Caller,
-    ) -> Response<Body> {
-        let deadline = is_grpc(request.headers()).then(|| grpc::deadline(request.headers()));
-        let left = self.left.clone();
-        let answering = async move {
-            let place = running.acquire_owned().await;
+    ) -> Answering {
+        Box::pin(async move {
+            let deadline = is_grpc(request.headers()).then(|| grpc::deadline(request.headers()));
+            let left = self.left.clone();
             let answering = async move {
-                let _place = place;
-                let answering = self.answer_now(request, peer, (connection.clone(), tls));
-                self.turns.answer(&connection, answering).await
+                let place = running.acquire_owned().await;
+                let answering = async move {
+                    let _place = place;
+                    let answering = self.answer_now(request, peer, (connection.clone(), tls));
+                    self.turns.answer(&connection, answering).await
+                };
+                ToItsEnd::new(answering, &left).await
             };
-            ToItsEnd::new(answering, &left).await
-        };
-        match deadline.flatten() {
-            None => answering.await,
-            Some(deadline) => {
-                let answer = tokio::time::timeout(deadline, answering).await;
-                answer.unwrap_or_else(|_| grpc::too_late())
+            match deadline.flatten() {
+                None => answering.await,
+                Some(deadline) => {
+                    let answer = tokio::time::timeout(deadline, answering).await;
+                    answer.unwrap_or_else(|_| grpc::too_late())
+                }
             }
-        }
+        })
     }
 }
 
