@@ -13,6 +13,7 @@ from cluster import running
 from plugin import Plugin
 
 ENCRYPTED = b"k8s:enc:kms:v2:keystead:"
+NO_DATA_KEY = b"got unexpected nil transformer"
 
 
 @pytest.fixture
@@ -72,13 +73,13 @@ def test_a_disabled_key(plugin, api):
     wait(api, "not ready", lambda: not api.is_ready())
     assert f"{plugin.key} is disabled" in api.health()
     wait(api, "then writes fail", lambda: not can_write(api), within=300)
-    print(api.write("late").data)
+    assert b"expired at" in api.write("late").data
     assert api.read("old").json()["secret"] == "password-old"
     assert api.answers("/livez")
 
     api.launch()
-    api.until(lambda: b"DisabledException" in api.read("old").data)
-    print(api.read("old").data)
+    api.until(lambda: NO_DATA_KEY in api.read("old").data)
+    assert "DisabledException" in api.health()
     assert not api.is_ready() and not can_write(api)
     plugin.kms.enable_key(KeyId=plugin.key)
     wait(api, "enabled: works", lambda: api.is_ready() and can_write(api))
@@ -100,11 +101,11 @@ def test_keystead_is_away_for_a_minute(plugin, api):
 
 
 def test_a_missing_permission(plugin, api):
-    api.start()
+    assert api.start().write("old").status == 201
     plugin.allow("kms:Encrypt")
     api.launch()
     api.until(lambda: f"kms:Decrypt with the key {plugin.key} failed" in api.health())
-    print(api.health(), api.write("a").data)
+    api.until(lambda: NO_DATA_KEY in api.read("old").data)
     assert not api.is_ready() and not can_write(api)
     plugin.allow("kms:Encrypt", "kms:Decrypt")
     wait(api, "allowed: works", lambda: api.is_ready() and can_write(api))
