@@ -14,7 +14,6 @@ pub mod upkeep;
 
 /// What a process needs that holds secrets.
 pub mod process {
-    pub use keystead_crypto::allocator::ZeroingAllocator;
     pub use keystead_crypto::memory::harden_process;
     pub use keystead_crypto::random;
     pub use keystead_crypto::seal::{self, Seal};

@@ -1,4 +1,4 @@
-//! `keystead`: a self-hosted key management service that speaks the AWS KMS API.
+//! The commands of `keystead`.
 
 mod account;
 mod apply;
@@ -40,11 +40,6 @@ mod xks;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
-
-/// Memory is erased when it is given back.
-#[global_allocator]
-static ALLOCATOR: keystead_server::process::ZeroingAllocator<mimalloc::MiMalloc> =
-    keystead_server::process::ZeroingAllocator::over(mimalloc::MiMalloc);
 
 /// Which optional parts are in this build.
 #[cfg(feature = "test-clock")]
@@ -143,7 +138,8 @@ mod exit {
 /// requests of one account that of another would go unseen.
 const EVENT_INTERVAL: u32 = 8;
 
-fn main() -> ExitCode {
+/// Runs the command that the arguments of the process name.
+pub fn run() -> ExitCode {
     // Only a node starts this, so it is in no help and no completion.
     if std::env::args_os().nth(1).is_some_and(|first| first == keystead_hsm::WORKER_COMMAND) {
         serve::harden();
