@@ -88,6 +88,7 @@ def test_a_signature_lasts_as_long_as_it_says(node, user, monkeypatch):
 
 
 def test_get_with_a_signature_in_its_header(node, user):
+    new_user(node)  # For a second page.
     url = f"{node.endpoint}/?Action=ListUsers&Version=2010-05-08&PathPrefix=%2F&MaxItems=1"
     request = botocore.awsrequest.AWSRequest("GET", url, headers=JSON)
     SigV4Auth(credentials(user), "iam", REGION).add_auth(request)
