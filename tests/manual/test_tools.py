@@ -27,7 +27,7 @@ def test_the_plugin_works_with_the_key_and_the_settings(configured, text):
 @pytest.mark.runs(JWKS, "Publish a key", "Sign a token")
 def test_a_node_for_tests_signs_a_token(machines, text):
     [machine] = machines("suite")
-    machine.write("/root/seed.toml", *text(SUITES, "Start a node", "toml"))
+    machine.write(f"{machine.folder}/seed.toml", *text(SUITES, "Start a node", "toml"))
     machine.follow(*text(SUITES, "Start a node"))
     machine.environment |= machine.exports()
     calls = json.loads(machine.run(*text(SUITES, "Control the node")))["calls"]

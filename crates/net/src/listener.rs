@@ -185,7 +185,7 @@ impl Listener {
             let graceful = GracefulShutdown::new();
             loop {
                 let accepted = tokio::select! {
-                    // Who stops at once turns nobody away.
+                    // Check `stop` first, so that waiting clients stay in the backlog.
                     biased;
                     () = &mut stop => return graceful,
                     accepted = accept(&self.listener, &slots) => accepted,

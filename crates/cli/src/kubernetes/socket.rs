@@ -1,4 +1,4 @@
-//! The plugin's Unix socket. Whoever can connect to it can decrypt the cluster's data keys.
+//! The plugin's Unix socket. Every client of it can decrypt the cluster's data keys.
 
 use std::fs::{self, Permissions};
 use std::io::ErrorKind;
@@ -41,7 +41,7 @@ pub async fn listen(path: &Path) -> Result<UnixListener> {
     path.parent().map(fs::create_dir_all).transpose().context("create its directory")?;
     let socket = UnixSocket::new_stream()?;
     socket.bind(path)?;
-    // Nobody can connect before it listens.
+    // The socket refuses connections until `listen`, so the mode applies to all clients.
     fs::set_permissions(path, Permissions::from_mode(0o600))?;
     Ok(socket.listen(128)?)
 }
