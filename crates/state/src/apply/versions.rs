@@ -4,9 +4,9 @@ use keystead_policy::{Document, Kind};
 
 use crate::proto::command::Operation;
 
-/// The greatest version of commands and records that this software understands. The first release has
-/// version 8.
-pub const CLUSTER_VERSION: u32 = 9;
+/// The greatest version of commands and records that this software understands. Release 0.1.0 has
+/// version 8, and 0.2.0 has version 9.
+pub const CLUSTER_VERSION: u32 = 10;
 /// From this version on policies are read as AWS documents them, also where a command has to be decided
 /// by them; its own managed policies are there; and tags of policies and OIDC providers may differ in
 /// case alone.
