@@ -66,7 +66,11 @@ impl Document {
             || document.principals().any(NamedPrincipal::is_federated_user)
     }
 
-    fn parse_by(rules: Rules, kind: Kind, text: &str) -> Result<Self, PolicyError> {
+    /// Reads a policy as the release with these rules does.
+    ///
+    /// # Errors
+    /// As [`Document::parse`].
+    pub fn parse_by(rules: Rules, kind: Kind, text: &str) -> Result<Self, PolicyError> {
         check_text(kind, text).map_err(|reason| At::Top.error(reason))?;
         let json = Json::parse(text)?;
         let top = At::Top;

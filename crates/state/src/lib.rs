@@ -33,7 +33,7 @@ pub mod proto {
     include!(concat!(env!("OUT_DIR"), "/keystead.state.v1.rs"));
 }
 
-pub use apply::{Applied, CLUSTER_VERSION, UnknownCommand, apply, least_version};
+pub use apply::{AS_DOCUMENTED, Applied, CLUSTER_VERSION, UnknownCommand, apply, least_version};
 pub use erasures::{Erasures, LostMaterial};
 pub use key_stores::{Backend, KeyStore, KeyStores};
 pub use model::{

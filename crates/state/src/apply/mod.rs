@@ -33,7 +33,7 @@ use crate::rows::RowChange;
 use crate::transition::Transition;
 use crate::view::View;
 
-pub use versions::{CLUSTER_VERSION, least_version};
+pub use versions::{AS_DOCUMENTED, CLUSTER_VERSION, least_version};
 
 /// What applying a command gave.
 #[derive(Debug)]

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use keystead_policy::{
-    Attached, Caller, Context, Kind, NamedPrincipal, Policies, Query, Rules, can_put_key_policy,
+    Attached, Caller, Context, Document, Kind, NamedPrincipal, Policies, Query, Rules,
+    can_put_key_policy,
 };
 use keystead_types::{IamArn, KeyArn, PrincipalArn, SessionArn};
 
@@ -60,7 +61,10 @@ fn bound(
     make: impl Fn(BTreeMap<String, String>) -> Policy,
 ) -> Result<Policy, Reason> {
     let unbound = make(BTreeMap::new());
-    if unbound.error.is_some() || unbound.document.kind() != kind {
+    // A Region of a later version may offer a replica with a policy that version 8 cannot read.
+    let is_too_new = rules(view) == Rules::Version8
+        && Document::parse_by(Rules::Version8, kind, &unbound.text).is_err();
+    if unbound.error.is_some() || unbound.document.kind() != kind || is_too_new {
         return Err(Reason::PolicyMalformed);
     }
     let mut ids = BTreeMap::new();
@@ -79,7 +83,7 @@ pub(super) fn resolve(view: &View, named: &NamedPrincipal) -> Option<Option<(Str
             Some(None)
         }
         NamedPrincipal::Account(account) => view.account(*account).map(|_| None),
-        NamedPrincipal::Arn(_) if named.is_federated_user() => {
+        NamedPrincipal::Arn(_) if named.is_federated_user() && rules(view) == Rules::Current => {
             view.account(named.account()?).map(|_| None)
         }
         NamedPrincipal::Arn(arn) => {

@@ -1,16 +1,17 @@
 //! Which cluster version commands need.
 
-use keystead_policy::{Document, Kind};
+use keystead_policy::{Document, Kind, NamedPrincipal};
 
+use crate::proto::CreateGrant;
 use crate::proto::command::Operation;
 
 /// The greatest version of commands and records that this software understands. Release 0.1.0 has
 /// version 8, and 0.2.0 has version 9.
 pub const CLUSTER_VERSION: u32 = 10;
 /// From this version on policies are read as AWS documents them, also where a command has to be decided
-/// by them; its own managed policies are there; and tags of policies and OIDC providers may differ in
-/// case alone.
-pub(super) const AS_DOCUMENTED: u32 = 9;
+/// by them; its own managed policies and federated users are there; and tags of policies and OIDC
+/// providers may differ in case alone.
+pub const AS_DOCUMENTED: u32 = 9;
 /// From this version on a session that ended because its access key was switched off, or its account
 /// suspended, does not live again afterwards.
 pub(super) const ENDED_IS_ENDED: u32 = 9;
@@ -40,12 +41,19 @@ pub fn least_version(operation: &Operation) -> u32 {
         | Operation::DeleteKeyStore(_)
         | Operation::SetConnection(_) => HAS_KEY_STORES,
         Operation::CreateKey(op) if op.stored.is_some() => HAS_KEY_STORES,
+        Operation::CreateGrant(op) if names_federated_user(op) => AS_DOCUMENTED,
         _ if attaches_aws_policy(operation) => AS_DOCUMENTED,
         _ => match policy(operation) {
             Some((kind, text)) if Document::is_unknown_to_version8(kind, text) => AS_DOCUMENTED,
             _ => FIRST_VERSION,
         },
     }
+}
+
+fn names_federated_user(op: &CreateGrant) -> bool {
+    let named = op.grant.iter().flat_map(|grant| grant.grantee.iter().chain(&grant.retiring));
+    let mut named = named.filter_map(|principal| NamedPrincipal::parse_aws(&principal.name).ok());
+    named.any(|principal| principal.is_federated_user())
 }
 
 /// Whether an operation gives an entity a managed policy of AWS's own, which it names by ARN.

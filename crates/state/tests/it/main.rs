@@ -9,6 +9,7 @@ mod iam_model;
 mod iam_rights;
 mod imports;
 mod key_stores;
+mod later_regions;
 mod malformed;
 mod managed_keys;
 mod model;

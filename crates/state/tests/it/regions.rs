@@ -11,15 +11,15 @@ use keystead_state::proto::{self, Reason, RegionMessage};
 use keystead_state::{Key, MaterialState, View};
 use keystead_types::{KeyState, Region};
 
-const HERE: &str = "eu-central-1";
-const THERE: &str = "eu-west-1";
+pub(crate) const HERE: &str = "eu-central-1";
+pub(crate) const THERE: &str = "eu-west-1";
 /// A multi-Region key.
-const KEY: u8 = 2;
+pub(crate) const KEY: u8 = 2;
 
 /// Two regions that are connected, and key [`KEY`] in the first.
-struct Regions {
-    here: Replica,
-    there: Replica,
+pub(crate) struct Regions {
+    pub(crate) here: Replica,
+    pub(crate) there: Replica,
 }
 
 fn region(name: &str) -> Region {
@@ -49,7 +49,7 @@ fn disconnect(name: &str) -> Operation {
     Operation::RemoveRegionPeer(proto::RemoveRegionPeer { region: name.into() })
 }
 
-fn replicate(name: &str) -> Operation {
+pub(crate) fn replicate(name: &str) -> Operation {
     Operation::ReplicateKey(proto::ReplicateKey {
         key: key_ref(KEY),
         region: name.into(),
@@ -124,7 +124,7 @@ fn move_primary(to: &str) -> Operation {
 }
 
 impl Regions {
-    fn connected() -> Self {
+    pub(crate) fn connected() -> Self {
         let mut here = Replica::initialised();
         let mut there = Replica::default();
         let Operation::Initialise(initialise) = initialise() else { unreachable!() };
@@ -140,7 +140,7 @@ impl Regions {
     }
 
     /// The same, with a replica of the key in the second region.
-    fn replicated() -> Self {
+    pub(crate) fn replicated() -> Self {
         let mut regions = Self::connected();
         assert_eq!(regions.here.run(replicate(THERE)), done());
         regions.settle();
@@ -148,7 +148,7 @@ impl Regions {
     }
 
     /// Hands messages to and fro until there are none.
-    fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         for _ in 0..20 {
             let to = deliver(&mut self.here, &mut self.there);
             let fro = deliver(&mut self.there, &mut self.here);
@@ -176,7 +176,7 @@ impl Regions {
         self.there.view.key(&key_id(KEY)).unwrap()
     }
 
-    fn primary(&self) -> &Key {
+    pub(crate) fn primary(&self) -> &Key {
         self.here.view.key(&key_id(KEY)).unwrap()
     }
 }

@@ -7,6 +7,7 @@ use keystead_types::{AccountId, Arn, OidcProviderId, PolicyId, RoleId, UserId};
 use super::sessions::refuse_ended;
 use super::{parse, refuse_stale};
 use crate::apply::Refusal;
+use crate::apply::versions::AS_DOCUMENTED;
 use crate::model::{Role, User};
 use crate::proto::{Command, Reason};
 use crate::transition::Transition;
@@ -119,5 +120,8 @@ fn check_role(next: &Transition<'_>, role: &Role, at: u64) -> Result<(), Refusal
 
 fn check_policy(next: &Transition<'_>, id: PolicyId, at: u64) -> Result<(), Refusal> {
     let policy = next.view.managed_policy(&id).ok_or(Refusal::Stale)?;
+    if policy.account == AccountId::AWS && next.view.cluster_version() < AS_DOCUMENTED {
+        return Err(Refusal::Stale);
+    }
     refuse_stale(policy.rights_removed_at, at)
 }

@@ -6,6 +6,7 @@ use keystead_types::{
 
 use super::{account, parse, refuse_stale};
 use crate::apply::Refusal;
+use crate::apply::versions::AS_DOCUMENTED;
 use crate::limits::{GROUP_INLINE_SIZE, ROLE_INLINE_SIZE, USER_INLINE_SIZE};
 use crate::model::{Group, ManagedPolicy, OidcProvider, Permissions, Role, User};
 use crate::proto::{EntityKind, EntityRef, Reason};
@@ -90,7 +91,7 @@ pub(super) fn attachable(
     owner: u64,
     named: &str,
 ) -> Result<PolicyId, Refusal> {
-    if !named.starts_with("arn:") {
+    if !named.starts_with("arn:") || next.view.cluster_version() < AS_DOCUMENTED {
         return managed_policy(next, at, owner, named).map(|policy| policy.id);
     }
     let arn: IamArn = parse(named)?;

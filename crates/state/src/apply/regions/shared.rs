@@ -153,6 +153,10 @@ fn given_up(
     before: &MultiRegion,
     told: &Told<'_>,
 ) -> Option<Box<GivenUp>> {
+    // The other Region may fail over while this one still has members that know nothing of it.
+    if next.view.cluster_version() < FAILS_OVER {
+        return None;
+    }
     if before.since.is_some() || !told.revision.has_failed_over_from(before.revision) {
         return None;
     }

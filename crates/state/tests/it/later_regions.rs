@@ -1,0 +1,46 @@
+//! A connected Region may have a later cluster version. Its messages must not make this program's result
+//! differ from that of a member of the first release.
+
+use crate::common::*;
+use crate::regions::{HERE, KEY, Regions, THERE, replicate};
+use keystead_state::Command;
+use keystead_state::proto::command::Operation;
+use keystead_state::proto::{FailOver, RaiseVersion, ReplicateKey};
+
+fn raise(replica: &mut Replica, version: u32) {
+    let operation = Operation::RaiseVersion(RaiseVersion { version });
+    assert_eq!(replica.send(&Command { version, ..command(START, operation) }), done());
+}
+
+#[test]
+fn what_a_failover_discards_is_recorded_from_version_9() {
+    for (version, is_recorded) in [(8, false), (9, true)] {
+        let mut regions = Regions::replicated();
+        raise(&mut regions.here, version);
+        raise(&mut regions.there, 9);
+        regions.here.run(enable_rotation(KEY, 100));
+        regions.there.run(Operation::FailOver(FailOver { region: HERE.into(), keys: Vec::new() }));
+        regions.settle();
+        let relatives = regions.primary().multi_region.as_deref().unwrap();
+        assert_eq!(relatives.primary.as_str(), THERE);
+        assert_eq!(relatives.given_up.is_some(), is_recorded, "version {version}");
+    }
+}
+
+#[test]
+fn a_replica_with_a_newer_policy_is_taken_from_version_9() {
+    let guest = r#""Principal":{"AWS":"arn:aws:sts::111122223333:federated-user/guest"}"#;
+    let month = r#""Principal":"*","Condition":{"DateLessThan":{"aws:CurrentTime":"2999-01"}}"#;
+    for (part, version) in [(guest, 8), (guest, 9), (month, 8), (month, 9)] {
+        let mut regions = Regions::connected();
+        raise(&mut regions.here, 9);
+        raise(&mut regions.there, version);
+        let Operation::ReplicateKey(offer) = replicate(THERE) else { unreachable!() };
+        let rest = r#""Effect":"Allow","Action":"kms:*","Resource":"*""#;
+        let policy = format!(r#"{{"Statement":{{{rest},{part}}}}}"#);
+        let offer = Operation::ReplicateKey(ReplicateKey { policy, ..offer });
+        assert_eq!(regions.here.run(offer), done());
+        regions.settle();
+        assert_eq!(regions.there.view.key(&key_id(KEY)).is_some(), version == 9, "{part}");
+    }
+}
