@@ -11,13 +11,15 @@ use futures::future::BoxFuture;
 use keystead_access::caller::Caller;
 use keystead_access::record::Record;
 use keystead_access::role_session::{Beginning, issuer_of};
-use keystead_access::sessions::{self, Session};
+use keystead_access::sessions::{self, Holder, Session};
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::{Message, query as wire, sts};
+use keystead_policy::{Document, Kind};
 use keystead_region::audit::Parameters;
 use keystead_region::convert;
 use keystead_region::region::RegionServer;
-use keystead_types::UnixMillis;
+use keystead_state::{AS_DOCUMENTED, View};
+use keystead_types::{AccountId, UnixMillis};
 
 use crate::absent;
 use crate::query_call::{Attempted, Handler, OpenHandler, QueryCall};
@@ -97,9 +99,15 @@ struct Issued {
 
 /// Makes the credentials of a session, with a token of at least so many bytes.
 fn issue(region: &RegionServer, session: &Session, least: Option<i32>) -> Result<Issued, Fault> {
+    let view = region.view();
     let mut made = sessions::seal(region.keyring(), session).map_err(Fault::from)?;
     let least = least.and_then(|size| usize::try_from(size).ok()).unwrap_or_default();
     let padding = least.saturating_sub(made.token.len());
+    if view.cluster_version() < AS_DOCUMENTED
+        && (padding > 0 || is_unknown_to_version8(session, &view))
+    {
+        return Err(keystead_api::messages::members_too_old().into());
+    }
     made.token.extend(std::iter::repeat_n(sessions::PADDING, padding));
     let size = made.token.len();
     let credentials = sts::Credentials {
@@ -111,6 +119,14 @@ fn issue(region: &RegionServer, session: &Session, least: Option<i32>) -> Result
     let utilization = (size * 100).div_ceil(sessions::MAX_TOKEN);
     let (size, utilization) = (i32::try_from(size).ok(), i32::try_from(utilization).ok());
     Ok(Issued { credentials, size, utilization })
+}
+
+/// Whether members of release 0.1.0 would reject the session, or read its policy as one that denies all.
+fn is_unknown_to_version8(session: &Session, view: &View) -> bool {
+    let is_of_aws = |id| view.managed_policy(id).is_some_and(|one| one.account == AccountId::AWS);
+    matches!(session.holder, Holder::Federated { .. })
+        || session.managed.iter().any(is_of_aws)
+        || Document::is_unknown_to_version8(Kind::Identity, &session.policy)
 }
 
 /// The same without what entitles.
