@@ -142,8 +142,9 @@ pub fn grants_to<'v>(
         return grants_named(view, key, &[service.as_str()], operation);
     }
     let account = Principal::Root(principal.account()).to_string();
-    // A grant may be to a session alone.
-    let session = principal.role_id().map(|_| principal.to_string());
+    // A grant names one session of a role, or a federated user, by its ARN.
+    let is_session = matches!(principal, Principal::Session { .. } | Principal::Federated { .. });
+    let session = is_session.then(|| principal.to_string());
     let own = principal.entity_id().into_iter().chain(session.as_deref());
     let names: Vec<&str> = own.chain([account.as_str()]).collect();
     grants_named(view, key, &names, operation)
