@@ -83,6 +83,11 @@ impl Erasures {
         })
     }
 
+    /// The report that is stored for the node and the log index of this one.
+    pub(crate) fn stored(&self, erased: Erased) -> Option<Erased> {
+        self.erased.get(&(erased.node, erased.through)).map(|at| Erased { at: *at, ..erased })
+    }
+
     pub(crate) fn row_count(&self) -> usize {
         self.lost.size() + self.erased.size()
     }

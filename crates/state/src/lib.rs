@@ -13,6 +13,8 @@
 #![forbid(unsafe_code)]
 
 mod apply;
+mod differences;
+mod digest;
 mod erasures;
 mod forwarded;
 mod key_stores;
@@ -34,6 +36,8 @@ pub mod proto {
 }
 
 pub use apply::{AS_DOCUMENTED, Applied, CLUSTER_VERSION, UnknownCommand, apply, least_version};
+pub use differences::Difference;
+pub use digest::StateDigest;
 pub use erasures::{Erasures, LostMaterial};
 pub use key_stores::{Backend, KeyStore, KeyStores};
 pub use model::{

@@ -82,7 +82,7 @@ impl Remembered {
         })
     }
 
-    fn record(&self) -> RequestRecord {
+    pub(crate) fn record(&self) -> RequestRecord {
         RequestRecord {
             request_id: self.id.to_vec(),
             at_ms: self.at.0,

@@ -87,7 +87,7 @@ const KINDS: [Kind; 25] = [
             let record: proto::PolicyRecord = decode(value)?;
             let principals = record.principals.into_iter().collect();
             let read = if record.trust { Policy::trust } else { Policy::new };
-            into.load_policy(Arc::new(read(&record.text, principals)));
+            into.put_policy(Arc::new(read(&record.text, principals)));
             Some(())
         },
     },
@@ -372,8 +372,17 @@ fn each<'v, T: 'v>(
     all.into_iter().map(one).collect()
 }
 
-fn decode<M: Message + Default>(value: &[u8]) -> Option<M> {
+pub(crate) fn decode<M: Message + Default>(value: &[u8]) -> Option<M> {
     M::decode(value).ok()
+}
+
+fn kind_of(row: &[u8]) -> Option<&'static Kind> {
+    KINDS.iter().find(|kind| row.first() == Some(&kind.tag))
+}
+
+/// What kind of record a row holds.
+pub(crate) fn kind_name(row: &[u8]) -> &'static str {
+    kind_of(row).map_or("unknown", |kind| kind.name)
 }
 
 impl View {
@@ -396,8 +405,7 @@ impl View {
     ) -> Result<Self, CorruptRecord> {
         let mut view = Self::default();
         for (key, value) in rows {
-            let kind = KINDS.iter().find(|kind| key.first() == Some(&kind.tag));
-            let kind = kind.ok_or(CorruptRecord { what: "unknown" })?;
+            let kind = kind_of(&key).ok_or(CorruptRecord { what: "unknown" })?;
             // What this changes is what the row says.
             (kind.load)(&mut Transition::new(&mut view, applied), &key, &value)
                 .ok_or(CorruptRecord { what: kind.name })?;

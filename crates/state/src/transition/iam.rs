@@ -5,13 +5,14 @@ use std::sync::Arc;
 use crate::model::{
     Credential, Group, ManagedPolicy, OidcProvider, Permissions, Policy, Role, User,
 };
-use crate::transition::{Transition, delete, put};
+use crate::transition::Transition;
 use crate::{records, rows};
 
 impl Transition<'_> {
     pub(crate) fn put_user(&mut self, user: User) {
-        self.changes.push(put(rows::user(user.id), records::user(&user)));
         let old = self.view.directory.users.get(user.id).cloned();
+        let record = records::user;
+        self.put(rows::user(user.id), old.as_deref().map(record), record(&user));
         self.swap_documents(
             old.as_ref().map_or(Vec::new(), |old| documents(&old.permissions)),
             documents(&user.permissions),
@@ -24,15 +25,17 @@ impl Transition<'_> {
     }
 
     pub(crate) fn remove_user(&mut self, user: &User) {
-        self.changes.push(delete(rows::user(user.id)));
+        let old = self.view.directory.users.get(user.id).map(|old| records::user(old));
+        self.delete(rows::user(user.id), old);
         self.swap_documents(documents(&user.permissions), Vec::new());
         self.view.directory.index_user(user, false);
         self.view.directory.users.remove(user);
     }
 
     pub(crate) fn put_role(&mut self, role: Role) {
-        self.changes.push(put(rows::role(role.id), records::role(&role)));
         let old = self.view.directory.roles.get(role.id).cloned();
+        let record = records::role;
+        self.put(rows::role(role.id), old.as_deref().map(record), record(&role));
         self.swap_documents(
             old.as_ref().map_or(Vec::new(), |old| documents_of_role(old)),
             documents_of_role(&role),
@@ -46,15 +49,17 @@ impl Transition<'_> {
 
     pub(crate) fn remove_role(&mut self, role: &Role) {
         self.forget_identity(&role.id.to_string());
-        self.changes.push(delete(rows::role(role.id)));
+        let old = self.view.directory.roles.get(role.id).map(|old| records::role(old));
+        self.delete(rows::role(role.id), old);
         self.swap_documents(documents_of_role(role), Vec::new());
         self.view.directory.index_role(role, false);
         self.view.directory.roles.remove(role);
     }
 
     pub(crate) fn put_group(&mut self, group: Group) {
-        self.changes.push(put(rows::group(group.id), records::group(&group)));
         let old = self.view.directory.groups.get(group.id).cloned();
+        let record = records::group;
+        self.put(rows::group(group.id), old.as_deref().map(record), record(&group));
         self.swap_documents(
             old.as_ref().map_or(Vec::new(), |old| documents(&old.permissions)),
             documents(&group.permissions),
@@ -67,38 +72,47 @@ impl Transition<'_> {
     }
 
     pub(crate) fn remove_group(&mut self, group: &Group) {
-        self.changes.push(delete(rows::group(group.id)));
+        let old = self.view.directory.groups.get(group.id).map(|old| records::group(old));
+        self.delete(rows::group(group.id), old);
         self.swap_documents(documents(&group.permissions), Vec::new());
         self.view.directory.index_group(group, false);
         self.view.directory.groups.remove(group);
     }
 
     pub(crate) fn put_managed_policy(&mut self, policy: ManagedPolicy) {
-        self.changes.push(put(rows::managed_policy(policy.id), records::managed_policy(&policy)));
         let old = self.view.directory.policies.get(policy.id).cloned();
+        let record = records::managed_policy;
+        self.put(rows::managed_policy(policy.id), old.as_deref().map(record), record(&policy));
         self.swap_documents(old.map_or(Vec::new(), |old| versions(&old)), versions(&policy));
         self.view.directory.policies.put(Arc::new(policy));
     }
 
     pub(crate) fn remove_managed_policy(&mut self, policy: &ManagedPolicy) {
-        self.changes.push(delete(rows::managed_policy(policy.id)));
+        let old =
+            self.view.directory.policies.get(policy.id).map(|old| records::managed_policy(old));
+        self.delete(rows::managed_policy(policy.id), old);
         self.swap_documents(versions(policy), Vec::new());
         self.view.directory.policies.remove(policy);
     }
 
     pub(crate) fn put_oidc_provider(&mut self, provider: OidcProvider) {
-        self.changes.push(put(rows::oidc_provider(provider.id), records::oidc_provider(&provider)));
+        let old = self.view.directory.oidc_providers.get(provider.id);
+        let old = old.map(|old| records::oidc_provider(old));
+        self.put(rows::oidc_provider(provider.id), old, records::oidc_provider(&provider));
         self.view.directory.oidc_providers.put(Arc::new(provider));
     }
 
     pub(crate) fn remove_oidc_provider(&mut self, provider: &OidcProvider) {
-        self.changes.push(delete(rows::oidc_provider(provider.id)));
+        let old = self.view.directory.oidc_providers.get(provider.id);
+        let old = old.map(|old| records::oidc_provider(old));
+        self.delete(rows::oidc_provider(provider.id), old);
         self.view.directory.oidc_providers.remove(provider);
     }
 
     pub(crate) fn remove_credential(&mut self, credential: &Credential) {
         self.forget_identity(credential.id.as_str());
-        self.changes.push(delete(rows::credential(&credential.id)));
+        let old = self.view.credential(&credential.id).map(|old| records::credential(old));
+        self.delete(rows::credential(&credential.id), old);
         self.view.credentials.remove_mut(&credential.id);
         let entry = (credential.account, credential.user, credential.id.clone());
         self.view.directory.access_keys.remove_mut(&entry);

@@ -1,4 +1,5 @@
-//! A View in the making: every change goes through here, keeps the indices right and leaves a row.
+//! A View in the making: every change goes through here, keeps the indices and the digest right, and leaves a
+//! row.
 
 mod iam;
 mod regions;
@@ -28,7 +29,7 @@ pub(crate) use regions::change;
 /// The next View and the rows that make it, while a command is applied.
 pub(crate) struct Transition<'v> {
     pub(crate) view: &'v mut View,
-    pub(crate) changes: Vec<RowChange>,
+    changes: Vec<RowChange>,
     /// Differs from command to command, also after a region was set back.
     pub(crate) tag: u64,
 }
@@ -49,8 +50,26 @@ impl<'v> Transition<'v> {
         self.changes
     }
 
+    /// Writes a row. `old` is the record that it has now, if it exists.
+    fn put(&mut self, key: Vec<u8>, old: Option<Vec<u8>>, new: Vec<u8>) {
+        if let Some(old) = old {
+            self.view.digest.subtract(&key, &old);
+        }
+        self.view.digest.add(&key, &new);
+        self.changes.push(RowChange { key, value: Some(new) });
+    }
+
+    /// Deletes a row. `old` is the record that it has now, if it exists.
+    fn delete(&mut self, key: Vec<u8>, old: Option<Vec<u8>>) {
+        if let Some(old) = old {
+            self.view.digest.subtract(&key, &old);
+        }
+        self.changes.push(RowChange { key, value: None });
+    }
+
     pub(crate) fn put_cluster(&mut self, cluster: Cluster) {
-        self.changes.push(put(rows::cluster(), records::cluster(&cluster, self.view.clock)));
+        let record = |cluster: &Cluster| records::cluster(cluster, self.view.clock);
+        self.put(rows::cluster(), self.view.cluster.as_deref().map(record), record(&cluster));
         self.view.cluster = Some(Arc::new(cluster));
     }
 
@@ -59,10 +78,11 @@ impl<'v> Transition<'v> {
         if time <= self.view.clock {
             return;
         }
-        self.view.clock = time;
-        if let Some(cluster) = self.view.cluster.clone() {
-            self.changes.push(put(rows::cluster(), records::cluster(&cluster, time)));
+        if let Some(cluster) = self.view.cluster.as_deref() {
+            let old = records::cluster(cluster, self.view.clock);
+            self.put(rows::cluster(), Some(old), records::cluster(cluster, time));
         }
+        self.view.clock = time;
     }
 
     /// From now on, unless it is so already, uses of keys are known.
@@ -75,23 +95,27 @@ impl<'v> Transition<'v> {
     }
 
     pub(crate) fn put_domain_key(&mut self, key: DomainKey) {
-        self.changes.push(put(rows::domain_key(key.epoch), records::domain_key(&key)));
+        let old = self.view.domain_key(key.epoch).map(records::domain_key);
+        self.put(rows::domain_key(key.epoch), old, records::domain_key(&key));
         self.view.domain_keys.insert_mut(key.epoch, Arc::new(key));
     }
 
     pub(crate) fn put_authority(&mut self, authority: Authority) {
-        self.changes.push(put(rows::authority(), records::authority(&authority)));
+        let old = self.view.authority().map(records::authority);
+        self.put(rows::authority(), old, records::authority(&authority));
         self.view.authority = Some(Arc::new(authority));
     }
 
     pub(crate) fn put_account(&mut self, account: Account) {
-        self.changes.push(put(rows::account(account.id), records::account(&account)));
+        let old = self.view.account(account.id).map(records::account);
+        self.put(rows::account(account.id), old, records::account(&account));
         self.view.accounts.insert_mut(account.id, account);
     }
 
     pub(crate) fn put_credential(&mut self, credential: Credential) {
         let row = rows::credential(&credential.id);
-        self.changes.push(put(row, records::credential(&credential)));
+        let old = self.view.credential(&credential.id).map(|old| records::credential(old));
+        self.put(row, old, records::credential(&credential));
         let owner = (credential.account, credential.user, credential.id.clone());
         self.view.directory.access_keys.insert_mut(owner);
         self.view.credentials.insert_mut(credential.id.clone(), Arc::new(credential));
@@ -112,12 +136,13 @@ impl<'v> Transition<'v> {
             return shared.policy.clone();
         }
         let policy = Arc::new(policy);
-        self.changes.push(put(rows::policy(&policy.id), records::policy(&policy)));
-        self.load_policy(policy.clone());
+        self.put_policy(policy.clone());
         policy
     }
 
-    pub(crate) fn load_policy(&mut self, policy: Arc<Policy>) {
+    /// Stores a policy that is not stored yet.
+    pub(crate) fn put_policy(&mut self, policy: Arc<Policy>) {
+        self.put(rows::policy(&policy.id), None, records::policy(&policy));
         self.view.policies.insert_mut(policy.id, SharedPolicy { policy, uses: 0 });
     }
 
@@ -126,7 +151,7 @@ impl<'v> Transition<'v> {
         if let Some(old) = &old {
             self.note_shared_change(old, &mut key);
         }
-        self.changes.push(put(rows::key(&key.id), records::key(&key)));
+        self.put(rows::key(&key.id), old.as_deref().map(records::key), records::key(&key));
         match old {
             Some(old) => {
                 self.reindex_key(&old, &key);
@@ -188,8 +213,9 @@ impl<'v> Transition<'v> {
         for name in names {
             self.remove_alias(key.account, &name);
         }
-        if self.view.uses.remove_mut(&key.id) {
-            self.changes.push(delete(rows::key_use(&key.id)));
+        if let Some(old) = self.view.uses.get(&key.id) {
+            self.delete(rows::key_use(&key.id), Some(old.record().encode_to_vec()));
+            self.view.uses.remove_mut(&key.id);
         }
         self.unindex_key(key);
         if self.view.keys_by_account.remove_mut(&(key.account, key.id)) {
@@ -198,9 +224,9 @@ impl<'v> Transition<'v> {
         if let Some(stored) = &key.stored {
             self.view.key_stores.keys.remove_mut(&stored.entry());
         }
+        self.delete(rows::key(&key.id), self.view.keys.get(&key.id).map(|old| records::key(old)));
         self.view.keys.remove_mut(&key.id);
         self.view.regions.keys.remove_mut(&key.id);
-        self.changes.push(delete(rows::key(&key.id)));
         if loses_material(key, None) {
             self.lose_material(key);
         }
@@ -220,63 +246,73 @@ impl<'v> Transition<'v> {
     }
 
     pub(crate) fn put_lost(&mut self, lost: LostMaterial) {
-        let record = lost.record().encode_to_vec();
-        self.changes.push(put(rows::lost_material(&lost.key), record));
+        let old = self.view.erasures.of(&lost.key).map(|old| old.record().encode_to_vec());
+        self.put(rows::lost_material(&lost.key), old, lost.record().encode_to_vec());
         self.view.erasures.put(lost);
     }
 
     /// Tells no more that a key lost material.
     pub(crate) fn forget_lost(&mut self, key: &KeyId) {
+        let old = self.view.erasures.of(key).map(|old| old.record().encode_to_vec());
+        self.delete(rows::lost_material(key), old);
         self.view.erasures.forget(key);
-        self.changes.push(delete(rows::lost_material(key)));
     }
 
     pub(crate) fn put_erased(&mut self, erased: Erased) {
-        let record = erased.record().encode_to_vec();
-        self.changes.push(put(rows::erased(erased.node, erased.through), record));
+        let old = self.view.erasures.stored(erased).map(|old| old.record().encode_to_vec());
+        self.put(rows::erased(erased.node, erased.through), old, erased.record().encode_to_vec());
         self.view.erasures.put_erased(erased);
     }
 
     pub(crate) fn forget_erased(&mut self, erased: Erased) {
+        let old = self.view.erasures.stored(erased).map(|old| old.record().encode_to_vec());
+        self.delete(rows::erased(erased.node, erased.through), old);
         self.view.erasures.forget_erased(erased);
-        self.changes.push(delete(rows::erased(erased.node, erased.through)));
     }
 
     pub(crate) fn put_forwarded(&mut self, forwarding: Forwarding) {
-        let row = rows::forwarded(forwarding.signed, &forwarding.digest);
-        self.changes.push(put(row, forwarding.record().encode_to_vec()));
+        let record = forwarding.record().encode_to_vec();
+        let old = self.view.forwarded.contains(&forwarding).then(|| record.clone());
+        self.put(rows::forwarded(forwarding.signed, &forwarding.digest), old, record);
         self.view.forwarded.put(forwarding);
     }
 
     pub(crate) fn forget_forwarded(&mut self, forwarding: Forwarding) {
-        self.changes.push(delete(rows::forwarded(forwarding.signed, &forwarding.digest)));
+        let record = || forwarding.record().encode_to_vec();
+        let old = self.view.forwarded.contains(&forwarding).then(record);
+        self.delete(rows::forwarded(forwarding.signed, &forwarding.digest), old);
         self.view.forwarded.forget(forwarding);
     }
 
     pub(crate) fn put_key_store(&mut self, store: KeyStore) {
-        self.changes.push(put(rows::key_store(&store.id), store.record().encode_to_vec()));
+        let old = self.view.key_stores.by_id.get(&store.id).map(|old| old.record().encode_to_vec());
+        self.put(rows::key_store(&store.id), old, store.record().encode_to_vec());
         self.view.key_stores.by_id.insert_mut(store.id.clone(), Arc::new(store));
     }
 
     pub(crate) fn remove_key_store(&mut self, id: &str) {
-        self.changes.push(delete(rows::key_store(id)));
+        let old = self.view.key_stores.by_id.get(id).map(|old| old.record().encode_to_vec());
+        self.delete(rows::key_store(id), old);
         self.view.key_stores.by_id.remove_mut(id);
     }
 
     pub(crate) fn put_use(&mut self, key_use: KeyUse) {
-        self.changes.push(put(rows::key_use(&key_use.key), key_use.record().encode_to_vec()));
+        let old = self.view.uses.get(&key_use.key).map(|old| old.record().encode_to_vec());
+        self.put(rows::key_use(&key_use.key), old, key_use.record().encode_to_vec());
         self.view.uses.insert_mut(key_use.key, key_use);
     }
 
     pub(crate) fn put_identity_use(&mut self, told: IdentityUse) {
-        self.changes.push(put(rows::identity_use(&told.id), told.record().encode_to_vec()));
+        let old = self.view.identity_uses.get(&told.id).map(|old| old.record().encode_to_vec());
+        self.put(rows::identity_use(&told.id), old, told.record().encode_to_vec());
         self.view.identity_uses.insert_mut(told.id.clone(), told);
     }
 
     /// Forgets when an access key or a role was used, which is gone.
     pub(crate) fn forget_identity(&mut self, id: &str) {
-        if self.view.identity_uses.remove_mut(id) {
-            self.changes.push(delete(rows::identity_use(id)));
+        if let Some(old) = self.view.identity_uses.get(id) {
+            self.delete(rows::identity_use(id), Some(old.record().encode_to_vec()));
+            self.view.identity_uses.remove_mut(id);
         }
     }
 
@@ -299,7 +335,7 @@ impl<'v> Transition<'v> {
         let uses = if enters { shared.uses + 1 } else { shared.uses.saturating_sub(1) };
         if uses == 0 {
             self.view.policies.remove_mut(id);
-            self.changes.push(delete(rows::policy(id)));
+            self.delete(rows::policy(id), Some(records::policy(&shared.policy)));
         } else {
             self.view.policies.insert_mut(*id, SharedPolicy { uses, ..shared });
         }
@@ -307,16 +343,18 @@ impl<'v> Transition<'v> {
 
     pub(crate) fn put_alias(&mut self, alias: Alias) {
         let row = rows::alias(alias.account, &alias.name);
-        self.changes.push(put(row, records::alias(&alias)));
+        let old = self.view.alias(alias.account, &alias.name).map(|old| records::alias(old));
+        self.put(row, old, records::alias(&alias));
         self.unindex_alias(alias.account, &alias.name);
         self.view.aliases_by_key.insert_mut((alias.target, alias.name.clone()));
         self.view.aliases.insert_mut((alias.account, alias.name.clone()), Arc::new(alias));
     }
 
     pub(crate) fn remove_alias(&mut self, account: AccountId, name: &AliasName) {
+        let old = self.view.alias(account, name).map(|old| records::alias(old));
+        self.delete(rows::alias(account, name), old);
         self.unindex_alias(account, name);
         self.view.aliases.remove_mut(&(account, name.clone()));
-        self.changes.push(delete(rows::alias(account, name)));
     }
 
     fn unindex_alias(&mut self, account: AccountId, name: &AliasName) {
@@ -326,7 +364,8 @@ impl<'v> Transition<'v> {
     }
 
     pub(crate) fn put_grant(&mut self, grant: Grant) {
-        self.changes.push(put(rows::grant(&grant.key, &grant.id), records::grant(&grant)));
+        let old = self.view.grants.get(&grant.id).map(|old| records::grant(old));
+        self.put(rows::grant(&grant.key, &grant.id), old, records::grant(&grant));
         let (key, id) = (grant.key, grant.id);
         if !self.view.grants_by_key.contains(&(key, id)) {
             count(&mut self.view.grant_counts, key, true);
@@ -348,11 +387,15 @@ impl<'v> Transition<'v> {
         if let Some(retiring) = &grant.retiring {
             self.view.grants_by_retiring.remove_mut(&(retiring.key(), id));
         }
+        self.delete(
+            rows::grant(&key, &id),
+            self.view.grants.get(&id).map(|old| records::grant(old)),
+        );
         self.view.grants.remove_mut(&id);
-        self.changes.push(delete(rows::grant(&key, &id)));
     }
 
-    /// Adds a request that is later than all others.
+    /// Adds a request that is later than all others. The digest counts each request, not the row that
+    /// they share: a command would otherwise hash all the others of its chunk again.
     pub(crate) fn put_request(&mut self, request: &Remembered) {
         let number = chunk_number(request.index);
         if !self.view.request_chunks.contains_key(&number) {
@@ -362,11 +405,15 @@ impl<'v> Transition<'v> {
         let chunk = Arc::make_mut(chunk);
         chunk.push(request);
         self.view.requests.insert_mut(request.id, request.index);
-        self.changes.push(put(rows::request_chunk(number), chunk.record().to_vec()));
+        let key = rows::request_chunk(number);
+        self.view.digest.add(&key, &request.record().encode_to_vec());
+        self.changes.push(RowChange { key, value: Some(chunk.record().to_vec()) });
     }
 
     pub(crate) fn load_requests(&mut self, number: u64, chunk: RequestChunk) {
+        let key = rows::request_chunk(number);
         for request in chunk.requests() {
+            self.view.digest.add(&key, &request.record().encode_to_vec());
             self.view.requests.insert_mut(request.id, request.index);
         }
         self.view.request_chunks.insert_mut(number, Arc::new(chunk));
@@ -375,14 +422,16 @@ impl<'v> Transition<'v> {
     /// Removes a chunk and all of its requests.
     pub(crate) fn remove_requests(&mut self, number: u64) {
         let Some(chunk) = self.view.request_chunks.get(&number).cloned() else { return };
+        let key = rows::request_chunk(number);
         for request in chunk.requests() {
+            self.view.digest.subtract(&key, &request.record().encode_to_vec());
             // One that was forgotten may have come again, and stands in a later chunk, too.
             if self.view.requests.get(&request.id) == Some(&request.index) {
                 self.view.requests.remove_mut(&request.id);
             }
         }
         self.view.request_chunks.remove_mut(&number);
-        self.changes.push(delete(rows::request_chunk(number)));
+        self.changes.push(RowChange { key, value: None });
     }
 
     /// A key that a command names.
@@ -400,12 +449,4 @@ fn count<K: Hash + Eq + Copy>(counts: &mut HashTrieMapSync<K, usize>, of: K, ent
         }
         now => counts.insert_mut(of, now),
     }
-}
-
-pub(crate) fn put(key: Vec<u8>, value: Vec<u8>) -> RowChange {
-    RowChange { key, value: Some(value) }
-}
-
-pub(crate) fn delete(key: Vec<u8>) -> RowChange {
-    RowChange { key, value: None }
 }

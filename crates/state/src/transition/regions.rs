@@ -9,45 +9,52 @@ use crate::proto::region_message::Kind;
 use crate::proto::{self, RegionMessage};
 use crate::records::{self, identity, peer, revision, stream};
 use crate::rows;
-use crate::transition::{Transition, delete, put};
+use crate::transition::Transition;
 
 impl Transition<'_> {
     pub(crate) fn put_region_identity(&mut self, new: RegionIdentity) {
-        self.changes.push(put(rows::region_identity(), identity(&new)));
+        let old = self.view.regions.identity.as_deref().map(identity);
+        self.put(rows::region_identity(), old, identity(&new));
         self.view.regions.identity = Some(Arc::new(new));
     }
 
     pub(crate) fn put_region_peer(&mut self, new: RegionPeer) {
-        self.changes.push(put(rows::region_peer(&new.region), peer(&new)));
+        let old = self.view.regions.peers.get(&new.region).map(|old| peer(old));
+        self.put(rows::region_peer(&new.region), old, peer(&new));
         self.view.regions.peers.insert_mut(new.region.clone(), Arc::new(new));
     }
 
     pub(crate) fn put_region_stream(&mut self, region: &Region, new: RegionStream) {
-        self.changes.push(put(rows::region_stream(region), stream(region, &new)));
+        let old = self.view.regions.streams.get(region).map(|old| stream(region, old));
+        self.put(rows::region_stream(region), old, stream(region, &new));
         self.view.regions.streams.insert_mut(region.clone(), new);
     }
 
     pub(crate) fn put_outgoing(&mut self, region: Region, sequence: u64, new: Arc<RegionMessage>) {
-        self.changes.push(put(
-            rows::outgoing(&region, sequence),
-            records::outgoing(&region, sequence, &new),
-        ));
+        let record = |message: &Arc<RegionMessage>| records::outgoing(&region, sequence, message);
+        let old = self.view.regions.outbox.get(&(region.clone(), sequence)).map(record);
+        self.put(rows::outgoing(&region, sequence), old, record(&new));
         self.view.regions.outbox.insert_mut((region, sequence), new);
     }
 
     pub(crate) fn remove_outgoing(&mut self, region: &Region, sequence: u64) {
-        self.view.regions.outbox.remove_mut(&(region.clone(), sequence));
-        self.changes.push(delete(rows::outgoing(region, sequence)));
+        let place = (region.clone(), sequence);
+        let old = self.view.regions.outbox.get(&place);
+        let old = old.map(|old| records::outgoing(region, sequence, old));
+        self.delete(rows::outgoing(region, sequence), old);
+        self.view.regions.outbox.remove_mut(&place);
     }
 
     /// Removes a peer and all that it was still to be told.
     pub(crate) fn remove_region_peer(&mut self, region: &Region) {
         let untold: Vec<u64> = self.view.outbox(region).map(|(sequence, _)| sequence).collect();
         untold.into_iter().for_each(|sequence| self.remove_outgoing(region, sequence));
+        let old = self.view.regions.streams.get(region).map(|old| stream(region, old));
+        self.delete(rows::region_stream(region), old);
         self.view.regions.streams.remove_mut(region);
-        self.changes.push(delete(rows::region_stream(region)));
+        let old = self.view.regions.peers.get(region).map(|old| peer(old));
+        self.delete(rows::region_peer(region), old);
         self.view.regions.peers.remove_mut(region);
-        self.changes.push(delete(rows::region_peer(region)));
     }
 
     /// Adds a message to what a peer is to be told; whoever is no peer is told nothing.

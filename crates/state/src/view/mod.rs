@@ -18,6 +18,7 @@ use keystead_types::{
 use regions::Regions;
 use rpds::{HashTrieMapSync, RedBlackTreeMapSync, RedBlackTreeSetSync};
 
+use crate::digest::StateDigest;
 use crate::erasures::Erasures;
 use crate::forwarded::Forwardings;
 use crate::key_stores::KeyStores;
@@ -37,6 +38,7 @@ pub use principals::OwnPolicies;
 #[derive(Debug, Clone)]
 pub struct View {
     pub(crate) applied: u64,
+    pub(crate) digest: StateDigest,
     pub(crate) cluster: Option<Arc<Cluster>>,
     pub(crate) clock: UnixMillis,
     pub(crate) domain_keys: RedBlackTreeMapSync<u32, Arc<DomainKey>>,
@@ -87,6 +89,7 @@ impl Default for View {
     fn default() -> Self {
         Self {
             applied: 0,
+            digest: StateDigest::default(),
             cluster: None,
             clock: UnixMillis::default(),
             domain_keys: RedBlackTreeMapSync::default(),
@@ -129,6 +132,11 @@ impl View {
     /// Index of the last log entry that this View includes.
     pub fn applied(&self) -> u64 {
         self.applied
+    }
+
+    /// The digest of the whole state. Members that have applied the same entries have the same.
+    pub fn digest(&self) -> StateDigest {
+        self.digest
     }
 
     /// The same state after a log entry that changes nothing (a blank or membership entry).

@@ -116,6 +116,19 @@ fn rows_of_the_first_release_load_and_are_written_the_same() {
     }
 }
 
+/// Members of different releases compare these. They were computed from the rows without Keystead.
+#[test]
+fn digests_of_rows_never_change() {
+    for (fixture, expected) in [
+        (ROWS, "0ea290e71b7dbb5ffee113bee679aec5"),
+        (MORE_ROWS, "5dca2cbe1d421854909c33eb1a223e3d"),
+        (IAM_ROWS, "14cf2b2da4f32adfdfc18c4bc99f584c"),
+        (ROTATION_ROWS, "d4d401728f685620a5e1ab1c55309bff"),
+    ] {
+        assert_eq!(View::from_rows(columns(fixture), 100).unwrap().digest().to_string(), expected);
+    }
+}
+
 #[test]
 fn rows_mean_what_they_meant() {
     let view = View::from_rows(columns(ROWS), 100).unwrap();

@@ -312,6 +312,11 @@ impl Replica {
         let index = self.view.applied() + 1;
         let applied = apply(&mut self.view, index, command).unwrap();
         self.changes = applied.changes;
+        // At each of the first indexes, then ever more seldom: loading takes as long as the state is large.
+        if index < 200 || index.is_power_of_two() {
+            let loaded = View::from_rows(self.view.rows(), index).unwrap();
+            assert_eq!(self.view.digest(), loaded.digest(), "the digest after {command:?}");
+        }
         applied.outcome.result.unwrap()
     }
 

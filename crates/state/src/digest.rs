@@ -1,0 +1,49 @@
+//! A digest of the whole state that each change updates in constant time.
+//!
+//! It is the sum of the hashes of all rows, so the order of the changes does not matter: a member that
+//! loaded a snapshot has the same digest as one that applied the log. Records are hashed as this program
+//! encodes them, not as an earlier release stored them.
+//!
+//! Members of different releases compare their digests, so the computation is a permanent format. It
+//! detects faults. It is no defence against a member that lies.
+
+use std::fmt;
+
+use keystead_crypto::digest::sha256;
+
+/// The digest of a state. Equal states have equal digests.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct StateDigest(u128);
+
+impl StateDigest {
+    /// The digest that [`StateDigest::to_bytes`] wrote.
+    pub fn from_bytes(bytes: [u8; 16]) -> Self {
+        Self(u128::from_be_bytes(bytes))
+    }
+
+    /// The form in which members exchange it.
+    pub fn to_bytes(self) -> [u8; 16] {
+        self.0.to_be_bytes()
+    }
+
+    pub(crate) fn add(&mut self, row: &[u8], record: &[u8]) {
+        self.0 = self.0.wrapping_add(hash(row, record));
+    }
+
+    pub(crate) fn subtract(&mut self, row: &[u8], record: &[u8]) {
+        self.0 = self.0.wrapping_sub(hash(row, record));
+    }
+}
+
+impl fmt::Display for StateDigest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:032x}", self.0)
+    }
+}
+
+/// The first byte of a row key determines its length, so no two rows give the same input.
+fn hash(row: &[u8], record: &[u8]) -> u128 {
+    let mut half = [0; 16];
+    half.copy_from_slice(&sha256(&[row, record].concat())[..16]);
+    u128::from_be_bytes(half)
+}
