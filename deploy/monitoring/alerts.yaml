@@ -42,6 +42,24 @@ groups:
             The node reaches no majority. Start the missing members with their disks, and check the network on port
             9471. Use `keystead cluster recover` only if a majority of the disks is lost for good.
 
+      - alert: KeysteadStateDiverged
+        expr: keystead_state_diverged == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The state of {{ $labels.instance }} differs from the majority's, so it serves no requests.
+          runbook: >-
+            Inspect the difference with `keystead backup create --local` and `keystead backup compare`. Then run
+            `keystead cluster repair` on this node. Do not empty its data directory.
+
+      - alert: KeysteadStatesDiffer
+        expr: keystead_state_no_majority == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The state of {{ $labels.instance }} differs from that of other members, and no majority agrees.
+          runbook: >-
+            All members still serve, and may decide requests differently. Start or upgrade the missing members. If no
+            majority agrees then, compare their backups, and run `keystead cluster repair --from NODE` on the wrong ones.
+
       - alert: KeysteadMemberUnreachable
         expr: keystead_raft_unreachable_members > 0
         for: 5m

@@ -28,6 +28,12 @@ def test_back_up(cluster, text):
     assert "KeysDigest" in cluster[1].run(commands)
 
 
+@pytest.mark.runs("docs/diverged-members.md", "Inspect the difference")
+def test_compare_states(cluster, text):
+    [commands] = text("docs/diverged-members.md", "Inspect the difference")
+    assert "Differences:" in cluster[2].run(commands)
+
+
 @pytest.mark.runs("docs/access.md", "The first administrator", "Sessions", "Accounts")
 def test_users_sessions_and_accounts(cluster, text):
     machine = cluster[2]

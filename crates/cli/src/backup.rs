@@ -41,6 +41,24 @@ pub enum BackupCommand {
         /// Backup file to create; it must not exist.
         #[arg(value_name = "FILE")]
         file: PathBuf,
+        /// Back up the state as this node has it, even if it has diverged or has no quorum. It may lack
+        /// recent changes.
+        #[arg(long)]
+        local: bool,
+    },
+    /// List the records in which two backups of a cluster differ.
+    Compare {
+        #[command(flatten)]
+        opening: OpeningArguments,
+        /// First backup file.
+        #[arg(value_name = "FIRST")]
+        first: PathBuf,
+        /// Second backup file.
+        #[arg(value_name = "SECOND")]
+        second: PathBuf,
+        /// Output format.
+        #[arg(long, value_enum, default_value_t = Output::Table)]
+        output: Output,
     },
     /// Read a whole backup, verify it and show its contents.
     Verify {
@@ -118,7 +136,10 @@ pub struct RecoverArguments {
 /// Runs `keystead backup …`.
 pub async fn run(command: BackupCommand) -> Result<()> {
     match command {
-        BackupCommand::Create { region, file } => create(&region, &file).await,
+        BackupCommand::Create { region, file, local } => create(&region, &file, local).await,
+        BackupCommand::Compare { opening, first, second, output } => {
+            compare(&opening, [&first, &second], output)
+        }
         BackupCommand::Verify { opening, file, output } => verify(&opening, &file, output),
         BackupCommand::CheckPolicies { opening, file, output } => {
             check_policies(&opening, &file, output)
@@ -129,12 +150,12 @@ pub async fn run(command: BackupCommand) -> Result<()> {
     }
 }
 
-async fn create(region: &RegionArguments, path: &Path) -> Result<()> {
+async fn create(region: &RegionArguments, path: &Path, local: bool) -> Result<()> {
     if path.exists() {
         bail!("{} exists already; nothing was written", path.display());
     }
     let mut client = region.node.connect().await?;
-    let request = proto::CreateBackupRequest { region: region.name() };
+    let request = proto::CreateBackupRequest { region: region.name(), local };
     let parts = AdminClient::told(client.root_of_trust().create_backup(request).await)?;
     let draft = path.with_added_extension("part");
     let written = write_parts(parts, &draft).await;
@@ -251,6 +272,44 @@ fn verify(opening: &OpeningArguments, path: &Path, shown: Output) -> Result<()> 
         "OpenedBy": opened_by,
     });
     output::object(shown == Output::Json, &facts)
+}
+
+fn compare(opening: &OpeningArguments, paths: [&Path; 2], shown: Output) -> Result<()> {
+    let second = open(paths[1])?;
+    let (first, seal) = opened(opening, paths[0])?;
+    if first.about().cluster != second.about().cluster {
+        bail!(
+            "{} and {} are backups of different clusters",
+            paths[0].display(),
+            paths[1].display()
+        );
+    }
+    let seals = [seal];
+    let read = |backup: Backup<_>, path: &Path| {
+        let found = backup.read(&seals).with_context(|| format!("read {}", path.display()));
+        found.map(|(_, view, _)| view)
+    };
+    let (first, second) = (read(first, paths[0])?, read(second, paths[1])?);
+    let row = |found: keystead_server::Difference| {
+        let difference = match (found.in_first, found.in_second) {
+            (true, true) => "differs",
+            (true, false) => "only in first",
+            (false, _) => "only in second",
+        };
+        json!({ "Kind": found.kind, "Difference": difference, "Name": found.name })
+    };
+    let rows: Vec<_> = first.differences(&second).into_iter().map(row).collect();
+    let (one, other) = (first.applied(), second.applied());
+    if shown == Output::Json {
+        let facts = json!({ "FirstIndex": one, "SecondIndex": other, "Differences": rows });
+        return output::object(true, &facts);
+    }
+    if one != other {
+        eprint_line(&format!(
+            "The backups end at log indexes {one} and {other}: the changes in between are listed, too."
+        ));
+    }
+    section("Differences", &["Kind", "Difference", "Name"], &rows)
 }
 
 fn check_policies(opening: &OpeningArguments, path: &Path, shown: Output) -> Result<()> {

@@ -24,7 +24,7 @@ use crate::output::{self, Output, line};
 use crate::secret::eprint_line;
 use crate::server::{ConfigArguments, ensure_join_secret, open_audit, setup, ticket};
 use crate::status::NodeArguments;
-use crate::{apply, backup, declared, logging, seal, secret, serve};
+use crate::{apply, backup, declared, logging, repair, seal, secret, serve};
 
 /// `keystead cluster`
 #[derive(Subcommand)]
@@ -51,6 +51,8 @@ pub enum ClusterCommand {
     Join(JoinArguments),
     /// Recover the cluster from this node alone after the permanent loss of the majority.
     Recover(backup::RecoverArguments),
+    /// Replace the state of a member that has diverged by the state of the majority.
+    Repair(repair::RepairArguments),
     /// Show the members of the cluster.
     Status {
         #[command(flatten)]
@@ -129,6 +131,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
             init(&config, account, apply.as_deref(), new).await
         }
         ClusterCommand::Recover(arguments) => backup::recover(&arguments).await,
+        ClusterCommand::Repair(arguments) => repair::run(arguments).await,
         ClusterCommand::Join(arguments) => join(arguments).await,
         ClusterCommand::Status { node, output } => status(&node, output).await,
         ClusterCommand::Promote(MemberArguments { node, member }) => {
@@ -313,10 +316,12 @@ async fn status(node: &NodeArguments, shown: Output) -> Result<()> {
                 "Voter": member.voter,
                 "MatchedIndex": member.matched,
                 "Answers": member.answers,
+                "StateDigest": member.state_digest,
             })
         })
         .collect();
-    let columns = ["Name", "NodeId", "Address", "Role", "Voter", "MatchedIndex", "Answers"];
+    let columns =
+        ["Name", "NodeId", "Address", "Role", "Voter", "MatchedIndex", "Answers", "StateDigest"];
     match shown {
         Output::Table => {
             let not_ready = client.status().await?.not_ready;

@@ -26,6 +26,7 @@ mod manual;
 mod output;
 mod profile;
 mod region;
+mod repair;
 mod root;
 mod seal;
 mod secret;

@@ -11,6 +11,7 @@ pub mod erasure;
 pub mod key_stores;
 pub mod recovery;
 pub mod rehearsal;
+pub mod repair;
 pub mod rewrap;
 pub mod rotation;
 pub mod scheduled_backups;

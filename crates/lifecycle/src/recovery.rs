@@ -32,6 +32,7 @@ use rustix::io::Errno;
 
 use crate::backup::{Backup, BackupError};
 use crate::boot::{DATABASE, SNAPSHOTS};
+use crate::repair;
 
 /// Where the new store is made, and where it leaves the one in whose place it comes.
 const FORMER: &str = "before-recovery";
@@ -227,12 +228,13 @@ impl Remains {
     }
 }
 
-/// The data of before recoveries that a data folder still has.
+/// The data from before recoveries and repairs that a data folder still has.
 pub fn former_data(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
-        if entry.file_name().to_string_lossy().starts_with(FORMER) {
+        let name = entry.file_name();
+        if [FORMER, repair::KEPT].iter().any(|start| name.to_string_lossy().starts_with(start)) {
             found.push(entry.path());
         }
     }

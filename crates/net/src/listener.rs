@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use http::{Request, Response};
+use http::{HeaderValue, Request, Response, Version, header};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -16,7 +16,7 @@ use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use rustls::ServerConnection;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 pub use tonic::body::Body;
@@ -36,6 +36,8 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a connection of HTTP/1.1 may be idle: longer than balancers keep theirs, which would send
 /// a request to one that is being closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+/// How long an HTTP/2 connection stays open after a response with [`CloseConnection`].
+const LINGER: Duration = Duration::from_millis(100);
 /// Requests at a time on one HTTP/2 connection.
 const MAX_STREAMS: u32 = 128;
 /// Bytes of headers in one request.
@@ -78,6 +80,11 @@ pub trait Service: Send + Sync + 'static {
     /// Answers one request.
     fn answer(self: Arc<Self>, request: Request<Incoming>, caller: Self::Caller) -> Answering;
 }
+
+/// In the extensions of a response: the connection ends after it, so that the client's next request can
+/// reach another node.
+#[derive(Debug, Clone, Copy)]
+pub struct CloseConnection;
 
 /// A response on its way.
 pub type Answering = BoxFuture<'static, Response<Body>>;
@@ -285,12 +292,18 @@ where
 {
     let progress = Arc::new(Progress::default());
     let stream = Patient::new(stream, OPENING_TIMEOUT, HEADER_TIMEOUT, progress.clone());
+    let closing = Arc::new(Notify::new());
+    let closed = closing.clone();
     let service = service_fn(move |request: Request<Incoming>| {
+        let (version, closing) = (request.version(), closing.clone());
         let answering = answerer(request);
         let begun = progress.clone().begin();
         async move {
-            let response = answering.await;
+            let mut response = answering.await;
             drop(begun);
+            if response.extensions().get::<CloseConnection>().is_some() {
+                close_after(&mut response, version, &closing);
+            }
             Ok::<_, Infallible>(response)
         }
     });
@@ -311,7 +324,25 @@ where
         .keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
     let connection = builder.serve_connection(TokioIo::new(stream), service).into_owned();
-    if let Err(error) = watcher.watch(connection).await {
-        tracing::debug!(%error, %peer, "a connection ended early");
+    let closed = async {
+        closed.notified().await;
+        tokio::time::sleep(LINGER).await;
+    };
+    tokio::select! {
+        () = closed => {}
+        ended = watcher.watch(connection) => {
+            if let Err(error) = ended {
+                tracing::debug!(%error, %peer, "a connection ended early");
+            }
+        }
+    }
+}
+
+/// HTTP/1 has a header for it. An HTTP/2 connection is dropped when the response has had time to leave.
+fn close_after(response: &mut Response<Body>, version: Version, closing: &Notify) {
+    if version < Version::HTTP_2 {
+        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+    } else {
+        closing.notify_one();
     }
 }

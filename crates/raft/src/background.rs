@@ -1,5 +1,5 @@
 //! What a node does all the time: rounds for those who wait, a look at the clocks, one at the disk,
-//! and snapshots.
+//! snapshots, and comparisons of the state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::rounds::Rounds;
 const PATIENCE: Duration = Duration::from_secs(3);
 /// How often the voters' clocks are compared.
 const COMPARE_CLOCKS: Duration = Duration::from_millis(500);
-/// For so long a node without space leaves it to others to lead.
+/// For so long an unfit node leaves it to others to lead.
 const OTHERS_FIRST: Duration = Duration::from_secs(2);
 /// By so much the region's time may be ahead of all clocks: it never goes back when they are set.
 const AHEAD_MS: u64 = 60_000;
@@ -35,10 +35,11 @@ pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> 
         tokio::spawn(views.run()),
         tokio::spawn(indexes.run()),
         tokio::spawn(compare_clocks(Arc::clone(core))),
-        tokio::spawn(watch_disk(Arc::clone(core))),
+        tokio::spawn(avoid_leading_if_unfit(Arc::clone(core))),
         tokio::spawn(tell_leaders(Arc::clone(core))),
         tokio::spawn(make_snapshots(Arc::clone(core), timings.clone())),
         tokio::spawn(remember(Arc::clone(core))),
+        tokio::spawn(compare_states(Arc::clone(core))),
     ]
 }
 
@@ -60,18 +61,22 @@ async fn compare_clocks(core: Arc<Core>) {
     }
 }
 
-/// A node without space can propose nothing. So it leads only if no other can: without a leader, reads
-/// would fail, too.
-async fn watch_disk(core: Arc<Core>) {
+/// A node without space or with a diverged state can propose nothing. So it leads only if no other can:
+/// without a leader, reads would fail, too, and a member with a shorter log would never catch up.
+async fn avoid_leading_if_unfit(core: Arc<Core>) {
     loop {
         tokio::time::sleep(WATCH_DISK).await;
-        let full = core.disk.is_full(core.clock.monotonic());
-        let may_lead = !full || core.leads() || core.has_missed_leader(OTHERS_FIRST).await;
+        let unfit = core.disk.is_full(core.clock.monotonic()) || core.divergence.has_diverged();
+        let may_lead = !unfit || core.leads() || core.has_missed_leader(OTHERS_FIRST).await;
         core.raft.runtime_config().elect(may_lead && core.doubt.is_cleared());
-        if full {
-            core.hand_over_to_space().await;
+        if unfit {
+            core.hand_over_to_fit_member().await;
         }
     }
+}
+
+async fn compare_states(core: Arc<Core>) {
+    core.compare_states_forever().await;
 }
 
 /// Logs who leads, whenever that changes.

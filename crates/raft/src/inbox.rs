@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use keystead_crypto::seal::SealedRoot;
-use keystead_state::Outcome;
+use keystead_state::{Outcome, StateDigest};
 use keystead_types::{ClusterId, NodeId};
 use openraft::errors::RaftError;
 use openraft::raft::{
@@ -22,6 +22,7 @@ use crate::requests::{
     Unavailable,
 };
 use crate::seams::{Appends, Confirmation, NoAnswer, PeerSnapshot};
+use crate::stale_commit;
 use crate::types::{Proposal, TypeConfig, Vote};
 
 /// The side of a node that its peers talk to: each method answers the one of the same name of
@@ -69,7 +70,7 @@ impl Inbox {
         request: AppendEntriesRequest<TypeConfig>,
     ) -> Answer<AppendEntriesResponse<TypeConfig>> {
         self.0.doubt.check()?;
-        self.0.raft.append_entries(request).await.map_err(no_answer)
+        self.0.raft.append_entries(stale_commit::remove(request)).await.map_err(no_answer)
     }
 
     /// The same as a pipeline.
@@ -80,7 +81,7 @@ impl Inbox {
         if let Err(doubt) = self.0.doubt.check() {
             return futures::stream::iter([Err(doubt)]).boxed();
         }
-        let answers = self.0.raft.stream_append(requests);
+        let answers = self.0.raft.stream_append(requests.map(stale_commit::remove));
         answers.map(|answer| answer.map_err(|error| NoAnswer(error.to_string()))).boxed()
     }
 
@@ -167,6 +168,19 @@ impl Inbox {
     /// What this node says of itself.
     pub fn condition(&self) -> Condition {
         self.0.condition()
+    }
+
+    /// The digest that the state had at a log index, if this node knows it.
+    pub async fn digest(&self, index: u64) -> Option<StateDigest> {
+        self.0.digest_at(index).await
+    }
+
+    /// A snapshot of the present state that includes a log index.
+    ///
+    /// # Errors
+    /// The node lags, has a full disk or has stopped.
+    pub async fn fetch_snapshot(&self, at_least: u64) -> Answer<PeerSnapshot> {
+        self.0.snapshot_for_repair(at_least).await
     }
 
     /// What this node knows of what another one acknowledged.

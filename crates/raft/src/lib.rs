@@ -15,8 +15,10 @@ mod background;
 mod barrier;
 mod blocking;
 mod codec;
+mod compare;
 mod departed;
 mod disk;
+mod divergence;
 mod enrol;
 mod erase;
 mod failpoint;
@@ -35,6 +37,7 @@ pub mod peer;
 mod peers;
 mod propose;
 mod realm;
+mod repair;
 mod requests;
 mod rounds;
 #[cfg(feature = "testkit")]
@@ -42,6 +45,7 @@ mod runtime;
 pub mod seams;
 mod setback;
 mod snapshot_data;
+mod stale_commit;
 mod status;
 #[cfg(test)]
 mod storage_suite;
@@ -55,6 +59,7 @@ mod versions;
 mod wire;
 
 pub use disk::{DiskGuard, MinFree, Space};
+pub use divergence::{Comparison, Verdict};
 pub use erase::EraseError;
 #[cfg(feature = "failpoints")]
 pub use failpoint::CRASH_POINTS;
@@ -64,13 +69,14 @@ pub use machine::{SnapshotStore, at_rest};
 pub use member::Member;
 pub use node::{InitialiseError, Node, StartError};
 pub use options::{NodeOptions, Reads, Timings};
+pub use repair::{FetchedState, RepairError, Repaired};
 pub use requests::{
     AckReport, Change, ChangeError, Condition, NextRoot, NotLeading, ProposeError, Standing,
     Unavailable,
 };
 #[cfg(feature = "testkit")]
 pub use runtime::{Seedable, seed_elections};
-pub use snapshot_data::SnapshotData;
+pub use snapshot_data::{Incoming, SnapshotData};
 pub use status::{MemberStatus, Role, Status};
 #[cfg(feature = "testkit")]
 pub use store::SimStore;

@@ -232,11 +232,14 @@ impl Core {
             Some(id) if others().any(|voter| voter == id) && !self.is_alive(id.0) => {
                 return refused(format!("node {id} does not answer and cannot lead"));
             }
+            Some(id) if self.divergence.is_outvoted(id) => {
+                return refused(format!("node {id} has diverged and cannot lead"));
+            }
             Some(id) if others().any(|voter| voter == id) => id,
             Some(id) => return refused(format!("node {id} has no vote and cannot lead")),
             None => others()
                 .filter(|id| self.is_alive(id.0))
-                .max_by_key(|id| self.matched(*id))
+                .max_by_key(|id| (!self.divergence.is_outvoted(*id), self.matched(*id)))
                 .ok_or_else(|| ChangeError::Refused("no other voter is alive".into()))?,
         };
         let stopped = |_| ChangeError::NoLeader { leader: None };
@@ -263,8 +266,9 @@ impl Core {
         }
     }
 
-    /// The same to a member that has space on its disk, if there is one.
-    pub(crate) async fn hand_over_to_space(&self) {
+    /// Hands the leadership to a member that is fitter than this node, if there is one. A member with a
+    /// full disk is fitter than one that has diverged, because it still serves reads.
+    pub(crate) async fn hand_over_to_fit_member(&self) {
         if !self.leads() || self.decides_alone() {
             return;
         }
@@ -277,9 +281,14 @@ impl Core {
             Some(async move { (NodeId(id), peer.condition(SAY_TIMEOUT).await) })
         });
         let said = futures::future::join_all(asked).await.into_iter();
-        let able = said.filter(|(_, said)| said.as_ref().is_ok_and(|said| !said.is_short_of_space));
-        let Some((to, _)) = able.max_by_key(|(id, _)| self.matched(*id)) else { return };
+        let has_diverged = self.divergence.has_diverged();
+        let fitter = said
+            .filter_map(|(id, said)| Some((id, said.ok()?)))
+            .filter(|(_, said)| !said.has_diverged && (has_diverged || !said.is_short_of_space));
+        let best = fitter.max_by_key(|(id, said)| (!said.is_short_of_space, self.matched(*id)));
+        let Some((to, _)) = best else { return };
         match self.transfer(Some(to)).await {
+            Ok(_) if has_diverged => tracing::info!(node = %to, "transferred leadership"),
             Ok(_) => tracing::warn!(node = %to, "transferred leadership: this disk is full"),
             Err(error) => tracing::warn!(%error, "failed to transfer leadership"),
         }

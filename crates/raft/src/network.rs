@@ -14,23 +14,27 @@ use openraft::raft::{
 };
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
 
+use crate::divergence::Divergence;
 use crate::member::Member;
-use crate::seams::{Link, Peer, PeerSnapshot, Transport};
+use crate::seams::{Link, NoAnswer, Peer, PeerSnapshot, Transport};
 use crate::snapshot_data::SnapshotData;
+use crate::stale_commit;
 use crate::types::{ReplicationClosed, RpcError, StreamingError, TypeConfig, Vote};
 
 /// Makes one client per peer and kind of traffic.
 pub(crate) struct Network {
     transport: Arc<dyn Transport>,
+    divergence: Arc<Divergence>,
 }
 
 impl Network {
-    pub(crate) fn new(transport: Arc<dyn Transport>) -> Self {
-        Self { transport }
+    pub(crate) fn new(transport: Arc<dyn Transport>, divergence: Arc<Divergence>) -> Self {
+        Self { transport, divergence }
     }
 
     fn client(&self, target: u64, member: &Member, link: Link) -> Client {
-        Client { peer: self.transport.peer(Some(NodeId(target)), &member.address, link) }
+        let peer = self.transport.peer(Some(NodeId(target)), &member.address, link);
+        Client { peer, divergence: Arc::clone(&self.divergence) }
     }
 }
 
@@ -56,6 +60,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// One peer.
 pub(crate) struct Client {
     peer: Box<dyn Peer>,
+    divergence: Arc<Divergence>,
 }
 
 /// What openraft's `stream_append` gives.
@@ -71,7 +76,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        self.peer.append(request, option.hard_ttl()).await
+        self.peer.append(stale_commit::remove(request), option.hard_ttl()).await
     }
 
     fn stream_append<'s, S>(&'s mut self, input: S, option: RPCOption) -> BoxFuture<'s, Answers<'s>>
@@ -80,7 +85,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
     {
         Box::pin(async move {
             if let Some(pipeline) = self.peer.pipeline() {
-                let answers = pipeline.append_all(input.boxed(), option.hard_ttl()).await?;
+                let requests = input.map(stale_commit::remove).boxed();
+                let answers = pipeline.append_all(requests, option.hard_ttl()).await?;
                 return Ok(answers as BoxStream<'s, _>);
             }
             stream_append_sequential(self, input, option).await
@@ -110,6 +116,9 @@ impl RaftNetworkV2<TypeConfig> for Client {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError> {
+        if self.divergence.has_diverged() {
+            return Err(NoAnswer("this node has diverged and sends no snapshot".to_owned()).into());
+        }
         self.peer.snapshot(vote, snapshot, Box::pin(cancel), option.hard_ttl()).await
     }
 

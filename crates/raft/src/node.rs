@@ -22,6 +22,7 @@ use crate::acknowledged::{Acknowledged, RollbackGuard};
 use crate::background;
 use crate::blocking::run_blocking;
 use crate::codec::Codec;
+use crate::divergence::Divergence;
 use crate::erase::{self, EraseError};
 use crate::health::Health;
 use crate::inbox::Inbox;
@@ -123,7 +124,9 @@ impl Node {
             let log = open_log(&store, &health, &clock).await?;
             snapshots.forget_before(log.purged().unwrap_or_default())?;
 
-            let network = Network::new(Arc::clone(&transport));
+            let replacer = machine.replacer();
+            let divergence = Arc::new(Divergence::load(Arc::clone(&store))?);
+            let network = Network::new(Arc::clone(&transport), Arc::clone(&divergence));
             let started =
                 Raft::new(format.node_id.0, Arc::new(config), network, log.clone(), machine).await;
             let raft = started.map_err(|error| StartError::Raft(error.to_string()))?;
@@ -143,6 +146,8 @@ impl Node {
                 snapshots,
                 published,
                 departed,
+                divergence,
+                replacer,
                 health,
                 clock,
                 entropy: options.entropy,
@@ -201,6 +206,7 @@ impl Node {
     /// See [`Unavailable`].
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
         if let Reads::Bounded(bound) = self.reads
+            && !self.core.divergence.has_diverged()
             && let Some(age) = self.core.views.age(&*self.core.clock)
         {
             if age > bound / 2 {
@@ -218,6 +224,9 @@ impl Node {
     /// # Errors
     /// See [`Unavailable`].
     pub async fn newest(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
+        if self.core.divergence.has_diverged() {
+            return Err(Unavailable::Diverged);
+        }
         if self.core.decides_alone() {
             return Ok(self.view());
         }
@@ -260,9 +269,9 @@ impl Node {
         self.core.standing(self.core.node_id)
     }
 
-    /// Whether this node leads, as far as it knows.
+    /// Whether this node leads, as far as it knows. One that has diverged does none of a leader's work.
     pub fn leads(&self) -> bool {
-        self.core.leads()
+        self.core.leads() && !self.core.divergence.has_diverged()
     }
 
     /// The time that the clocks of a majority have reached, if this node leads.

@@ -17,9 +17,10 @@ use crate::acknowledged::{Acknowledged, RollbackGuard};
 use crate::codec::Codec;
 use crate::departed::Departed;
 use crate::disk::DiskGuard;
+use crate::divergence::Divergence;
 use crate::health::Health;
 use crate::log::LogStore;
-use crate::machine::{Machine, Published, SnapshotStore};
+use crate::machine::{Machine, Published, Replacer, SnapshotStore};
 use crate::member::Member;
 use crate::peer::Realm;
 use crate::peers::Peers;
@@ -44,6 +45,8 @@ pub(crate) struct Core {
     pub(crate) snapshots: Arc<SnapshotStore>,
     pub(crate) published: Arc<Published>,
     pub(crate) departed: Arc<Departed>,
+    pub(crate) divergence: Arc<Divergence>,
+    pub(crate) replacer: Replacer,
     pub(crate) health: Health,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,

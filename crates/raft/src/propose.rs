@@ -41,6 +41,9 @@ impl Core {
         if self.disk.is_full(self.clock.monotonic()) {
             return Err(ProposeError::DiskFull);
         }
+        if self.divergence.has_diverged() {
+            return Err(ProposeError::Diverged);
+        }
         let deadline = self.clock.monotonic() + self.propose_timeout;
         // Whether an attempt may still take effect.
         let mut is_open = false;
@@ -127,6 +130,10 @@ impl Core {
         }
         if self.disk.is_full(self.clock.monotonic()) {
             return Err(ProposeError::DiskFull);
+        }
+        // Its outcome could be wrong. The command waits for the next leader.
+        if self.divergence.has_diverged() {
+            return Err(ProposeError::NoLeader { leader: None });
         }
         command.time_ms = self.time_by(ReplicatedTime::next).0;
         let proposal = self.seal(&command)?;

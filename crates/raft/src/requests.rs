@@ -18,6 +18,9 @@ pub enum Unavailable {
     /// The node is stopping or has failed.
     #[error("the node is stopping")]
     Stopped,
+    /// The state of the node differs from the majority's.
+    #[error("the state of this node differs from the majority's")]
+    Diverged,
 }
 
 /// The node that was asked does not lead, or not with a quorum.
@@ -98,6 +101,9 @@ pub enum ProposeError {
     /// Too little free space on the node's disk. Nothing was proposed.
     #[error("the disk of the node is full")]
     DiskFull,
+    /// The state of the node differs from the majority's. Nothing was proposed.
+    #[error("the state of this node differs from the majority's")]
+    Diverged,
     /// The command could not be encrypted. Nothing was proposed.
     #[error("the command could not be sealed")]
     Sealing,
@@ -117,6 +123,8 @@ pub struct Condition {
     pub understands: u32,
     /// Whether its disk has too little free space for changes.
     pub is_short_of_space: bool,
+    /// Whether it has found that its state differs from the majority's.
+    pub has_diverged: bool,
     /// The step to a new authority that its connections go by.
     pub authority: u64,
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
@@ -86,5 +86,40 @@ impl Read for Reader {
         };
         self.at += count as u64;
         Ok(count)
+    }
+}
+
+/// A snapshot that is being received.
+#[derive(Debug)]
+pub enum Incoming {
+    /// In a file without a name.
+    File(File),
+    /// In memory.
+    Memory(Vec<u8>),
+}
+
+impl Incoming {
+    /// The snapshot, once all of it is here; it is checked when it is installed.
+    ///
+    /// # Errors
+    /// The length of the file is not known.
+    pub fn into_data(self) -> io::Result<SnapshotData> {
+        match self {
+            Self::File(file) => SnapshotData::from_file(file),
+            Self::Memory(bytes) => Ok(SnapshotData::from_bytes(bytes)),
+        }
+    }
+}
+
+impl Write for Incoming {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match self {
+            Self::File(file) => file.write(bytes),
+            Self::Memory(buffer) => buffer.write(bytes),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }

@@ -4,6 +4,7 @@ use keystead_types::NodeId;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 
+use crate::divergence::Comparison;
 use crate::member::Member;
 use crate::node::Node;
 use crate::peer::Realm;
@@ -49,6 +50,10 @@ pub struct Status {
     pub failure: Option<String>,
     /// Whether mutations are refused because of the disk.
     pub disk_full: bool,
+    /// The log index at which it found that its state differs from the majority's.
+    pub diverged_at: Option<u64>,
+    /// The last comparison of the members' states.
+    pub comparison: Option<Comparison>,
     /// All members, this node among them.
     pub members: Vec<MemberStatus>,
 }
@@ -93,6 +98,8 @@ impl Node {
             purged: metrics.purged.map(|log_id| log_id.index),
             failure: core.health.failure().map(|reason| reason.to_string()),
             disk_full: core.disk.is_full(core.clock.monotonic()),
+            diverged_at: core.divergence.diverged_at(),
+            comparison: core.divergence.last.load().as_deref().cloned(),
             members,
         }
     }

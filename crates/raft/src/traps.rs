@@ -1,8 +1,9 @@
 //! Those of the known traps whose tests need the inside of the crate. The others are in
 //! `tests/traps.rs`.
 
+use std::collections::BTreeMap;
 use std::io::{self, Read};
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use keystead_crypto::seal::{Seal, SealedRoot};
 use keystead_state::View;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{Command, CreateAccount, DomainKeyRecord, Initialise};
-use keystead_types::{ClusterId, NodeId};
+use keystead_types::{ClusterId, Incarnation, NodeId};
 use openraft::EntryPayload;
 use openraft::raft::VoteRequest;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine};
@@ -27,7 +28,10 @@ use crate::machine::{Machine, SnapshotStore};
 use crate::seams::{Column, Link, NoPeers, Order, Store, SystemClock, Transport};
 use crate::snapshot_data::SnapshotData;
 use crate::store::{MemStore, SimStore};
-use crate::types::{Entry, IoFlushed, LeaderId, LogId, Proposal, SnapshotMeta, Vote};
+use crate::types::{
+    AppendRequest, Entry, IoFlushed, LeaderId, LogId, Proposal, SnapshotMeta, Vote,
+};
+use crate::{Format, Node, NodeOptions};
 
 fn log_id(index: u64) -> LogId {
     LogId::new(LeaderId::new(1, 1), index)
@@ -277,6 +281,40 @@ async fn trap_17_a_peer_that_cannot_be_reached_has_granted_nothing() {
     for pre in [true, false] {
         assert!(peer.vote(request(), pre, limit).await.is_err());
     }
+}
+
+/// A leader of term 1 sends an entry that was never committed, with a commit position of term 3.
+#[tokio::test]
+async fn a_commit_position_of_a_later_leader_commits_nothing() {
+    let keyring = Arc::new(Keyring::new(&RootKey::generate().unwrap()).unwrap());
+    let format = Format {
+        cluster_id: ClusterId::new([7; 16]),
+        node_id: NodeId(2),
+        region: "eu-central-1".parse().unwrap(),
+        sealed_roots: Vec::new(),
+        incarnation: Incarnation::FIRST,
+    };
+    let (store, snapshots) = (Arc::new(MemStore::new()), SnapshotStore::in_memory());
+    let node = Node::start(NodeOptions::alone(format, store, snapshots, keyring)).await.unwrap();
+    let inbox = node.inbox();
+    inbox.remember(&BTreeMap::new(), 0).await.unwrap();
+    let append = |indexes: Range<u64>, leader_commit| AppendRequest {
+        vote: Vote::new_committed(1, 1),
+        prev_log_id: indexes.start.checked_sub(1).map(log_id),
+        entries: indexes
+            .map(|at| Entry { log_id: log_id(at), payload: EntryPayload::Blank })
+            .collect(),
+        leader_commit,
+    };
+    let later = Some(LogId::new(LeaderId::new(3, 1), 9));
+    assert!(inbox.append(append(0..3, later)).await.unwrap().is_success());
+    let answers = inbox.append_all(stream::iter([append(3..5, later)]).boxed());
+    assert!(answers.all(|answer| async move { answer.unwrap().is_ok() }).await);
+    let committed = || node.core.raft.with_raft_state(|state| state.local_committed().copied());
+    assert_eq!(committed().await.unwrap(), None);
+
+    inbox.append(append(5..5, Some(log_id(1)))).await.unwrap();
+    assert_eq!(committed().await.unwrap(), Some(log_id(1)));
 }
 
 #[tokio::test]

@@ -20,6 +20,7 @@ impl Core {
         Condition {
             understands: self.understands,
             is_short_of_space: self.disk.is_full(self.clock.monotonic()),
+            has_diverged: self.divergence.has_diverged(),
             authority: self.authority.load(Ordering::Relaxed),
         }
     }

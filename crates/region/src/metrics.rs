@@ -31,6 +31,22 @@ fn describe_node() {
         "Members that do not answer the leader; 0 on other nodes."
     );
     describe_gauge!(
+        "keystead_state_diverged",
+        "1 from when the node finds that its state differs from the majority's until it is repaired, else 0."
+    );
+    describe_gauge!(
+        "keystead_state_differing_members",
+        "Members whose state differed from this node's at the last comparison."
+    );
+    describe_gauge!(
+        "keystead_state_no_majority",
+        "1 while states differ and no majority of the voters has the same, else 0."
+    );
+    describe_counter!(
+        "keystead_state_comparisons_total",
+        "Comparisons of the members' states, by result (`agrees`, `unconfirmed`, `no_majority`, `diverged`)."
+    );
+    describe_gauge!(
         "keystead_raft_clock_offset_seconds",
         Unit::Seconds,
         "On the leader, the greatest offset of a voter's clock if it is above two seconds; else 0."

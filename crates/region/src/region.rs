@@ -311,6 +311,7 @@ impl RegionServer {
         }
         match self.node.propose(command).await {
             Ok((outcome, index)) => Ok(Applied { outcome, index }),
+            Err(ProposeError::Diverged) => Err(unavailable(&Unavailable::Diverged)),
             Err(ProposeError::DiskFull) => {
                 let text = "This node is short of disk space and takes no changes.";
                 Err(Error::new(ErrorCode::KMSInternalException, text))
@@ -581,7 +582,10 @@ pub fn binding(
 
 fn unavailable(error: &Unavailable) -> Error {
     let text = format!("The request was not carried out: {error}.");
-    Error::new(ErrorCode::KMSInternalException, text)
+    match error {
+        Unavailable::Diverged => Error::new(ErrorCode::ServiceUnavailableException, text),
+        _ => Error::new(ErrorCode::KMSInternalException, text),
+    }
 }
 
 /// Whether the members of a cluster of this version understand a command. What raises the version

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use keystead_raft::Role;
+use keystead_raft::{Role, Verdict};
 use keystead_region::region::RegionServer;
 use metrics::{counter, gauge};
 
@@ -27,12 +27,18 @@ fn region(server: &RegionServer) {
     let (status, view) = (server.node().status(), server.view());
     let voters = status.members.iter().filter(|member| member.voter);
     let unreachable = status.members.iter().filter(|member| member.answers == Some(false));
+    let comparison = status.comparison.as_ref();
+    let differing = comparison.map_or(0, |last| last.differing().count() as u64);
+    let no_majority = comparison.is_some_and(|last| last.verdict() == Verdict::NoMajority);
     for (name, value) in [
         ("keystead_raft_has_leader", u64::from(status.leader.is_some())),
         ("keystead_raft_is_leader", u64::from(status.role == Role::Leader)),
         ("keystead_raft_term", status.term),
         ("keystead_raft_voters", voters.count() as u64),
         ("keystead_raft_unreachable_members", unreachable.count() as u64),
+        ("keystead_state_diverged", u64::from(status.diverged_at.is_some())),
+        ("keystead_state_differing_members", differing),
+        ("keystead_state_no_majority", u64::from(no_majority)),
         ("keystead_cluster_version", u64::from(view.cluster_version())),
         ("keystead_keys", view.key_count() as u64),
         ("keystead_disk_full", u64::from(status.disk_full)),

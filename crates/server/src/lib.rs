@@ -47,6 +47,6 @@ pub use keystead_region::quotas::Quotas;
 pub use keystead_region::region::RegionServer;
 pub use keystead_region::throttle::{Class, Rates, RequestQuotas};
 pub use keystead_region::{clock, faults, key_stores, metrics, sigv4};
-pub use keystead_state::Quotas as ResourceQuotas;
+pub use keystead_state::{Difference, Quotas as ResourceQuotas};
 pub use operations_port::OperationsPort;
 pub use readiness::Readiness;

@@ -46,6 +46,9 @@ pub(crate) enum NotReady {
     /// A Region's node belongs to no cluster any more.
     #[error("{0}'s node was removed from its cluster")]
     Removed(Region),
+    /// A Region's node has another state than the majority.
+    #[error("{0}'s state on this node differs from the majority's; run `keystead cluster repair`")]
+    Diverged(Region),
     /// It takes no new requests any more, and never will again.
     #[error("shutting down")]
     Draining,
@@ -138,6 +141,9 @@ impl Readiness {
         for region in self.regions().ok_or_else(|| self.not_started())? {
             if region.was_removed() {
                 return Err(NotReady::Removed(region.name().clone()));
+            }
+            if region.node().has_diverged() {
+                return Err(NotReady::Diverged(region.name().clone()));
             }
             if !region.is_full_member() {
                 return Err(NotReady::NoMember(region.name().clone()));

@@ -12,7 +12,7 @@ use clap::{Args, Parser, Subcommand};
 use keystead_testkit::checks::{
     Outcome, audit, bench, bench_cluster, chaos, contention, fairness, listings, material,
     materials, memory, mutations, neighbour, retries, revocation, sim, slow_keys, slow_member,
-    soak, syscalls, timing, tls, wycheproof,
+    soak, syscalls, tamper, timing, tls, wycheproof,
 };
 use keystead_testkit::proxy::DropFirstReply;
 
@@ -71,6 +71,8 @@ enum Check {
     Material,
     /// All key material of a node that is stopped.
     Materials(materials::Options),
+    /// Changes a key policy on the disk of one stopped member.
+    Tamper(tamper::Options),
     /// The server that `bench` compares with.
     #[command(hide = true)]
     BareServer(bench::BareOptions),
@@ -115,6 +117,7 @@ async fn main() -> ExitCode {
         Check::Proxy(options) => proxy(&options).await.map(|()| Outcome::default()),
         Check::Material => material::run().map(|()| Outcome::default()),
         Check::Materials(options) => materials::run(&options).await.map(|()| Outcome::default()),
+        Check::Tamper(options) => tamper::run(options).map(|()| Outcome::default()),
         Check::BareServer(options) => {
             bench::serve_bare(&options).await.map(|()| Outcome::default())
         }

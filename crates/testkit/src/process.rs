@@ -108,9 +108,17 @@ impl Process {
     /// # Errors
     /// The log cannot be read.
     pub fn panics(&self) -> Result<Vec<String>> {
+        self.lines_with("panicked at")
+    }
+
+    /// The lines of its log that contain a text.
+    ///
+    /// # Errors
+    /// The log cannot be read.
+    pub fn lines_with(&self, text: &str) -> Result<Vec<String>> {
         let log = fs::read(self.log())?;
         let log = String::from_utf8_lossy(&log);
-        Ok(log.lines().filter(|line| line.contains("panicked at")).map(str::to_owned).collect())
+        Ok(log.lines().filter(|line| line.contains(text)).map(str::to_owned).collect())
     }
 
     /// The end of its log.

@@ -12,7 +12,7 @@ mod promised;
 mod reader;
 
 use std::io;
-use std::ops::Bound;
+use std::ops::{Bound, RangeInclusive};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cache::Cache;
@@ -218,17 +218,19 @@ pub(crate) fn begin_after(batch: &mut Batch, last: LogId, vote: &Vote) {
 ///
 /// # Errors
 /// The log is damaged or has a hole, or one of the calls failed.
-pub(crate) fn for_each_from(
+pub(crate) fn for_each(
     store: &dyn Store,
-    mut next: u64,
+    indexes: RangeInclusive<u64>,
     mut each: impl FnMut(Entry) -> io::Result<()>,
 ) -> io::Result<()> {
+    let (mut next, end) = indexes.into_inner();
     let State { first, last, .. } = State::read(store)?;
     if last.is_some_and(|last| last.index >= next) && first > next {
         return Err(damaged(format!("the log begins at {first}, the state ends before {next}")));
     }
-    loop {
-        let range = (Bound::Included(log_key(next).to_vec()), Bound::Unbounded);
+    while next <= end {
+        let range =
+            (Bound::Included(log_key(next).to_vec()), Bound::Included(log_key(end).to_vec()));
         let rows = store.scan(Column::RaftLog, range, Order::Ascending, ROWS_PER_SCAN)?;
         if rows.is_empty() {
             return Ok(());
@@ -242,6 +244,7 @@ pub(crate) fn for_each_from(
             each(entry)?;
         }
     }
+    Ok(())
 }
 
 impl State {

@@ -51,7 +51,7 @@ pub fn read(
     let mut membership = position.membership.membership().clone();
     let mut last = position.applied;
     let next = last.map_or(0, |log_id| log_id.index.saturating_add(1));
-    log::for_each_from(&**store, next, |entry| {
+    log::for_each(&**store, next..=u64::MAX, |entry| {
         let index = entry.log_id.index;
         match &entry.payload {
             EntryPayload::Normal(proposal) => {
@@ -99,4 +99,27 @@ pub fn write(
     store.write(batch)?;
     store.sync()?;
     format.write(store)
+}
+
+/// Applies a command to the stored state of one node only, as a fault would: the log does not have it.
+///
+/// # Errors
+/// The store cannot be read or written, or the command is unknown.
+#[cfg(feature = "testkit")]
+pub fn tamper(
+    format: &Format,
+    store: &dyn Store,
+    keyring: Arc<Keyring>,
+    command: &keystead_state::Command,
+) -> io::Result<keystead_state::Outcome> {
+    let codec = Codec::new(keyring, format.cluster_id);
+    let (_, mut view) = rows::load(store, &codec)?;
+    let index = view.applied();
+    let applied = keystead_state::apply(&mut view, index, command).map_err(io::Error::other)?;
+    let (mut changes, mut batch) = (rows::Changes::default(), Batch::default());
+    changes.extend(applied.changes);
+    changes.write_to(&mut batch, &codec)?;
+    store.write(batch)?;
+    store.sync()?;
+    Ok(applied.outcome)
 }

@@ -60,7 +60,9 @@ impl Installation {
         Err(self.health.fail("installing a snapshot", error.into()))
     }
 
-    fn replace(&self, view: &View) -> io::Result<()> {
+    /// Replaces the stored rows. The current snapshot must hold the same View: a node that stops
+    /// halfway installs it at its next start.
+    pub(super) fn replace(&self, view: &View) -> io::Result<()> {
         let mut batch = Batch::default();
         batch.put(Column::RaftMeta, INSTALLING, MARK);
         self.store.write(batch)?;

@@ -7,8 +7,10 @@
 //! ```
 
 pub mod at_rest;
+mod digests;
 mod install;
 mod published;
+mod replace;
 mod rows;
 mod snapshot;
 
@@ -17,12 +19,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use keystead_state::{Applied, Command, View};
+use keystead_state::{Applied, Command, StateDigest, View};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use prost::Message;
 use rows::Changes;
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedRwLockReadGuard, RwLock, oneshot};
 use tokio::time::timeout;
 
 use crate::blocking::run_blocking;
@@ -38,6 +40,7 @@ use crate::types::{
 };
 
 pub(crate) use published::Published;
+pub(crate) use replace::Replacer;
 pub use snapshot::SnapshotStore;
 pub(crate) use snapshot::{Header, check_bytes};
 
@@ -55,6 +58,8 @@ pub(crate) struct Machine {
     published: Arc<Published>,
     position: Position,
     departed: Arc<Departed>,
+    /// Held while the state is changed or written to a snapshot. A [`Replacer`] takes it exclusively.
+    in_use: Arc<RwLock<()>>,
     // Never sent on: its receiver learns when the machine is gone.
     _alive: oneshot::Sender<()>,
 }
@@ -76,6 +81,13 @@ impl Ended {
 struct Position {
     applied: Option<LogId>,
     membership: StoredMembership,
+}
+
+impl Position {
+    /// What a snapshot at this position covers.
+    fn meta(&self) -> SnapshotMeta {
+        SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() }
+    }
 }
 
 impl Machine {
@@ -102,14 +114,35 @@ impl Machine {
         let published = Arc::new(Published::new(view, position.applied));
         let departed = Arc::new(Departed::load(&*store)?);
         let (alive, ended) = oneshot::channel();
-        let machine =
-            Self { store, codec, health, snapshots, published, position, departed, _alive: alive };
+        let machine = Self {
+            store,
+            codec,
+            health,
+            snapshots,
+            published,
+            position,
+            departed,
+            in_use: Arc::default(),
+            _alive: alive,
+        };
         Ok((machine, Ended(ended)))
     }
 
     /// Where the current View can be read.
     pub(crate) fn published(&self) -> Arc<Published> {
         Arc::clone(&self.published)
+    }
+
+    /// The means to replace the state while the machine runs.
+    pub(crate) fn replacer(&self) -> Replacer {
+        Replacer {
+            store: Arc::clone(&self.store),
+            codec: self.codec.clone(),
+            health: self.health.clone(),
+            snapshots: Arc::clone(&self.snapshots),
+            published: self.published(),
+            in_use: Arc::clone(&self.in_use),
+        }
     }
 
     /// Who is not a member any more.
@@ -138,7 +171,7 @@ impl Machine {
             Ok(())
         })?;
         self.position = pending.position;
-        self.published.publish(pending.view, self.position.applied);
+        self.published.publish(pending.view, self.position.applied, &pending.digests);
         for (responder, reply) in pending.answers {
             if let Some(responder) = responder {
                 responder.send(reply);
@@ -153,6 +186,7 @@ impl Machine {
             position: self.position.clone(),
             changes: Changes::default(),
             answers: Vec::new(),
+            digests: Vec::new(),
             former: Vec::new(),
         }
     }
@@ -164,6 +198,7 @@ struct Pending {
     position: Position,
     changes: Changes,
     answers: Vec<(Option<ApplyResponder<TypeConfig>>, Reply)>,
+    digests: Vec<(u64, StateDigest)>,
     /// The memberships that others took the place of.
     former: Vec<StoredMembership>,
 }
@@ -194,6 +229,7 @@ impl Pending {
         };
         self.position.applied = Some(entry.log_id);
         self.answers.push((responder, reply));
+        self.digests.push((index, self.view.digest()));
         // The entry stands, whatever comes of this: its seals open the node when it starts again.
         Ok(codec.follow(self.view.sealed_roots())?)
     }
@@ -237,6 +273,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     where
         Entries: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + Send,
     {
+        let _in_use = Arc::clone(&self.in_use).read_owned().await;
         let mut pending = self.pending();
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
@@ -254,8 +291,10 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
+        let in_use = Some(Arc::clone(&self.in_use).read_owned().await);
         // Taken together: what the snapshot says it covers is what it holds.
         Builder {
+            in_use,
             view: self.published.view(),
             position: self.position.clone(),
             codec: self.codec.clone(),
@@ -269,6 +308,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         snapshot: SnapshotData,
     ) -> io::Result<()> {
         self.health.check()?;
+        let _in_use = Arc::clone(&self.in_use).read_owned().await;
         let installation = install::Installation {
             store: Arc::clone(&self.store),
             codec: self.codec.clone(),
@@ -284,7 +324,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         self.health.run("writing who has left", || self.store.write(batch))?;
         self.position =
             Position { applied: meta.last_log_id, membership: meta.last_membership.clone() };
-        self.published.publish(view, self.position.applied);
+        self.published.replace(view, self.position.applied);
         Ok(())
     }
 
@@ -296,6 +336,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
 
 /// Makes a snapshot of the state as it was when the builder was made.
 pub(crate) struct Builder {
+    /// A snapshot of the state from before a repair must not overwrite the one that the repair wrote.
+    in_use: Option<OwnedRwLockReadGuard<()>>,
     view: Arc<View>,
     position: Position,
     codec: Codec,
@@ -308,18 +350,22 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     async fn build_snapshot(&mut self) -> io::Result<Snapshot<SnapshotData>> {
         let (view, codec) = (Arc::clone(&self.view), self.codec.clone());
         let snapshots = Arc::clone(&self.snapshots);
-        let meta = SnapshotMeta {
-            last_log_id: self.position.applied,
-            last_membership: self.position.membership.clone(),
-        };
+        let (meta, _in_use) = (self.position.meta(), self.in_use.take());
         let blocks = snapshots.blocks();
-        run_blocking(blocks, move || {
-            let sealed_roots = view.sealed_roots().to_vec();
-            // The region may be at the next root key by now.
-            let codec = codec.under(&sealed_roots);
-            let header = Header { cluster_id: codec.cluster_id(), meta, sealed_roots };
-            snapshot::write(&snapshots, header, &view, &codec)
-        })
-        .await
+        run_blocking(blocks, move || write_snapshot(&snapshots, meta, &view, &codec)).await
     }
+}
+
+/// Writes a View as the current snapshot.
+fn write_snapshot(
+    snapshots: &SnapshotStore,
+    meta: SnapshotMeta,
+    view: &View,
+    codec: &Codec,
+) -> io::Result<Snapshot<SnapshotData>> {
+    let sealed_roots = view.sealed_roots().to_vec();
+    // The region may be at the next root key by now.
+    let codec = codec.under(&sealed_roots);
+    let header = Header { cluster_id: codec.cluster_id(), meta, sealed_roots };
+    snapshot::write(snapshots, header, view, &codec)
 }

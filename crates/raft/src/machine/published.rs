@@ -1,11 +1,12 @@
 //! The View as the rest of the process sees it.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::ArcSwap;
-use keystead_state::View;
+use keystead_state::{StateDigest, View};
 use tokio::sync::Notify;
 
+use super::digests::RecentDigests;
 use crate::types::LogId;
 
 /// The current View, and a way to wait for one that includes an index.
@@ -13,6 +14,7 @@ use crate::types::LogId;
 pub(crate) struct Published {
     shown: ArcSwap<PublishedView>,
     moved: Notify,
+    digests: Mutex<RecentDigests>,
 }
 
 /// A View, and the index of the last entry applied to it. The View of a node that has applied
@@ -31,8 +33,12 @@ impl PublishedView {
 
 impl Published {
     pub(crate) fn new(view: View, applied: Option<LogId>) -> Self {
+        let mut digests = RecentDigests::default();
+        if let Some(applied) = applied {
+            digests.push(applied.index, view.digest());
+        }
         let shown = ArcSwap::from_pointee(PublishedView::new(view, applied));
-        Self { shown, moved: Notify::new() }
+        Self { shown, moved: Notify::new(), digests: Mutex::new(digests) }
     }
 
     /// The current View.
@@ -45,8 +51,31 @@ impl Published {
         self.shown.load().applied
     }
 
-    /// Puts a new View in place.
-    pub(crate) fn publish(&self, view: View, applied: Option<LogId>) {
+    /// The digest that the state had at a log index, if that is recent and this process applied it.
+    pub(crate) fn digest_at(&self, index: u64) -> Option<StateDigest> {
+        self.digests().at(index)
+    }
+
+    fn digests(&self) -> MutexGuard<'_, RecentDigests> {
+        self.digests.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Puts a View in place that does not follow from the last one.
+    pub(super) fn replace(&self, view: View, applied: Option<LogId>) {
+        let digest = applied.map(|applied| (applied.index, view.digest()));
+        self.publish(view, applied, digest.as_slice());
+    }
+
+    /// Puts a new View in place. `digests` has the index and the digest of each entry that led to it.
+    pub(super) fn publish(
+        &self,
+        view: View,
+        applied: Option<LogId>,
+        digests: &[(u64, StateDigest)],
+    ) {
+        let mut recent = self.digests();
+        digests.iter().for_each(|(index, digest)| recent.push(*index, *digest));
+        drop(recent);
         let shown = PublishedView::new(view, applied);
         metrics::gauge!("keystead_raft_applied_index").set(shown.applied.unwrap_or(0) as f64);
         self.shown.store(Arc::new(shown));

@@ -97,17 +97,25 @@ pub(super) fn wipe(batch: &mut Batch) {
 /// # Errors
 /// A row is damaged, misplaced, or was sealed with another root key.
 pub(super) fn load(store: &dyn Store, codec: &Codec) -> io::Result<(Position, View)> {
-    let applied = last_applied(store)?;
+    let position = position(store)?;
+    let mut rows = StateRows::new(store, codec);
+    let loaded = View::from_rows(&mut rows, position.applied.map_or(0, |log_id| log_id.index));
+    rows.failure.map_or(Ok(()), Err)?;
+    let view = loaded.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+    Ok((position, view))
+}
+
+/// What the stored state includes.
+///
+/// # Errors
+/// It is damaged.
+pub(super) fn position(store: &dyn Store) -> io::Result<Position> {
     let membership = store
         .get(Column::State, &MEMBERSHIP)?
         .map(|bytes| StoredMembership::decode(bytes, "membership"))
         .transpose()?
         .unwrap_or_default();
-    let mut rows = StateRows::new(store, codec);
-    let loaded = View::from_rows(&mut rows, applied.map_or(0, |log_id| log_id.index));
-    rows.failure.map_or(Ok(()), Err)?;
-    let view = loaded.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-    Ok((Position { applied, membership }, view))
+    Ok(Position { applied: last_applied(store)?, membership })
 }
 
 /// The last entry that the stored state includes.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io::{self, Read};
+use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -13,7 +13,7 @@ use futures::future::{self, Either};
 use futures::{FutureExt, Stream, StreamExt, stream};
 use hyper_util::rt::TokioIo;
 use keystead_crypto::seal::SealedRoot;
-use keystead_state::Outcome;
+use keystead_state::{Outcome, StateDigest};
 use keystead_types::{NodeId, UnixMillis};
 use openraft::errors::{NetworkError, Unreachable};
 use openraft::raft::{
@@ -32,7 +32,7 @@ use super::proto::peer_client::PeerClient;
 use super::proto::question::Asked;
 use super::questions::Questions;
 use super::seeds::Search;
-use super::{MAX_MESSAGE, PeerIdentity, TO, convert, proto};
+use super::{MAX_MESSAGE, PeerIdentity, TO, convert, proto, snapshot_stream};
 use crate::requests::{
     AckReport, Change, ChangeError, Condition, NextRoot, NotLeading, ProposeError, Standing,
 };
@@ -40,7 +40,7 @@ use crate::seams::{
     Appended, Appends, Cancel, Confirmation, Link, NoAnswer, Peer, PeerSnapshot, Pipeline,
     Transport,
 };
-use crate::snapshot_data::SnapshotData;
+use crate::snapshot_data::Incoming;
 use crate::types::{Proposal, RpcError, StreamingError, TypeConfig, Vote};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -49,8 +49,6 @@ const HEAD_START: Duration = Duration::from_millis(150);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// How long a peer may take to put entries on its disk.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
-/// Bytes of a snapshot in one message.
-const SNAPSHOT_CHUNK: usize = 256 << 10;
 
 /// Reaches other members by gRPC, once it has a certificate.
 #[derive(Default)]
@@ -254,13 +252,7 @@ impl Peer for GrpcPeer {
         cancel: Cancel,
         limit: Duration,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError> {
-        let begin = proto::SnapshotBegin {
-            vote: convert::to_bytes(&vote),
-            last: snapshot.meta.last_log_id.as_ref().map(convert::to_bytes),
-            membership: convert::to_bytes(&snapshot.meta.last_membership),
-        };
-        let parts = stream::once(future::ready(part(proto::snapshot_part::Part::Begin(begin))))
-            .chain(chunks(snapshot.snapshot));
+        let parts = snapshot_stream::parts(convert::to_bytes(&vote), snapshot);
         let sending = async { call!(self, snapshot, parts, limit) };
         match future::select(sending.boxed(), cancel).await {
             Either::Left((answer, _)) => {
@@ -299,9 +291,33 @@ impl Peer for GrpcPeer {
     async fn condition(&self, limit: Duration) -> Result<Condition, NoAnswer> {
         let asked = Asked::Understands(proto::UnderstandsRequest {});
         let Told::Understands(answer) = self.ask(asked, limit).await? else { return Err(beside()) };
-        let proto::UnderstandsResponse { version: understands, is_short_of_space, authority } =
+        let proto::UnderstandsResponse { version, is_short_of_space, authority, has_diverged } =
             answer;
-        Ok(Condition { understands, is_short_of_space, authority })
+        Ok(Condition { understands: version, is_short_of_space, has_diverged, authority })
+    }
+
+    async fn digest(&self, index: u64, limit: Duration) -> Result<Option<StateDigest>, NoAnswer> {
+        let asked = Asked::Digest(proto::DigestRequest { index });
+        let Told::Digest(answer) = self.ask(asked, limit).await? else { return Err(beside()) };
+        let bytes = answer.digest.map(|bytes| bytes[..].try_into()).transpose();
+        Ok(bytes.map_err(|_| convert::malformed("a digest"))?.map(StateDigest::from_bytes))
+    }
+
+    async fn fetch_snapshot(
+        &self,
+        at_least: u64,
+        incoming: Incoming,
+        limit: Duration,
+    ) -> Result<PeerSnapshot, NoAnswer> {
+        let mut client = self.client()?;
+        let request = self.request(proto::FetchSnapshotRequest { at_least });
+        let fetching = async move {
+            let mut parts = client.fetch_snapshot(request).await?.into_inner();
+            let (_, meta) = snapshot_stream::read_begin(&mut parts).await?;
+            let snapshot = snapshot_stream::receive(parts, incoming).await?;
+            Ok(Response::new(PeerSnapshot { meta, snapshot }))
+        };
+        answered(limit, fetching).await
     }
 
     async fn testify(&self, limit: Duration) -> Result<AckReport, NoAnswer> {
@@ -393,32 +409,6 @@ fn read(answers: Streaming<proto::AppendResponse>) -> Appended {
         Some((answer.map_err(RpcError::from), rest))
     });
     answers.boxed()
-}
-
-fn part(part: proto::snapshot_part::Part) -> proto::SnapshotPart {
-    proto::SnapshotPart { part: Some(part) }
-}
-
-/// The bytes of a snapshot. A failure to read ends the stream early; the receiver notices,
-/// because a snapshot says where it ends.
-fn chunks(data: SnapshotData) -> impl Stream<Item = proto::SnapshotPart> + Send + 'static {
-    stream::unfold(data.reader(), |mut reader| async move {
-        let read = tokio::task::spawn_blocking(move || {
-            let mut chunk = Vec::with_capacity(SNAPSHOT_CHUNK);
-            let taken = reader.by_ref().take(SNAPSHOT_CHUNK as u64).read_to_end(&mut chunk);
-            (taken.map(|_| chunk), reader)
-        });
-        match read.await.ok()? {
-            (Ok(chunk), _) if chunk.is_empty() => None,
-            (Ok(chunk), reader) => {
-                Some((part(proto::snapshot_part::Part::Data(chunk.into())), reader))
-            }
-            (Err(error), _) => {
-                tracing::error!(%error, "a snapshot cannot be read");
-                None
-            }
-        }
-    })
 }
 
 fn millis(duration: Duration) -> u32 {

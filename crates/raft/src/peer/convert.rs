@@ -242,6 +242,7 @@ pub(super) fn propose_response(
             Result::Applied(proto::Applied { outcome: outcome.encode_to_vec().into(), index })
         }
         Err(ProposeError::NoLeader { leader }) => Result::NoLeader(no_leader(leader)),
+        Err(ProposeError::Diverged) => Result::NoLeader(no_leader(None)),
         Err(ProposeError::Timeout) => Result::Failure(proto::Failure::Timeout.into()),
         Err(ProposeError::Stopped) => Result::Failure(proto::Failure::Stopped.into()),
         Err(ProposeError::DiskFull) => Result::Failure(proto::Failure::DiskFull.into()),

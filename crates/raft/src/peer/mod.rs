@@ -12,6 +12,7 @@ mod listener;
 mod questions;
 mod seeds;
 mod service;
+mod snapshot_stream;
 mod tls;
 
 pub use crate::realm::{Realm, member_name};

@@ -1,8 +1,8 @@
 //! The way in: what a peer asks, answered by the [`Inbox`].
 
-use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, future};
 use keystead_types::NodeId;
@@ -10,14 +10,11 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::proto::answer::Told;
 use super::proto::question::Asked;
-use super::{TO, convert, proto};
+use super::{TO, convert, proto, snapshot_stream};
 use crate::inbox::Inbox;
-use crate::machine::check_bytes;
 use crate::requests::{Change, Condition, NextRoot, Standing};
 use crate::seams::{NoAnswer, PeerSnapshot};
-use crate::snapshot_data::SnapshotData;
-use crate::types::{LogId, SnapshotMeta, StoredMembership, Vote};
-use crate::wire::Wire;
+use crate::types::Vote;
 
 /// The node at the other end of a connection, by its certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,10 +90,21 @@ impl PeerService {
             }
             Asked::Understands(proto::UnderstandsRequest {}) => {
                 self.member(caller)?;
-                let Condition { understands: version, is_short_of_space, authority } =
+                let Condition { understands: version, is_short_of_space, has_diverged, authority } =
                     self.inbox.condition();
-                let said = proto::UnderstandsResponse { version, is_short_of_space, authority };
+                let said = proto::UnderstandsResponse {
+                    version,
+                    is_short_of_space,
+                    authority,
+                    has_diverged,
+                };
                 Ok(Told::Understands(said))
+            }
+            Asked::Digest(proto::DigestRequest { index }) => {
+                self.member(caller)?;
+                let digest = self.inbox.digest(index).await;
+                let digest = digest.map(|digest| Bytes::copy_from_slice(&digest.to_bytes()));
+                Ok(Told::Digest(proto::DigestResponse { digest }))
             }
             Asked::Testify(proto::TestifyRequest {}) => {
                 let known = self.inbox.testify(caller).await.map_err(stopped)?;
@@ -151,6 +159,7 @@ fn stopped(error: NoAnswer) -> Status {
 #[tonic::async_trait]
 impl proto::peer_server::Peer for PeerService {
     type AppendStream = BoxStream<'static, Result<proto::AppendResponse, Status>>;
+    type FetchSnapshotStream = BoxStream<'static, Result<proto::SnapshotPart, Status>>;
     type AskStream = BoxStream<'static, Result<proto::Answer, Status>>;
 
     async fn append(
@@ -221,11 +230,25 @@ impl proto::peer_server::Peer for PeerService {
     ) -> Result<Response<proto::SnapshotResponse>, Status> {
         let caller = self.caller(&request)?;
         let mut parts = request.into_inner();
-        let (vote, meta) = read_begin(parts.message().await?)?;
+        let (vote, meta) = snapshot_stream::read_begin(&mut parts).await?;
+        let vote = convert::vote(vote).map_err(invalid)?;
         own_vote(caller, &vote)?;
-        let snapshot = PeerSnapshot { meta, snapshot: self.receive(parts).await? };
+        let incoming = self.inbox.snapshots().incoming();
+        let incoming = incoming.map_err(|error| Status::internal(error.to_string()))?;
+        let snapshot = snapshot_stream::receive(parts, incoming).await?;
+        let snapshot = PeerSnapshot { meta, snapshot };
         let answer = self.inbox.snapshot(vote, snapshot).await.map_err(stopped)?;
         Ok(Response::new(proto::SnapshotResponse { vote: convert::to_bytes(&answer.vote) }))
+    }
+
+    async fn fetch_snapshot(
+        &self,
+        request: Request<proto::FetchSnapshotRequest>,
+    ) -> Result<Response<Self::FetchSnapshotStream>, Status> {
+        self.member(self.caller(&request)?)?;
+        let snapshot = self.inbox.fetch_snapshot(request.get_ref().at_least).await;
+        let parts = snapshot_stream::parts(Bytes::new(), snapshot.map_err(stopped)?);
+        Ok(Response::new(parts.map(Ok).boxed()))
     }
 
     async fn ask(
@@ -259,45 +282,6 @@ impl proto::peer_server::Peer for PeerService {
         let answer = self.inbox.change(change, is_member).await;
         Ok(Response::new(convert::change_response(answer)))
     }
-}
-
-impl PeerService {
-    async fn receive(
-        &self,
-        mut parts: Streaming<proto::SnapshotPart>,
-    ) -> Result<SnapshotData, Status> {
-        use std::io::Write;
-        let failed = |error: std::io::Error| Status::internal(error.to_string());
-        let snapshots = Arc::clone(self.inbox.snapshots());
-        let mut incoming = snapshots.incoming().map_err(failed)?;
-        while let Some(part) = parts.message().await? {
-            let Some(proto::snapshot_part::Part::Data(data)) = part.part else {
-                return Err(invalid(convert::malformed("a snapshot begins twice")));
-            };
-            let written =
-                tokio::task::spawn_blocking(move || incoming.write_all(&data).map(|()| incoming));
-            let written = written.await.map_err(|error| Status::internal(error.to_string()))?;
-            incoming = written.map_err(failed)?;
-        }
-        let data = incoming.into_data().map_err(failed)?;
-        // Raft ends a node that cannot install one, and it is the leader's disk that is damaged.
-        let checking = tokio::task::spawn_blocking(move || check_bytes(&data).map(|()| data));
-        let checked = checking.await.map_err(|error| Status::internal(error.to_string()))?;
-        checked.map_err(|error| Status::data_loss(error.to_string()))
-    }
-}
-
-fn read_begin(part: Option<proto::SnapshotPart>) -> Result<(Vote, SnapshotMeta), Status> {
-    let Some(proto::snapshot_part::Part::Begin(begin)) = part.and_then(|part| part.part) else {
-        return Err(invalid(convert::malformed("a snapshot does not begin")));
-    };
-    let read = || {
-        let last = begin.last.map(|bytes| LogId::decode(bytes, "log id of a peer")).transpose()?;
-        let membership = StoredMembership::decode(begin.membership, "membership of a peer")?;
-        let meta = SnapshotMeta { last_log_id: last, last_membership: membership };
-        Ok((convert::vote(begin.vote)?, meta))
-    };
-    read().map_err(invalid)
 }
 
 fn limit(millis: u32) -> Duration {

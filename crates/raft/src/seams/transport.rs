@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use futures::stream::BoxStream;
 use keystead_crypto::seal::SealedRoot;
-use keystead_state::Outcome;
+use keystead_state::{Outcome, StateDigest};
 use keystead_types::{NodeId, UnixMillis};
 
 use crate::requests::{
     AckReport, Change, ChangeError, Condition, NextRoot, NotLeading, ProposeError, Standing,
 };
-use crate::snapshot_data::SnapshotData;
+use crate::snapshot_data::{Incoming, SnapshotData};
 use crate::types::{Snapshot, TypeConfig};
 
 /// The messages, so that a transport outside of this crate can name them.
@@ -120,6 +120,18 @@ pub trait Peer: Send + Sync + 'static {
 
     /// Asks a member which cluster version its software understands, and whether it can lead.
     async fn condition(&self, limit: Duration) -> Result<Condition, NoAnswer>;
+
+    /// Asks a member for the digest that its state had at a log index.
+    async fn digest(&self, index: u64, limit: Duration) -> Result<Option<StateDigest>, NoAnswer>;
+
+    /// Asks a member for a snapshot of its present state that includes a log index, and receives it into
+    /// `incoming`.
+    async fn fetch_snapshot(
+        &self,
+        at_least: u64,
+        incoming: Incoming,
+        limit: Duration,
+    ) -> Result<PeerSnapshot, NoAnswer>;
 
     /// Asks a member what it knows of what this node acknowledged.
     async fn testify(&self, limit: Duration) -> Result<AckReport, NoAnswer>;
@@ -239,6 +251,19 @@ impl Peer for Nobody {
     }
 
     async fn condition(&self, _limit: Duration) -> Result<Condition, NoAnswer> {
+        Err(NoAnswer(self.why()))
+    }
+
+    async fn digest(&self, _index: u64, _limit: Duration) -> Result<Option<StateDigest>, NoAnswer> {
+        Err(NoAnswer(self.why()))
+    }
+
+    async fn fetch_snapshot(
+        &self,
+        _at_least: u64,
+        _incoming: Incoming,
+        _limit: Duration,
+    ) -> Result<PeerSnapshot, NoAnswer> {
         Err(NoAnswer(self.why()))
     }
 

@@ -11,6 +11,7 @@ mod fail_over;
 mod listener;
 mod refusal;
 mod regions;
+mod repair;
 mod root_of_trust;
 mod service;
 mod services;

@@ -257,7 +257,11 @@ impl RootOfTrust for AdminService {
         request: Request<proto::CreateBackupRequest>,
     ) -> Result<Response<Self::CreateBackupStream>, Status> {
         self.note(&request, "CreateBackup")?;
-        let (region, view) = self.newest(&request.get_ref().region).await?;
+        let proto::CreateBackupRequest { region, local } = request.get_ref();
+        let (region, view) = match local {
+            true => self.region(region).map(|region| (Arc::clone(region), region.view()))?,
+            false => self.newest(region).await?,
+        };
         let parts = backup::stream(region, view).map(|part| match part {
             Ok(data) => Ok(proto::BackupPart { data }),
             Err(error) => Err(Status::internal(format!("the backup is not complete: {error}"))),

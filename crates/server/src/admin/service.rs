@@ -22,7 +22,7 @@ use keystead_types::{AccountId, NodeId, RequestId, UnixMillis};
 use tonic::transport::server::UdsConnectInfo;
 use tonic::{Request, Response, Status};
 
-use super::{fail_over, regions, services};
+use super::{fail_over, regions, repair, services};
 use crate::admin::refusal::refused;
 use crate::explain::{Explainer, NoAnswer};
 use crate::readiness::Readiness;
@@ -217,7 +217,10 @@ impl Admin for AdminService {
         self.note(&request, "Members")?;
         let region = self.region(&request.get_ref().region)?;
         let status = region.node().status();
+        let digests = status.comparison.map(|last| last.digests).unwrap_or_default();
+        let digest = |id| digests.iter().find(|(member, _)| *member == id);
         let members = status.members.into_iter().map(|known| proto::Member {
+            state_digest: digest(known.id).map(|(_, digest)| digest.to_string()),
             leader: status.leader == Some(known.id),
             self_: status.node_id == known.id,
             name: known.member.name,
@@ -249,6 +252,19 @@ impl Admin for AdminService {
         let peers = view.region_peers().map(|peer| peer.region.to_string()).collect();
         let (done, waiting_for) = (progress.is_last && progress.behind.is_empty(), progress.behind);
         Ok(Response::new(proto::RotateAuthorityResponse { done, waiting_for, peers }))
+    }
+
+    type RepairStream = repair::Answer;
+
+    async fn repair(
+        &self,
+        request: Request<proto::RepairRequest>,
+    ) -> Result<Response<Self::RepairStream>, Status> {
+        self.note(&request, "Repair")?;
+        let proto::RepairRequest { region, source } = request.get_ref();
+        let region = self.region(region)?;
+        let source = (!source.is_empty()).then(|| member(region, source)).transpose()?;
+        Ok(Response::new(repair::start(Arc::clone(region), source)))
     }
 
     async fn promote(
@@ -634,6 +650,9 @@ fn region_status(region: &RegionServer) -> proto::RegionStatus {
         clock_ms: view.clock().0,
         disk_full: status.disk_full,
         failure: status.failure,
+        comparison: status.comparison.as_ref().map(|last| last.verdict().as_str().to_owned()),
+        compared: status.comparison.map(|last| last.index),
+        diverged: status.diverged_at,
     }
 }
 

@@ -22,7 +22,7 @@ use keystead_access::request::{Secured, WireRequest};
 use keystead_api::{Error, ErrorCode};
 use keystead_kms::handle::Reply;
 use keystead_kms::registry::Registry;
-use keystead_net::listener::{Answering, Service};
+use keystead_net::listener::{Answering, CloseConnection, Service};
 use keystead_net::proxies::{Proxies, ProxyOptions};
 use keystead_region::audit::AuditTrail;
 use keystead_region::region::RegionServer;
@@ -151,7 +151,12 @@ impl Service for Front {
                 let answering = async move {
                     let _place = place;
                     let answering = self.answer_now(request, peer, (connection.clone(), tls));
-                    self.turns.answer(&connection, answering).await
+                    let mut response = self.turns.answer(&connection, answering).await;
+                    // A balancer sends new connections elsewhere, but does not move this one.
+                    if self.regions.iter().any(|region| region.node().has_diverged()) {
+                        response.extensions_mut().insert(CloseConnection);
+                    }
+                    response
                 };
                 ToItsEnd::new(answering, &left).await
             };

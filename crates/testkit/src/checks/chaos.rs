@@ -71,7 +71,8 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         }
         Err(error) => (Err(error), Reckoning::default()),
     };
-    let end = End { seen, report, back, reckoning, panics: cluster.panics()? };
+    let (panics, alarms) = (cluster.panics()?, cluster.divergence_alarms()?);
+    let end = End { seen, report, back, reckoning, panics, alarms };
     drop(cluster);
     history::write(&folder.path().join("history.jsonl"), &end.history())?;
     let outcome = end.judge(options);
@@ -114,6 +115,8 @@ struct End {
     back: Result<Duration>,
     reckoning: Reckoning,
     panics: Vec<String>,
+    /// What nodes logged about differing states.
+    alarms: Vec<String>,
 }
 
 impl End {
@@ -158,6 +161,7 @@ impl End {
         let checkers = verdicts.iter().map(|(by, verdict)| (*by, verdict.violations.clone()));
         let others = [
             ("reckoning", self.reckoning.violations.clone()),
+            ("comparison of states", self.alarms.clone()),
             ("unexpected reply", unexpected.collect()),
         ];
         checkers.chain(others).filter(|(_, what)| !what.is_empty()).collect()

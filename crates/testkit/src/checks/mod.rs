@@ -21,6 +21,7 @@ pub mod slow_keys;
 pub mod slow_member;
 pub mod soak;
 pub mod syscalls;
+pub mod tamper;
 pub mod timing;
 pub mod tls;
 pub mod wycheproof;

@@ -13,7 +13,7 @@ use super::Outcome;
 use crate::sim::{self, Report};
 
 /// What a run of many seeds must have seen. Else it has shown nothing.
-const REQUIRED: [&str; 17] = [
+const REQUIRED: [&str; 18] = [
     "clocks attacked",
     "commands acknowledged",
     "crashes",
@@ -30,6 +30,7 @@ const REQUIRED: [&str; 17] = [
     "power failures",
     "reads",
     "snapshots sent",
+    "states compared",
     "storms",
 ];
 
@@ -75,7 +76,7 @@ pub fn run(options: &Options) -> Result<Outcome> {
         }
     }
     for what in REQUIRED.into_iter().filter(|_| options.seeds >= MANY) {
-        outcome.require(counts.contains_key(what), || format!("nothing shown: no {what}"));
+        outcome.require(counts.get(what) > Some(&0), || format!("nothing shown: no {what}"));
     }
     let told: Vec<String> = counts.iter().map(|(what, count)| format!("{count} {what}")).collect();
     let (seeds, took) = (options.seeds, began.elapsed().as_secs());

@@ -262,6 +262,15 @@ impl Cluster {
         Ok(panics.collect::<Result<Vec<_>>>()?.concat())
     }
 
+    /// The lines of the nodes' logs that report differing states.
+    ///
+    /// # Errors
+    /// A log cannot be read.
+    pub fn divergence_alarms(&self) -> Result<Vec<String>> {
+        let lines = self.nodes.iter().map(|node| node.process.lines_with(" differs from "));
+        Ok(lines.collect::<Result<Vec<_>>>()?.concat())
+    }
+
     async fn agreement(&self) -> Option<Standing> {
         let (mut leaders, mut views) = (Vec::new(), Vec::new());
         for (number, node) in self.nodes.iter().enumerate() {

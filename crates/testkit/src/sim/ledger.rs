@@ -28,6 +28,8 @@ pub(super) struct Ledger {
     created: BTreeMap<u64, u64>,
     digests: BTreeMap<u64, Digest>,
     snapshots: BTreeMap<u64, [u8; 32]>,
+    // The indexes at which a host compared its state with that of another.
+    compared: BTreeSet<(HostId, u64)>,
     terms: BTreeSet<u64>,
     followed: BTreeMap<HostId, (Life, Vote)>,
     sights: BTreeMap<HostId, Sight>,
@@ -76,6 +78,11 @@ impl Ledger {
     /// How many terms had a leader.
     pub(super) fn terms(&self) -> usize {
         self.terms.len()
+    }
+
+    /// How often members compared their states.
+    pub(super) fn comparisons(&self) -> usize {
+        self.compared.len()
     }
 
     /// How many commands were acknowledged.
@@ -133,6 +140,14 @@ impl Ledger {
         now: UnixMillis,
     ) {
         self.check_leader(host, life, status);
+        if let Some(comparison) = &status.comparison {
+            if comparison.digests.len() > 1 {
+                self.compared.insert((host, comparison.index));
+            }
+            if comparison.differing().next().is_some() {
+                self.violation(format!("host {host} finds that states differ: {comparison:?}"));
+            }
+        }
         if let Some((index, digest)) = status.snapshot
             && *self.snapshots.entry(index).or_insert(digest) != digest
         {

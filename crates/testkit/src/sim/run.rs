@@ -201,6 +201,7 @@ fn report(world: &World) -> Report {
     let ledger = world.ledger();
     counts.insert("terms with a leader", ledger.terms() as u64);
     counts.insert("commands acknowledged", ledger.acknowledged() as u64);
+    counts.insert("states compared", ledger.comparisons() as u64);
     counts.insert("snapshots sent", world.network.snapshots());
     let violations = ledger.violations().to_vec();
     Report { seed: world.seed, counts, violations, trace, digest }

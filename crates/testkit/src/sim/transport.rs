@@ -15,10 +15,10 @@ use keystead_raft::seams::{
     TransferResponse, Transport, Vote, VoteRequest, VoteResponse,
 };
 use keystead_raft::{
-    AckReport, Change, ChangeError, Condition, Inbox, NextRoot, NotLeading, ProposeError,
+    AckReport, Change, ChangeError, Condition, Inbox, Incoming, NextRoot, NotLeading, ProposeError,
     SnapshotData, Standing,
 };
-use keystead_state::Outcome;
+use keystead_state::{Outcome, StateDigest};
 use keystead_types::NodeId;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -209,6 +209,22 @@ impl Peer for SimPeer {
 
     async fn condition(&self, limit: Duration) -> Result<Condition, NoAnswer> {
         self.way.ask(limit, move |inbox| async move { Ok(inbox.condition()) }).await
+    }
+
+    async fn digest(&self, index: u64, limit: Duration) -> Result<Option<StateDigest>, NoAnswer> {
+        self.way.ask(limit, move |inbox| async move { Ok(inbox.digest(index).await) }).await
+    }
+
+    async fn fetch_snapshot(
+        &self,
+        at_least: u64,
+        mut incoming: Incoming,
+        limit: Duration,
+    ) -> Result<PeerSnapshot, NoAnswer> {
+        let ask = move |inbox: Inbox| async move { inbox.fetch_snapshot(at_least).await };
+        let sent = self.way.ask(limit, ask).await?;
+        std::io::copy(&mut sent.snapshot.reader(), &mut incoming)?;
+        Ok(PeerSnapshot { snapshot: incoming.into_data()?, ..sent })
     }
 
     async fn testify(&self, limit: Duration) -> Result<AckReport, NoAnswer> {

@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::{check_bytes, summary};
 use crate::failpoint::{self, crash_point};
-use crate::snapshot_data::SnapshotData;
+use crate::snapshot_data::{Incoming, SnapshotData};
 use crate::types::{LogId, Snapshot, SnapshotMeta};
 
 const SUFFIX: &str = "snapshot";
@@ -234,35 +234,6 @@ fn file_name(last: Option<LogId>) -> String {
 
 /// Tells the files of incoming snapshots apart.
 static INCOMING: AtomicU64 = AtomicU64::new(0);
-
-/// A snapshot that is being received.
-pub(crate) enum Incoming {
-    File(File),
-    Memory(Vec<u8>),
-}
-
-impl Incoming {
-    /// The snapshot, once all of it is here; it is checked when it is installed.
-    pub(crate) fn into_data(self) -> io::Result<SnapshotData> {
-        match self {
-            Self::File(file) => SnapshotData::from_file(file),
-            Self::Memory(bytes) => Ok(SnapshotData::from_bytes(bytes)),
-        }
-    }
-}
-
-impl Write for Incoming {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        match self {
-            Self::File(file) => file.write(bytes),
-            Self::Memory(buffer) => buffer.write(bytes),
-        }
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
 
 /// A snapshot being written.
 pub(super) struct Draft<'a> {

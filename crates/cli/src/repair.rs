@@ -1,0 +1,44 @@
+//! `keystead cluster repair`: brings back a member whose state has diverged.
+
+use anyhow::{Context, Result, bail};
+use clap::Args;
+use keystead_server::admin::{AdminClient, proto};
+
+use crate::output::{line, printed};
+use crate::secret::confirmed;
+use crate::status::NodeArguments;
+
+/// Arguments of `keystead cluster repair`.
+#[derive(Args)]
+pub struct RepairArguments {
+    #[command(flatten)]
+    node: NodeArguments,
+    /// Take the state of this member, given by name or node id, whatever the majority has.
+    #[arg(long, value_name = "NODE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    from: Option<String>,
+    /// With --from: do not ask for confirmation.
+    #[arg(long)]
+    yes: bool,
+}
+
+/// Runs `keystead cluster repair`.
+pub async fn run(RepairArguments { node, from, yes }: RepairArguments) -> Result<()> {
+    let mut client = node.connect().await?;
+    if let Some(source) = from.as_deref().filter(|_| !yes)
+        && !confirmed(&format!("Replace the state of this node by that of {}?", printed(source)))?
+    {
+        bail!("nothing was changed");
+    }
+    let request = proto::RepairRequest { region: String::new(), source: from.unwrap_or_default() };
+    let mut answers = AdminClient::told(client.api().repair(request).await)?;
+    let done = AdminClient::next(&mut answers).await?.context("the node did not answer")?;
+    let (source, index) = (printed(&done.source), done.index);
+    line(&format!("This node has the state of {source} since log index {index}."))?;
+    if let Some(backup) = &done.backup {
+        line(&format!("Its former state is in {backup}. Delete that when everything works."))?;
+    }
+    if !done.serves {
+        line("That state differs from the majority's, so the node serves no requests.")?;
+    }
+    Ok(())
+}

@@ -1,0 +1,121 @@
+//! Members compare the digests of their states.
+//!
+//! Each member asks all others for their digest at the index that it has applied, and judges only itself.
+//! No leader and no log entry is needed, and members of releases without digests just do not answer.
+//!
+//! A member that differs from the majority serves no request and gives up leadership. It still stores the
+//! log and votes, because its log is sound: the cluster survives the loss of another member meanwhile.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future;
+use keystead_state::StateDigest;
+use keystead_types::NodeId;
+use tokio::time::{sleep, timeout};
+
+use crate::divergence::{Comparison, Verdict};
+use crate::node_core::Core;
+use crate::seams::Link;
+
+/// The time between two comparisons.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// How long a member waits to reach the index that it is asked about.
+const CATCH_UP: Duration = Duration::from_secs(1);
+/// How long a member may take to answer.
+const LIMIT: Duration = Duration::from_secs(2);
+
+impl Core {
+    /// The digest that this node had at a log index. `None` if it is far behind or far ahead, or has
+    /// started since.
+    pub(crate) async fn digest_at(&self, index: u64) -> Option<StateDigest> {
+        timeout(CATCH_UP, self.published.at_least(index)).await.ok()?;
+        self.published.digest_at(index)
+    }
+
+    /// Compares the states until the node stops.
+    pub(crate) async fn compare_states_forever(&self) {
+        if let Some(index) = self.divergence.diverged_at() {
+            log_divergence(index);
+        }
+        self.published.at_least(0).await;
+        loop {
+            let turn = self.divergence.turn.lock().await;
+            self.compare_states().await;
+            drop(turn);
+            sleep(INTERVAL).await;
+        }
+    }
+
+    /// Compares the states once, and acts on the result. The caller has the turn.
+    pub(crate) async fn compare_states(&self) -> Arc<Comparison> {
+        let comparison = Arc::new(self.collect_digests().await);
+        let verdict = comparison.verdict();
+        metrics::counter!("keystead_state_comparisons_total", "result" => verdict.as_str())
+            .increment(1);
+        let last = self.divergence.last.swap(Some(Arc::clone(&comparison)));
+        let is_news = last.is_none_or(|last| {
+            last.verdict() != verdict || !last.differing().eq(comparison.differing())
+        });
+        let (index, members) = (comparison.index, self.names(comparison.differing()));
+        match verdict {
+            Verdict::Diverged if !self.divergence.has_diverged() => self.stop_serving(index).await,
+            Verdict::NoMajority if is_news => tracing::error!(
+                index,
+                members,
+                "the state of this node differs from that of other members, and no majority agrees: \
+                 start all members, or choose a state with `keystead cluster repair --from`"
+            ),
+            Verdict::Agrees if is_news && !members.is_empty() => {
+                tracing::warn!(index, members, "the state of a member differs from the majority's");
+            }
+            _ => {}
+        }
+        comparison
+    }
+
+    async fn collect_digests(&self) -> Comparison {
+        let (view, membership) = (self.published.view(), self.membership());
+        let (index, own) = (view.applied(), view.digest());
+        drop(view);
+        let asked = membership.membership().nodes().map(|(id, member)| async move {
+            let id = NodeId(*id);
+            if id == self.node_id {
+                return Some((id, own));
+            }
+            let answer = self.peers.get(id, member, Link::Request).digest(index, LIMIT).await;
+            let answer = answer.inspect_err(|error| {
+                tracing::debug!(%error, %member, "a member did not send its digest");
+            });
+            Some((id, answer.ok()??))
+        });
+        let digests = future::join_all(asked).await.into_iter().flatten().collect();
+        Comparison::new(index, own, digests, membership.membership().get_joint_config())
+    }
+
+    async fn stop_serving(&self, index: u64) {
+        log_divergence(index);
+        if let Err(error) = self.divergence.mark(Some(index)).await {
+            self.health.fail("recording that the state has diverged", error);
+        }
+        self.hand_over_to_fit_member().await;
+    }
+
+    /// The names of members, separated by commas.
+    pub(crate) fn names(&self, ids: impl Iterator<Item = NodeId>) -> String {
+        let membership = self.membership();
+        let name = |id: NodeId| match membership.membership().get_node(&id.0) {
+            Some(member) if !member.name.is_empty() => member.name.clone(),
+            _ => id.to_string(),
+        };
+        ids.map(name).collect::<Vec<_>>().join(", ")
+    }
+}
+
+fn log_divergence(index: u64) {
+    tracing::error!(
+        index,
+        "the state of this node differs from the majority's: it serves no requests until you run \
+         `keystead cluster repair` on it"
+    );
+}

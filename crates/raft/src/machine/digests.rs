@@ -1,0 +1,61 @@
+//! The digests that the state had at recent log indexes.
+
+use std::collections::VecDeque;
+
+use keystead_state::StateDigest;
+
+/// A member can compare its state with that of a member that is this many entries ahead.
+const KEPT: usize = 32_768;
+
+/// One digest for each index up to the last.
+#[derive(Debug, Default)]
+pub(super) struct RecentDigests {
+    digests: VecDeque<StateDigest>,
+    /// The index after that of the last digest.
+    next: u64,
+}
+
+impl RecentDigests {
+    /// Adds a digest. If it does not follow the last one, the state was replaced, and the earlier
+    /// digests are dropped.
+    pub(super) fn push(&mut self, index: u64, digest: StateDigest) {
+        if index != self.next {
+            self.digests.clear();
+        }
+        if self.digests.len() == KEPT {
+            self.digests.pop_front();
+        }
+        self.digests.push_back(digest);
+        self.next = index + 1;
+    }
+
+    pub(super) fn at(&self, index: u64) -> Option<StateDigest> {
+        let from_end = usize::try_from(self.next.checked_sub(index)?).ok()?;
+        self.digests.get(self.digests.len().checked_sub(from_end)?).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn digest(number: u64) -> StateDigest {
+        StateDigest::from_bytes(u128::from(number).to_be_bytes())
+    }
+
+    #[test]
+    fn keeps_the_last_digests_by_index() {
+        let (mut recent, last) = (RecentDigests::default(), KEPT as u64 + 10);
+        (5..=last).for_each(|index| recent.push(index, digest(index)));
+        let found = [10, 11, last, last + 1, last + 2].map(|index| recent.at(index));
+        assert_eq!(found, [None, Some(digest(11)), Some(digest(last)), None, None]);
+    }
+
+    #[test]
+    fn forgets_the_digests_of_a_state_that_was_replaced() {
+        let mut recent = RecentDigests::default();
+        (0..=7).for_each(|index| recent.push(index, digest(index)));
+        recent.push(7, digest(70));
+        assert_eq!([recent.at(6), recent.at(7)], [None, Some(digest(70))]);
+    }
+}

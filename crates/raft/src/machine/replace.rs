@@ -1,0 +1,79 @@
+//! Replaces the state of a running node by that of another member, at the same log index.
+//!
+//! ```text
+//! their snapshot at index s ─► our log from s to our applied index ─► our snapshot ─► our rows
+//! ```
+//!
+//! The log, the vote and the applied index stay as they are, so consensus notices nothing.
+
+use std::io;
+use std::sync::Arc;
+
+use keystead_state::View;
+use openraft::EntryPayload;
+use tokio::sync::RwLock;
+
+use super::install::Installation;
+use super::{Published, SnapshotStore, apply_command, rows, snapshot, write_snapshot};
+use crate::blocking::run_blocking;
+use crate::codec::Codec;
+use crate::health::Health;
+use crate::log;
+use crate::seams::{PeerSnapshot, Store};
+
+/// The parts of a machine that hold its state.
+#[derive(Clone)]
+pub(crate) struct Replacer {
+    pub(super) store: Arc<dyn Store>,
+    pub(super) codec: Codec,
+    pub(super) health: Health,
+    pub(super) snapshots: Arc<SnapshotStore>,
+    pub(super) published: Arc<Published>,
+    pub(super) in_use: Arc<RwLock<()>>,
+}
+
+impl Replacer {
+    /// Takes the state from a snapshot whose last entry this node has applied. Returns the log index at
+    /// which the state was replaced.
+    ///
+    /// # Errors
+    /// A damaged snapshot, a gap in the log or too little space for a snapshot changes nothing. A later
+    /// failure of the disk stops the node.
+    pub(crate) async fn replace(&self, source: PeerSnapshot) -> io::Result<u64> {
+        let (blocks, codec) = (self.store.blocks(), self.codec.clone());
+        let read = move || snapshot::read(&source.snapshot, &source.meta, &codec);
+        let view = run_blocking(blocks, read).await?;
+        let exclusive = Arc::clone(&self.in_use).write_owned().await;
+        let replacer = self.clone();
+        run_blocking(blocks, move || {
+            let _exclusive = exclusive;
+            replacer.store_view(view)
+        })
+        .await
+    }
+
+    fn store_view(self, mut view: View) -> io::Result<u64> {
+        let Self { store, codec, health, snapshots, published, .. } = self;
+        health.check()?;
+        let position = rows::position(&*store)?;
+        let applied = position.applied.map_or(0, |log_id| log_id.index);
+        log::for_each(&*store, view.applied() + 1..=applied, |entry| {
+            match &entry.payload {
+                EntryPayload::Normal(proposal) => {
+                    apply_command(&mut view, &codec, entry.log_id.index, proposal)?;
+                }
+                _ => view = view.at_index(entry.log_id.index),
+            }
+            Ok(())
+        })?;
+        if view.applied() != applied {
+            return Err(io::Error::other("this node's log no longer reaches back to the snapshot"));
+        }
+        let meta = position.meta();
+        write_snapshot(&snapshots, meta.clone(), &view, &codec)?;
+        let installation = Installation { store, codec, health: health.clone(), snapshots, meta };
+        health.run("replacing the state", || installation.replace(&view))?;
+        published.replace(view, position.applied);
+        Ok(applied)
+    }
+}

@@ -1,0 +1,99 @@
+//! A snapshot as a stream of messages: first what it covers, then its bytes.
+
+use std::io::{self, Read, Write};
+
+use bytes::Bytes;
+use futures::{Stream, StreamExt, future, stream};
+use tonic::{Status, Streaming};
+
+use super::{convert, proto};
+use crate::machine::check_bytes;
+use crate::seams::PeerSnapshot;
+use crate::snapshot_data::{Incoming, SnapshotData};
+use crate::types::{LogId, SnapshotMeta, StoredMembership};
+use crate::wire::Wire;
+
+/// Bytes of a snapshot in one message.
+const SNAPSHOT_CHUNK: usize = 256 << 10;
+
+/// The messages of a snapshot. `vote` is the encoded vote of the leader that sends it.
+pub(super) fn parts(
+    vote: Bytes,
+    snapshot: PeerSnapshot,
+) -> impl Stream<Item = proto::SnapshotPart> + Send + 'static {
+    let begin = proto::SnapshotBegin {
+        vote,
+        last: snapshot.meta.last_log_id.as_ref().map(convert::to_bytes),
+        membership: convert::to_bytes(&snapshot.meta.last_membership),
+    };
+    stream::once(future::ready(part(proto::snapshot_part::Part::Begin(begin))))
+        .chain(chunks(snapshot.snapshot))
+}
+
+fn part(part: proto::snapshot_part::Part) -> proto::SnapshotPart {
+    proto::SnapshotPart { part: Some(part) }
+}
+
+/// The bytes of a snapshot. A failure to read ends the stream early; the receiver notices,
+/// because a snapshot says where it ends.
+fn chunks(data: SnapshotData) -> impl Stream<Item = proto::SnapshotPart> + Send + 'static {
+    stream::unfold(data.reader(), |mut reader| async move {
+        let read = tokio::task::spawn_blocking(move || {
+            let mut chunk = Vec::with_capacity(SNAPSHOT_CHUNK);
+            let taken = reader.by_ref().take(SNAPSHOT_CHUNK as u64).read_to_end(&mut chunk);
+            (taken.map(|_| chunk), reader)
+        });
+        match read.await.ok()? {
+            (Ok(chunk), _) if chunk.is_empty() => None,
+            (Ok(chunk), reader) => {
+                Some((part(proto::snapshot_part::Part::Data(chunk.into())), reader))
+            }
+            (Err(error), _) => {
+                tracing::error!(%error, "a snapshot cannot be read");
+                None
+            }
+        }
+    })
+}
+
+/// Reads the first message: the encoded vote, and what the snapshot covers.
+pub(super) async fn read_begin(
+    parts: &mut Streaming<proto::SnapshotPart>,
+) -> Result<(Bytes, SnapshotMeta), Status> {
+    let first = parts.message().await?.and_then(|part| part.part);
+    let Some(proto::snapshot_part::Part::Begin(begin)) = first else {
+        return Err(invalid(convert::malformed("a snapshot does not begin")));
+    };
+    let read = || {
+        let last = begin.last.map(|bytes| LogId::decode(bytes, "log id of a peer")).transpose()?;
+        let membership = StoredMembership::decode(begin.membership, "membership of a peer")?;
+        Ok((begin.vote, SnapshotMeta { last_log_id: last, last_membership: membership }))
+    };
+    read().map_err(invalid)
+}
+
+/// Reads the other messages, and checks the bytes.
+pub(super) async fn receive(
+    mut parts: Streaming<proto::SnapshotPart>,
+    mut incoming: Incoming,
+) -> Result<SnapshotData, Status> {
+    let failed = |error: io::Error| Status::internal(error.to_string());
+    while let Some(part) = parts.message().await? {
+        let Some(proto::snapshot_part::Part::Data(data)) = part.part else {
+            return Err(invalid(convert::malformed("a snapshot begins twice")));
+        };
+        let written =
+            tokio::task::spawn_blocking(move || incoming.write_all(&data).map(|()| incoming));
+        let written = written.await.map_err(|error| Status::internal(error.to_string()))?;
+        incoming = written.map_err(failed)?;
+    }
+    let data = incoming.into_data().map_err(failed)?;
+    // Raft ends a node that cannot install one, and it is the leader's disk that is damaged.
+    let checking = tokio::task::spawn_blocking(move || check_bytes(&data).map(|()| data));
+    let checked = checking.await.map_err(|error| Status::internal(error.to_string()))?;
+    checked.map_err(|error| Status::data_loss(error.to_string()))
+}
+
+fn invalid(error: io::Error) -> Status {
+    Status::invalid_argument(error.to_string())
+}

@@ -1,0 +1,173 @@
+//! Repairs a member whose state has diverged: it takes the state of another member.
+//!
+//! It takes a snapshot, and does not apply the log again from the start. The log may be what the members
+//! applied differently, and this program would then only repeat its own result.
+
+use std::io;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use keystead_types::NodeId;
+use tokio::time::{sleep, timeout};
+
+use crate::divergence::Verdict;
+use crate::node::Node;
+use crate::node_core::Core;
+use crate::seams::{Link, NoAnswer, PeerSnapshot};
+
+/// How long a member may take to write and send a snapshot.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
+/// How long a member may take to apply the entries that the other one has applied.
+const CATCH_UP: Duration = Duration::from_secs(30);
+const POLL: Duration = Duration::from_millis(100);
+
+/// Why a node was not repaired.
+#[derive(Debug, thiserror::Error)]
+pub enum RepairError {
+    /// The state is that of the majority.
+    #[error("this node has the state of the majority; there is nothing to repair")]
+    NotDiverged,
+    /// No state is that of a majority.
+    #[error(
+        "no majority of the voters is known to have the same state. Start or upgrade the missing \
+         members, or name the member whose state is right with --from"
+    )]
+    NoMajority,
+    /// The source is this node, or no member.
+    #[error("the state must come from another member of the cluster")]
+    NoSource,
+    /// The disk has no room for a snapshot.
+    #[error("the disk of this node is full")]
+    DiskFull,
+    /// The source sent no snapshot.
+    #[error(
+        "{member} did not send its state; it must run and have version 0.3.0 or later: {cause}"
+    )]
+    NoSnapshot {
+        /// The name of the source.
+        member: String,
+        /// What went wrong.
+        cause: NoAnswer,
+    },
+    /// This node does not get the log.
+    #[error("this node lags behind the other member; try again when it has caught up")]
+    Lagging,
+    /// The state could not be replaced.
+    #[error("cannot replace the state: {0}")]
+    Storage(#[from] io::Error),
+}
+
+/// The state of another member, at a log index that this node has applied.
+#[derive(Debug)]
+pub struct FetchedState {
+    source: String,
+    snapshot: PeerSnapshot,
+}
+
+/// A finished repair.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Repaired {
+    /// The name of the member whose state the node has now.
+    pub source: String,
+    /// The log index at which the state was replaced.
+    pub index: u64,
+}
+
+impl Node {
+    /// Whether this node has found that its state differs from the majority's, and was not repaired since.
+    pub fn has_diverged(&self) -> bool {
+        self.core.divergence.has_diverged()
+    }
+
+    /// The first step of a repair: gets the state of `source`, or of a member of the majority.
+    ///
+    /// # Errors
+    /// See [`RepairError`].
+    pub fn fetch_state(
+        &self,
+        source: Option<NodeId>,
+    ) -> BoxFuture<'_, Result<FetchedState, RepairError>> {
+        Box::pin(self.core.fetch_state(source))
+    }
+
+    /// The second step: replaces the state of this node, which then serves again.
+    ///
+    /// # Errors
+    /// See [`RepairError`]. The state is then unchanged, unless the disk failed and the node stops.
+    pub fn replace_state(
+        &self,
+        state: FetchedState,
+    ) -> BoxFuture<'_, Result<Repaired, RepairError>> {
+        Box::pin(self.core.replace_state(state))
+    }
+}
+
+impl Core {
+    async fn member_of_majority(&self) -> Result<NodeId, RepairError> {
+        let _turn = self.divergence.turn.lock().await;
+        let comparison = self.compare_states().await;
+        if comparison.verdict() == Verdict::Agrees && !self.divergence.has_diverged() {
+            return Err(RepairError::NotDiverged);
+        }
+        let mut others = comparison.digests.iter().filter(|(id, _)| *id != self.node_id);
+        let source = others.find(|(_, digest)| Some(*digest) == comparison.majority);
+        source.map(|(id, _)| *id).ok_or(RepairError::NoMajority)
+    }
+
+    async fn fetch_state(&self, source: Option<NodeId>) -> Result<FetchedState, RepairError> {
+        if self.disk.is_full(self.clock.monotonic()) {
+            return Err(RepairError::DiskFull);
+        }
+        let id = match source {
+            Some(id) => id,
+            None => self.member_of_majority().await?,
+        };
+        let membership = self.membership();
+        let member = membership.membership().get_node(&id.0).filter(|_| id != self.node_id);
+        let peer = self.peers.get(id, member.ok_or(RepairError::NoSource)?, Link::Snapshot);
+        let source = self.names([id].into_iter());
+        let applied = self.published.applied().unwrap_or_default();
+        let fetched = peer.fetch_snapshot(applied, self.snapshots.incoming()?, SNAPSHOT_TIMEOUT);
+        let failed = |cause| RepairError::NoSnapshot { member: source.clone(), cause };
+        let snapshot = fetched.await.map_err(failed)?;
+        let covered = snapshot.meta.last_log_id.map_or(0, |log_id| log_id.index);
+        let reached = timeout(CATCH_UP, self.published.at_least(covered)).await;
+        reached.map(|_| FetchedState { source, snapshot }).map_err(|_| RepairError::Lagging)
+    }
+
+    async fn replace_state(&self, state: FetchedState) -> Result<Repaired, RepairError> {
+        let FetchedState { source, snapshot } = state;
+        let _turn = self.divergence.turn.lock().await;
+        let index = self.replacer.replace(snapshot).await?;
+        self.divergence.mark(None).await?;
+        tracing::info!(index, source, "replaced the state by that of another member");
+        // openraft purges the log only up to a snapshot that it has asked for.
+        let _ = self.raft.trigger().snapshot().await;
+        self.compare_states().await;
+        Ok(Repaired { source, index })
+    }
+
+    /// A snapshot of the present state that includes this log index, for a member that repairs itself.
+    pub(crate) async fn snapshot_for_repair(
+        &self,
+        at_least: u64,
+    ) -> Result<PeerSnapshot, NoAnswer> {
+        let reached = timeout(CATCH_UP, self.published.at_least(at_least)).await;
+        let applied = reached.map_err(|_| NoAnswer("it lags behind".to_owned()))?.applied();
+        loop {
+            let covers = |snapshot: &PeerSnapshot| {
+                snapshot.meta.last_log_id.is_some_and(|log_id| log_id.index >= applied)
+            };
+            if let Some(snapshot) = self.snapshots.current().filter(covers) {
+                return Ok(snapshot);
+            }
+            // A snapshot that cannot be written would stop this node.
+            if self.disk.is_full(self.clock.monotonic()) {
+                return Err(NoAnswer("its disk is full".to_owned()));
+            }
+            let triggered = self.raft.trigger().snapshot().await;
+            triggered.map_err(|error| NoAnswer(error.to_string()))?;
+            sleep(POLL).await;
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Changes a key policy on the disk of one stopped member, as a fault of `apply` would.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use keystead_crypto::keyring::Keyring;
+use keystead_crypto::seal;
+use keystead_raft::seams::Store;
+use keystead_raft::{Format, RocksStore, at_rest};
+use keystead_server::boot::DATABASE;
+use keystead_state::Command;
+use keystead_state::proto::{PutKeyPolicy, command, outcome};
+use keystead_types::KeyId;
+
+/// What to change, and where.
+#[derive(Debug, Args)]
+pub struct Options {
+    /// The member's data directory.
+    #[arg(long, value_name = "DIR")]
+    data: PathBuf,
+    /// Its seal file.
+    #[arg(long, value_name = "FILE")]
+    seal: PathBuf,
+    /// The id of the key.
+    #[arg(long)]
+    key: KeyId,
+    /// The text of the new policy.
+    #[arg(long)]
+    policy: String,
+}
+
+/// Changes the policy.
+///
+/// # Errors
+/// The directory cannot be opened, or the state rejects the policy.
+pub fn run(options: Options) -> Result<()> {
+    let store = RocksStore::open(&options.data.join(DATABASE))?;
+    let format = Format::read(&store)?.context("the directory belongs to no cluster")?;
+    let seals = [seal::file::open(&options.seal)?];
+    let root = seal::unseal(&seals, &format.sealed_roots, format.cluster_id)?;
+    let (key, policy) = (Some(options.key.into()), options.policy);
+    let put = command::Operation::PutKeyPolicy(PutKeyPolicy { key, policy, lockout_check: None });
+    let command = Command { authorised_at: u64::MAX, operation: Some(put), ..Command::default() };
+    let outcome = at_rest::tamper(&format, &store, Arc::new(Keyring::new(&root)?), &command)?;
+    ensure!(matches!(outcome.result, Some(outcome::Result::Done(_))), "{outcome:?}");
+    Ok(store.close()?)
+}
