@@ -386,10 +386,11 @@ def signed(
     service="kms",
     headers=None,
     signer=botocore.auth.SigV4Auth,
+    content_type="application/x-amz-json-1.1",
 ):
     """A request to `target` (None: without that header), signed by botocore."""
     request = botocore.awsrequest.AWSRequest("POST", endpoint + "/", data=body)
-    request.headers["Content-Type"] = "application/x-amz-json-1.1"
+    request.headers["Content-Type"] = content_type
     if target is not None:
         request.headers["X-Amz-Target"] = target
     for name, value in (headers or {}).items():
