@@ -122,6 +122,8 @@ class Site:
 
     def __init__(self, folder=None):
         self.pages, self.forms, self.asked = {}, {}, []
+        # The only media type of a page, by its path.
+        self.types = {}
         self.context, self.port, self.token = None, 0, None
         if folder:
             self.authority = folder / "issuer-ca.pem"
@@ -135,6 +137,10 @@ class Site:
             def do_GET(self):
                 site.asked.append(self.path)
                 page = site.pages.get(self.path)
+                accepted = [kind.strip() for kind in self.headers.get("Accept", "").split(",")]
+                if self.path in site.types and site.types[self.path] not in accepted:
+                    self.send_error(406)
+                    return
                 if site.token and self.headers["Authorization"] != f"Bearer {site.token}":
                     page = None
                 body = (page or "").encode()

@@ -287,6 +287,17 @@ def test_keys_come_from_a_url_or_from_a_file(world):
             world.assume(role, issuer.token(theirs))
 
 
+def test_an_issuer_with_the_media_types_of_kubernetes(tmp_path):
+    world = World(tmp_path)
+    world.site.types = {
+        "/.well-known/openid-configuration": "application/json",
+        "/keys": "application/jwk-set+json",
+    }
+    with serving(tmp_path / "server", world.settings) as server:
+        role = world.began(server).role(world.trust(world.issuer))
+        assert soon(lambda: world.assume(role, world.issuer.token()))["Credentials"]
+
+
 def altered(token, **claims):
     """The same token with other claims."""
     header, payload, signature = token.split(".")

@@ -20,6 +20,8 @@ use super::json::Json;
 pub(super) const MAX_DOCUMENT: usize = 512 * 1024;
 /// How long it may take to get one.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Kubernetes serves its keys only as the second type (RFC 7517, section 8.5).
+const MEDIA_TYPES: &str = "application/json, application/jwk-set+json";
 
 /// Why a document was not fetched: for the log alone.
 #[derive(Debug, thiserror::Error)]
@@ -115,7 +117,7 @@ async fn exchange(
     let path = url.path_and_query().map_or("/", http::uri::PathAndQuery::as_str);
     let mut request = Request::get(path)
         .header(header::HOST, authority.as_str())
-        .header(header::ACCEPT, "application/json")
+        .header(header::ACCEPT, MEDIA_TYPES)
         .header(header::USER_AGENT, "keystead");
     if let Some(token) = token {
         let mut value = HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| bad())?;
