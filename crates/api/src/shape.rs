@@ -56,7 +56,7 @@ pub struct ValueShape {
     pub pattern: Option<&'static Pattern>,
     /// Whether the service's model calls it sensitive.
     pub sensitive: bool,
-    /// Whether it is a token that entitles whoever has it.
+    /// Whether it is or may contain a token or a key, though the model does not call it sensitive.
     pub bearer: bool,
 }
 

@@ -182,16 +182,16 @@ impl<'a> Parameters<'a> {
     fn parse(header: &'a str) -> Result<Self, Rejection> {
         let header = header.trim();
         let (algorithm, rest) = header.split_once([' ', '\t']).unwrap_or((header, ""));
+        if algorithm != ALGORITHM && rest.is_empty() {
+            return Err(Rejection::NoAlgorithm);
+        }
         if algorithm != ALGORITHM {
             // The rest is not repeated: with another scheme it may be a password.
             return Err(Rejection::UnsupportedAlgorithm(shortened(algorithm)));
         }
         let mut parameters = Self::default();
         for part in rest.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-            let Some((name, value)) = part.split_once('=') else {
-                let (part, header) = (shortened(part), shortened(header));
-                return Err(Rejection::NotKeyValue { part, header });
-            };
+            let (name, value) = part.split_once('=').ok_or(Rejection::NotKeyValue)?;
             let slot = match name {
                 "Credential" => &mut parameters.credential,
                 "SignedHeaders" => &mut parameters.signed_headers,
@@ -276,7 +276,7 @@ fn split_credential(credential: &str) -> Result<[&str; 5], Rejection> {
     <[&str; 5]>::try_from(parts)
         .ok()
         .filter(|parts| parts.iter().all(|part| !part.is_empty()))
-        .ok_or_else(|| Rejection::MalformedCredential(shortened(credential)))
+        .ok_or(Rejection::MalformedCredential)
 }
 
 /// The names must ascend strictly: then none comes twice and each value is read only once.

@@ -37,29 +37,25 @@ pub enum Rejection {
     /// Another authorisation scheme or signature version.
     #[error("Unsupported AWS 'algorithm': '{0}'.")]
     UnsupportedAlgorithm(String),
-    /// A part of the header without `=`.
-    #[error(
-        "'{part}' not a valid key=value pair (missing equal-sign) in Authorization header: \
-         '{header}'."
-    )]
-    NotKeyValue {
-        /// The part, shortened.
-        part: String,
-        /// The header, shortened.
-        header: String,
-    },
+    /// A header of one word, which may be a token or a secret.
+    #[error("Authorization header must be an algorithm, a space, and key=value pairs.")]
+    NoAlgorithm,
+    /// A part of the header without `=`. The header is not quoted: it has the signature.
+    #[error("Invalid key=value pair (missing equal-sign) in Authorization header.")]
+    NotKeyValue,
     /// The same parameter twice, or one that does not exist.
     #[error("Authorization header has a repeated or unknown parameter: '{0}'.")]
     UnexpectedParameter(String),
     /// Parameters or the date are missing; one sentence for each.
     #[error("{}", .0.join(" "))]
     Missing(Vec<&'static str>),
-    /// A credential that is not five parts.
+    /// A credential that is not five parts. It is not quoted: a secret access key in the place of
+    /// its id is a common cause, as secrets may have slashes.
     #[error(
         "Credential must have exactly 5 slash-delimited elements, e.g. \
-         keyid/date/region/service/term, got '{0}'"
+         keyid/date/region/service/term. Check that the access key id is not the secret access key."
     )]
-    MalformedCredential(String),
+    MalformedCredential,
     /// A list of signed headers that is not lower case, sorted and free of repetitions.
     #[error(
         "SignedHeaders must be at most {limit} header names, in lower case, sorted, each once.",
@@ -174,10 +170,11 @@ impl Rejection {
             | Self::RepeatedHeader(_)
             | Self::UnreadableHeader(_)
             | Self::UnsupportedAlgorithm(_)
-            | Self::NotKeyValue { .. }
+            | Self::NoAlgorithm
+            | Self::NotKeyValue
             | Self::UnexpectedParameter(_)
             | Self::Missing(_)
-            | Self::MalformedCredential(_)
+            | Self::MalformedCredential
             | Self::MalformedSignedHeaders
             | Self::MalformedDate(_) => ErrorCode::IncompleteSignatureException,
             Self::WrongTerminator

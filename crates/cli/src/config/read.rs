@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, bail};
 use toml::{Table, Value};
 
 /// A key: its section, its name, what it is for.
@@ -25,6 +25,7 @@ impl Reader {
         let mut table = table(text)?;
         refuse_unknown(&table, keys, lists)?;
         overlay(&mut table, keys, variable);
+        table.iter().try_for_each(|(name, value)| refuse_private_key(name, value))?;
         Ok(Self(table))
     }
 
@@ -111,7 +112,26 @@ impl Reader {
 
 /// The table of a file's text.
 pub fn table(text: &str) -> Result<Table> {
-    Ok(text.trim_start_matches('\u{feff}').parse()?)
+    let text = text.trim_start_matches('\u{feff}');
+    text.parse().map_err(|error: toml::de::Error| {
+        // The error itself would quote the line, into which somebody may have pasted a secret.
+        let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+        anyhow!("TOML parse error at line {}: {}", before.split('\n').count(), error.message())
+    })
+}
+
+/// Refuses a private key in the place of its file's path, before another error quotes that path.
+fn refuse_private_key(setting: &str, value: &Value) -> Result<()> {
+    match value {
+        Value::String(text) if text.contains("PRIVATE KEY-----") => {
+            bail!("{setting} contains a private key; save it in a file, and set the file's path")
+        }
+        Value::Array(items) => items.iter().try_for_each(|item| refuse_private_key(setting, item)),
+        Value::Table(inner) => inner
+            .iter()
+            .try_for_each(|(name, value)| refuse_private_key(&full(setting, name), value)),
+        _ => Ok(()),
+    }
 }
 
 /// A path; `~` stands for the home directory.

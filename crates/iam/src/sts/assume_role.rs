@@ -31,7 +31,11 @@ impl Operation for sts::AssumeRoleRequest {
     const OPERATION: &'static str = "AssumeRole";
 
     fn record(&self) -> Parameters {
-        Parameters::of(&Self { token_code: None, ..self.clone() })
+        let mut recorded = Self { token_code: None, ..self.clone() };
+        for context in &mut recorded.provided_contexts {
+            context.context_assertion = None;
+        }
+        Parameters::of(&recorded)
     }
 
     fn answer(&self, call: &QueryCall<'_>, record: &mut Record) -> Result<Self::Output, Fault> {

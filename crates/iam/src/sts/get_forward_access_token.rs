@@ -33,6 +33,9 @@ const LIFETIME_MS: u64 = 15 * 60 * 1000;
 
 const OPERATION: &str = "GetForwardAccessToken";
 
+/// The parameters of a presigned URL that let others use it, in Signature Versions 4 and 2.
+const CREDENTIALS: [&str; 3] = ["X-Amz-Signature", "X-Amz-Security-Token", "Signature"];
+
 /// Policies have no say: what the user may do is asked when the service uses a key.
 pub(super) fn handle<'a>(
     call: &'a QueryCall<'a>,
@@ -42,6 +45,7 @@ pub(super) fn handle<'a>(
         let input: sts::GetForwardAccessTokenRequest = wire::decode(call.form)?;
         record.parameters(Parameters::of(&sts::GetForwardAccessTokenRequest {
             headers: Vec::new(),
+            path: input.path.as_deref().map(without_credentials),
             ..input.clone()
         }));
         let Principal::Service { name, .. } = &call.caller.principal else {
@@ -57,6 +61,18 @@ pub(super) fn handle<'a>(
         }));
         Ok(call.format.reply(OPERATION, STS_NAMESPACE, call.id, &output))
     })
+}
+
+/// A path and its query, for the audit trail.
+fn without_credentials(path: &str) -> String {
+    let Some((path, query)) = path.split_once('?') else { return path.to_owned() };
+    let recorded = |pair: &str| match pair.split_once('=') {
+        Some((name, _)) if CREDENTIALS.iter().any(|known| known.eq_ignore_ascii_case(name)) => {
+            format!("{name}=(hidden)")
+        }
+        _ => pair.to_owned(),
+    };
+    format!("{path}?{}", query.split('&').map(recorded).collect::<Vec<_>>().join("&"))
 }
 
 fn answer(

@@ -373,10 +373,7 @@ fn a_garbled_authorization_says_what_is_wrong() {
     let incomplete = |text: &str| ("IncompleteSignatureException", text.to_owned());
     assert_eq!(
         refusal("AWS4-HMAC-SHA256 Credential"),
-        incomplete(
-            "'Credential' not a valid key=value pair (missing equal-sign) in Authorization \
-             header: 'AWS4-HMAC-SHA256 Credential'."
-        )
+        incomplete("Invalid key=value pair (missing equal-sign) in Authorization header.")
     );
     assert_eq!(
         refusal("AWS4-HMAC-SHA256 SignedHeaders=host"),
@@ -390,7 +387,7 @@ fn a_garbled_authorization_says_what_is_wrong() {
         refusal("AWS4-HMAC-SHA256 Credential=a/b, SignedHeaders=host, Signature=0"),
         incomplete(
             "Credential must have exactly 5 slash-delimited elements, e.g. \
-             keyid/date/region/service/term, got 'a/b'"
+             keyid/date/region/service/term. Check that the access key id is not the secret access key."
         )
     );
     let unexpected = "Authorization header has a repeated or unknown parameter: ";
