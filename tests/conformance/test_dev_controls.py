@@ -146,8 +146,12 @@ def test_mistakes_are_named_and_change_nothing(dev):
 
 
 def test_web_pages_and_lasting_nodes_have_no_controls(dev, durable_node, server):
-    page = {"Origin": "https://app.example"}
-    for node, headers, status in [(dev, page, 403), (durable_node, {}, 404), (server, {}, 404)]:
+    for node, headers, status in [
+        (dev, {"Origin": "https://app.example"}, 403),
+        (dev, {"Sec-Fetch-Site": "cross-site"}, 403),
+        (durable_node, {}, 404),
+        (server, {}, 404),
+    ]:
         key = node.client().create_key()["KeyMetadata"]
         for method, route in [("POST", "reset"), ("GET", "calls"), ("POST", "faults")]:
             assert control(node, method, route, headers=headers).status == status

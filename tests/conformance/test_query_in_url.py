@@ -12,7 +12,7 @@ import pytest
 from botocore.auth import SigV4Auth, SigV4QueryAuth
 from botocore.signers import RequestSigner
 from node import ACCOUNT, REGION
-from people import new_user
+from people import new_user, unique_name
 from policies import allow
 
 WHO = {"Action": "GetCallerIdentity", "Version": "2011-06-15"}
@@ -120,3 +120,30 @@ def test_the_global_region_of_the_java_sdk(node, user):
         client = user.client(service, region="aws-global")
         asked = client.list_users if service == "iam" else client.get_caller_identity
         assert asked()["ResponseMetadata"]["HTTPStatusCode"] == 200
+
+
+@pytest.mark.dev("a server has no well-known credentials")
+def test_a_web_page_cannot_send_a_presigned_url_to_dev(node):
+    admin = new_user(node, allow("iam:CreateUser"))
+    browser = {"User-Agent": "Mozilla/5.0 (X11; Linux x86_64)", "Accept-Language": "en"}
+    for headers, status in [
+        (browser | {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Dest": "image"}, 403),
+        # A page on another port of localhost.
+        ({"Sec-Fetch-Site": "same-site"}, 403),
+        ({"Sec-Fetch-Site": "same-origin"}, 403),
+        # By another name than localhost.
+        (browser, 403),
+        # The address bar, PowerShell, and fetch of Node.js.
+        (browser | {"Sec-Fetch-Site": "none"}, 200),
+        ({"User-Agent": "Mozilla/5.0 (Linux) PowerShell/7.4"}, 200),
+        ({"User-Agent": "node", "Accept-Language": "*", "Sec-Fetch-Mode": "cors"}, 200),
+    ]:
+        name = unique_name()
+        create = {"Action": "CreateUser", "Version": "2010-05-08", "UserName": name}
+        assert get(node, presigned(node, admin, create, service="iam"), **headers)[0] == status
+        iam = node.client("iam")
+        if status == 200:
+            iam.delete_user(UserName=name)
+        else:
+            with pytest.raises(iam.exceptions.NoSuchEntityException):
+                iam.get_user(UserName=name)

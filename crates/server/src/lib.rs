@@ -20,7 +20,7 @@ pub mod process {
 }
 
 pub use explain::{CorrectedStatement, corrected_statements};
-pub use front::{Front, FrontOptions, closed_until};
+pub use front::{Front, FrontOptions, closed_until, is_from_page};
 pub use keystead_access::{authenticate, request};
 pub use keystead_iam::declared;
 pub use keystead_lifecycle::due::report_last_uses;

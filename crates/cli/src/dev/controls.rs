@@ -10,7 +10,7 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use keystead_net::listener::{Answering, Body, Service};
-use keystead_server::{Front, Recent};
+use keystead_server::{Front, Recent, is_from_page};
 use rustls::ServerConnection;
 use serde::Deserialize;
 
@@ -37,7 +37,7 @@ impl Service for DevNode {
                 return front.answer(request, caller).await;
             }
             // They take no credentials: so neither a web page nor a node with lasting data may have them.
-            if request.headers().contains_key(header::ORIGIN) {
+            if is_from_page(request.headers()) {
                 return refusal(StatusCode::FORBIDDEN, "requests from web pages are refused");
             }
             if self.plan.folder.is_some() {

@@ -1,5 +1,6 @@
 //! The client listener: one way in for AWS JSON, the query protocol and gRPC.
 
+mod browser;
 mod closed;
 mod grpc;
 mod grpc_sts;
@@ -36,6 +37,7 @@ use tonic::body::Body;
 use crate::readiness::Readiness;
 use to_its_end::ToItsEnd;
 
+pub use browser::is_from_page;
 pub use closed::closed_until;
 
 /// The largest request body in bytes: the largest legal request is a policy of 128 KiB with tags,
@@ -181,7 +183,7 @@ impl Front {
         if let Some(prefix) = request.uri().path().strip_suffix(jwks::PATH) {
             return Box::pin(jwks::serve(self, request.method(), prefix)).await;
         }
-        if self.options.refuse_origin && request.headers().contains_key(header::ORIGIN) {
+        if self.options.refuse_origin && browser::may_be_from_page(request.headers()) {
             return plain(StatusCode::FORBIDDEN, "Requests from web pages are refused.\n");
         }
         let source = self.proxies.client(peer, request.headers());
