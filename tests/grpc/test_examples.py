@@ -1,5 +1,6 @@
 """The examples for gRPC clients, from an empty folder and by the commands of docs/grpc.md."""
 
+import json
 import os
 import shutil
 import subprocess
@@ -8,11 +9,15 @@ import venv
 import pytest
 from certificates import Authority
 from node import ROOT, Server, binary
+from oidc import AUDIENCE, Issuer
 from pages import blocks
+from policies import allow, policy, statement, text_of
+from sessions import new_role
 
 EXAMPLES, PROTOS = ROOT / "examples/grpc", ROOT / "proto/client"
 # Packages are downloaded, and compiled.
 RUN_SECONDS = 400
+ISSUER = Issuer("https://by-file.example.com")
 TOOLS = {"Python": "python3", "Go": "go", "Java": "mvn", "Node.js": "npm"}
 # Other projects use these numbers for options of their own.
 OWN_OPTIONS = """
@@ -33,7 +38,11 @@ def server(tmp_path_factory):
         folder / "own.pem", folder / "own.key"
     )
     (folder / "ca.pem").write_bytes(authority.pem)
-    server = Server(folder, {"tls": {"certificate": certificate, "key": key}}).initialise()
+    tls = {"certificate": certificate, "key": key}
+    (folder / "jwks.json").write_text(ISSUER.jwks())
+    issuers = [{"url": ISSUER.url, "jwks_file": str(folder / "jwks.json")}]
+    settings = {"tls": tls, "security": {"require_token_proof": True}, "oidc.issuer": issuers}
+    server = Server(folder, settings).initialise()
     server.authority = str(folder / "ca.pem")
     server.start()
     kms = server.client()
@@ -107,6 +116,20 @@ def test_the_example_in_rust(shell, server):
     assert shell(f"KEYSTEAD_NODES={nodes} {program}") == "hello\n"
     # A node that is down: calls go to the other one.
     assert shell(f"KEYSTEAD_NODES=https://localhost:1,{nodes} {program}") == "hello\n"
+
+
+def test_the_example_in_rust_with_the_token_of_a_pod(shell, server):
+    iam = server.client("iam")
+    provider = iam.create_open_id_connect_provider(Url=ISSUER.url, ClientIDList=[AUDIENCE])
+    trusted = {"Federated": provider["OpenIDConnectProviderArn"]}
+    trust = statement(Principal=trusted, Action="sts:AssumeRoleWithWebIdentity", Resource=None)
+    role = new_role(server, allow("kms:*"), document=text_of(policy(trust)))
+    (shell.folder / "token").write_text(ISSUER.token())
+    pod = f"AWS_ROLE_ARN={role['Arn']} AWS_WEB_IDENTITY_TOKEN_FILE=token"
+    program = binary().parent / "examples/grpc"
+    assert shell(f"{pod} KEYSTEAD_NODES=https://localhost:{server.port} {program}") == "hello\n"
+    last = json.loads((server.folder / "audit.json").read_text().splitlines()[-1])
+    assert last["userIdentity"]["arn"].endswith("/keystead-client")
 
 
 @pytest.mark.parametrize("language", ["Python", "Go"])

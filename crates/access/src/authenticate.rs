@@ -17,6 +17,7 @@ use crate::caller::Caller;
 use crate::certificate_session;
 use crate::request::{Authentication, WireRequest};
 use crate::sessions::{self, Session};
+use crate::token_proof;
 use crate::web_identity::Place as IdentityPlace;
 
 /// Regions that global services are signed for: the one where they are, and what the AWS SDK for Java
@@ -213,10 +214,27 @@ fn bearer(request: &WireRequest, region: &RegionServer, view: &View) -> Result<C
 
 /// The token of an issuer by which a request says who makes it.
 pub fn issued_token(request: &WireRequest) -> Option<&str> {
+    token_of(request).filter(|token| token.contains('.'))
+}
+
+/// Whether a request identifies its caller by a session token without a proof.
+pub fn lacks_proof(request: &WireRequest) -> bool {
+    let session_token = token_of(request).filter(|token| !token.contains('.'));
+    session_token.is_some_and(|token| with_proof(request, token).1.is_none())
+}
+
+/// The bearer token that identifies the caller, unless it is an access key.
+fn token_of(request: &WireRequest) -> Option<&str> {
     let takes_tokens =
         matches!(request.authentication, Authentication::Token | Authentication::AccessKeyOrToken);
     let given = takes_tokens.then(|| bearer_of(request).ok()).flatten()?;
-    (given.contains('.') && !given.contains(':')).then_some(given)
+    (!given.contains(':')).then_some(given)
+}
+
+/// The session token in a bearer token, and the proof from there or from the metadata.
+fn with_proof<'a>(request: &'a WireRequest, bearer: &'a str) -> (&'a str, Option<&'a str>) {
+    let (token, proof) = token_proof::split(bearer);
+    (token, proof.or_else(|| request.header(token_proof::METADATA)))
 }
 
 /// What stands after `Bearer`, which may be written in any case (RFC 9110, section 11.1).
@@ -232,8 +250,36 @@ fn refused(text: impl Into<String>) -> Denied {
     Error::new(ErrorCode::UnrecognizedClientException, text.into()).into()
 }
 
-/// A session token, which needs no secret beside it: only who was given the credentials has it. Or
-/// the token of an issuer, with the role to take on by it.
+/// A session token, with the proof of its secret.
+fn session_token(
+    request: &WireRequest,
+    region: &RegionServer,
+    view: &View,
+    bearer: &str,
+) -> Result<Caller, Denied> {
+    let (token, proof) = with_proof(request, bearer);
+    let (session, secret) = session(region, token).map_err(|denied| match denied {
+        Denied::Rejected(_) => {
+            refused("The token is not a session token of this Region, or it is incomplete.")
+        }
+        failed => failed,
+    })?;
+    match proof {
+        Some(proof) if !token_proof::is_valid(proof, &secret) => {
+            Err(refused("The proof does not match the secret access key of the session token."))
+        }
+        None if region.security.require_token_proof => Err(refused(
+            "The session token needs the proof of its secret access key. `keystead token` prints a \
+             token with its proof.",
+        )),
+        _ => in_session(request.time, view, session).map_err(|rejection| match rejection {
+            Rejection::InvalidToken => refused("The session of the token has been ended."),
+            rejection => rejection.into(),
+        }),
+    }
+}
+
+/// A session token, or the token of an issuer with the role to take on by it.
 fn token(
     request: &WireRequest,
     region: &RegionServer,
@@ -241,16 +287,7 @@ fn token(
     token: &str,
 ) -> Result<Caller, Denied> {
     if !token.contains('.') {
-        let (session, _) = session(region, token).map_err(|denied| match denied {
-            Denied::Rejected(_) => {
-                refused("The token is not a session token of this Region, or it is incomplete.")
-            }
-            failed => failed,
-        })?;
-        return in_session(request.time, view, session).map_err(|rejection| match rejection {
-            Rejection::InvalidToken => refused("The session of the token has been ended."),
-            rejection => rejection.into(),
-        });
+        return session_token(request, region, view, token);
     }
     let role = request.header(ROLE).and_then(|arn| arn.parse::<IamArn>().ok());
     let role = role.filter(|arn| arn.role_name().is_some()).ok_or_else(|| {

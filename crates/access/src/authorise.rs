@@ -40,6 +40,11 @@ impl<'a> Authoriser<'a> {
         Ok(())
     }
 
+    /// Whether the principal may do this, where a denial does not end the request.
+    pub fn allows(&self, resource: &Resource<'_>) -> bool {
+        self.asker.ask(resource, |question| question.decide().is_allow()).unwrap_or(false)
+    }
+
     /// Decides about one resource: the grant that allowed it, if one did.
     fn decide(
         &self,

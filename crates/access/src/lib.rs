@@ -19,5 +19,6 @@ pub mod resource;
 pub mod role_session;
 pub mod sessions;
 pub mod target;
+pub mod token_proof;
 pub mod unmade;
 pub mod web_identity;

@@ -17,6 +17,7 @@ use keystead_api::{Error, ErrorCode, messages};
 use keystead_region::audit::AuditTrail;
 use keystead_region::metrics;
 use keystead_region::region::RegionServer;
+use keystead_region::security::UnsafeUse;
 use keystead_state::{IdentityUse, View};
 use keystead_types::{Principal, RequestId};
 
@@ -167,8 +168,18 @@ async fn attempt<W: Way>(
         record.caller(caller);
         note_use(caller, region, request, record.service());
         request.connection.note(caller.principal.account());
+        if is_first && authenticate::lacks_proof(request) {
+            note_unsafe_use(UnsafeUse::TokenWithoutProof, record);
+        }
     }
     way.carry_out(Admitted { view, caller, is_first }, record).await
+}
+
+/// Counts a request that a setting of `[security]` would have refused. Its audit record tells the
+/// operator whose client or policy must change first.
+pub fn note_unsafe_use(kind: UnsafeUse, record: &mut Record) {
+    metrics::unsafe_use(kind);
+    record.warning(kind.warning());
 }
 
 /// Notes that an access key or a role was used, which tells people whether they still need it.

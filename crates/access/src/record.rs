@@ -320,9 +320,11 @@ impl Record {
             Some(verdict.to_string());
     }
 
-    /// What its reader should look at.
-    pub fn warning(&mut self, text: String) {
-        self.additional_event_data.get_or_insert_default().keystead_warning = Some(text);
+    /// Adds a sentence about what its reader should look at.
+    pub fn warning(&mut self, text: &str) {
+        let warning = &mut self.additional_event_data.get_or_insert_default().keystead_warning;
+        let earlier = warning.take();
+        *warning = Some(earlier.map_or_else(|| text.to_owned(), |first| format!("{first} {text}")));
     }
 
     /// The custom key store of a key that the request touched, and its external key.

@@ -4,7 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Request, Uri};
+use http::{HeaderMap, HeaderValue, Request, Response, Uri};
 use http_body_util::Full;
 use keystead_net::client::PooledClient;
 use keystead_server::sigv4;
@@ -83,22 +83,23 @@ impl Client {
         Err(ServiceError { code, message }.into())
     }
 
-    /// A token for what takes no signatures: that of the session which the credentials belong to, or of a
-    /// new one.
-    pub async fn session_token(&self, seconds: u32) -> Result<String> {
-        if let Some(token) = &self.credentials.session_token {
-            return Ok(token.to_string());
-        }
-        let seconds = seconds.to_string();
-        let fields = [
-            ("Action", "GetSessionToken"),
-            ("Version", "2011-06-15"),
-            ("DurationSeconds", &seconds),
-        ];
+    /// The endpoint that it calls.
+    pub fn endpoint(&self) -> &Uri {
+        &self.endpoint
+    }
+
+    /// The credentials that it signs with.
+    pub fn credentials(&self) -> &Credentials {
+        &self.credentials
+    }
+
+    /// Calls one operation of STS.
+    pub async fn call_sts(&self, action: &str, fields: &[(&str, &str)]) -> Result<Response<Bytes>> {
+        let common = [("Action", action), ("Version", "2011-06-15")];
+        let body = form(common.into_iter().chain(fields.iter().copied()));
         let content = [("content-type", "application/x-www-form-urlencoded; charset=utf-8")];
-        let request = self.signed("sts", &content, form(fields.into_iter()).into_bytes())?;
-        let credentials = web_identity::credentials(&self.endpoint, request).await?;
-        Ok(text(&credentials, "SessionToken").to_owned())
+        let request = self.signed("sts", &content, body.into_bytes())?;
+        web_identity::call_sts(&self.endpoint, request).await
     }
 
     fn request(&self, operation: &str, body: Vec<u8>) -> Result<Request<Full<Bytes>>> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
-use http::{Request, Uri};
+use http::{Request, Response, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::pem::PemObject;
@@ -44,12 +44,18 @@ impl std::error::Error for ServiceError {}
 
 /// Sends a request and gives its answer: the status and the body.
 pub async fn exchange(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<(u16, Bytes)> {
+    let response = response_to(endpoint, request).await?;
+    Ok((response.status().as_u16(), response.into_body()))
+}
+
+/// Sends a request and gives the whole response.
+pub async fn response_to(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<Response<Bytes>> {
     tokio::time::timeout(TIMEOUT, unhurried(endpoint, request))
         .await
         .map_err(|_| anyhow!("no answer from {endpoint} within {TIMEOUT:?}"))?
 }
 
-async fn unhurried(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<(u16, Bytes)> {
+async fn unhurried(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<Response<Bytes>> {
     if is_https(endpoint) {
         send(connect_tls(endpoint, tls_config()?).await?, request).await
     } else {
@@ -108,19 +114,18 @@ pub fn text<'a>(value: &'a Value, name: &str) -> &'a str {
     value[name].as_str().unwrap_or_default()
 }
 
-async fn send<S>(stream: S, request: Request<Full<Bytes>>) -> Result<(u16, Bytes)>
+async fn send<S>(stream: S, request: Request<Full<Bytes>>) -> Result<Response<Bytes>>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let connection = tokio::spawn(connection);
-    let response = sender.send_request(request).await?;
-    let status = response.status().as_u16();
-    let body = Limited::new(response.into_body(), MAX_ANSWER).collect().await;
+    let (head, body) = sender.send_request(request).await?.into_parts();
+    let body = Limited::new(body, MAX_ANSWER).collect().await;
     connection.abort();
     let body = body.map_err(|error| anyhow!("the answer cannot be read: {error}"))?;
-    Ok((status, body.to_bytes()))
+    Ok(Response::from_parts(head, body.to_bytes()))
 }
 
 /// Trusts the authorities of `AWS_CA_BUNDLE`, or else those of the system.

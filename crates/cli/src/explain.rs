@@ -184,12 +184,20 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
         .into_iter()
         .map(|one| corrected(&one.policy, one.statement, one.sid, &one.change, &one.principals))
         .collect();
+    let published: Vec<Value> = told.publishing_aliases.iter().map(publishing_alias).collect();
+    let settings: Vec<Value> = told
+        .unsafe_settings
+        .iter()
+        .map(|off| json!({ "Setting": off.setting, "Risk": off.risk }))
+        .collect();
     if arguments.shown.is_json() {
         let answer = json!({
             "OpenKeys": open,
             "OldAccessKeys": old,
             "RootAccessKeys": root,
             "CorrectedStatements": corrected,
+            "PublishedKeys": published,
+            "UnsafeSettings": settings,
             "EvaluatedAtIndex": told.index,
         });
         return output::object(true, &answer);
@@ -202,7 +210,23 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
     output::text("")?;
     section("Access keys of roots", &access_keys, &root)?;
     output::text("")?;
-    section(CORRECTED, &CORRECTED_COLUMNS, &corrected)
+    section(CORRECTED, &CORRECTED_COLUMNS, &corrected)?;
+    // Older nodes report neither, so "none" could be wrong.
+    for (title, columns, rows) in [
+        ("Published keys", &["KeyArn", "AliasName", "Since"][..], &published),
+        ("Warning: these settings are not true on this node", &["Setting", "Risk"][..], &settings),
+    ] {
+        if !rows.is_empty() {
+            output::text("")?;
+            section(title, columns, rows)?;
+        }
+    }
+    Ok(())
+}
+
+fn publishing_alias(alias: &proto::PublishingAlias) -> Value {
+    let since = UnixMillis(alias.updated_ms).to_string();
+    json!({ "KeyArn": alias.key, "AliasName": alias.name, "Since": since })
 }
 
 /// What statements are listed under that are read otherwise than by the first release.

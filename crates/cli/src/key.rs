@@ -12,7 +12,7 @@ use crate::client::Client;
 use crate::erasure::{self, ErasureArguments};
 use crate::exchange::text;
 use crate::output::{self, Output};
-use crate::{deletion, import};
+use crate::{deletion, import, withdraw};
 
 /// Arguments of `keystead key`.
 #[derive(Args)]
@@ -75,6 +75,8 @@ enum KeyCommand {
     },
     /// Show when each node erased deleted or expired key material from its disk; for operators.
     ErasureStatus(ErasureArguments),
+    /// Delete the aliases that publish a key, whatever its key policy says; for operators.
+    Withdraw(withdraw::WithdrawArguments),
     /// Encrypt standard input, at most 4,096 bytes, and print the ciphertext in base64.
     Encrypt {
         /// Key id, ARN or alias.
@@ -118,6 +120,7 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
             deletion::schedule(&client().await?, json, &key_id, pending_window_in_days, yes).await
         }
         KeyCommand::ErasureStatus(arguments) => erasure::status(json, arguments).await,
+        KeyCommand::Withdraw(arguments) => withdraw::run(json, arguments).await,
         KeyCommand::Encrypt { key, context } => {
             encrypt(&client().await?, json, &key, context).await
         }

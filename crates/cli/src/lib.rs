@@ -36,6 +36,7 @@ mod service;
 mod status;
 mod token;
 mod web_identity;
+mod withdraw;
 mod xks;
 
 use std::process::ExitCode;
@@ -107,7 +108,7 @@ enum Command {
     Explain(explain::ExplainArguments),
     /// List all principals that may perform an action on a key.
     WhoCan(explain::WhoCanArguments),
-    /// List publicly accessible keys, old access keys and root access keys.
+    /// List publicly accessible and published keys, old and root access keys, and unsafe settings.
     Report(explain::ReportArguments),
     /// Create, list, describe and use keys.
     Key(key::KeyArguments),

@@ -381,6 +381,7 @@ impl Start<'_> {
             .with_use_interval(config.use_interval)
             .with_erase_within(config.erase_within)
             .with_quotas(config.quotas.clone())
+            .with_security(config.security)
             .with_issuers(issuers)
             .with_key_stores(backends)
             .with_attestation(attestation)

@@ -1,10 +1,20 @@
 //! `keystead token`: a token for gRPC calls.
 
-use anyhow::Result;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use bytes::Bytes;
 use clap::Args;
+use http::Response;
+use keystead_server::token_proof;
 
 use crate::client::Client;
-use crate::output;
+use crate::exchange::text;
+use crate::secret::eprint_line;
+use crate::{output, web_identity};
+
+/// How long to wait for a node if its answer decides only the form of the token.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Arguments of `keystead token`.
 #[derive(Args)]
@@ -24,5 +34,41 @@ pub async fn run(arguments: TokenArguments) -> Result<()> {
     let named = std::env::var("AWS_ENDPOINT_URL_STS").ok();
     let endpoint = arguments.endpoint_url.or(named);
     let client = Client::from_environment(endpoint.as_deref()).await?;
-    output::line(&client.session_token(arguments.duration).await?)
+    let own = client.credentials();
+    if let Some(token) = &own.session_token {
+        return print(token, &own.secret_access_key, probe(&client).await);
+    }
+    let seconds = arguments.duration.to_string();
+    let response = client.call_sts("GetSessionToken", &[("DurationSeconds", &seconds)]).await?;
+    let new = web_identity::credentials(client.endpoint(), &response)?;
+    print(text(&new, "SessionToken"), text(&new, "SecretAccessKey"), wants_proof(&response))
+}
+
+/// Asks whether the cluster wants a proof. The token of a session needs no node, so a failure is no
+/// error.
+async fn probe(client: &Client) -> bool {
+    let asked =
+        tokio::time::timeout(PROBE_TIMEOUT, client.call_sts("GetCallerIdentity", &[])).await;
+    match asked.context("no answer in time").and_then(|response| response) {
+        Ok(response) => wants_proof(&response),
+        Err(error) => {
+            eprint_line(&format!(
+                "warning: cannot check the token, which needs nodes of version 0.3 or later: {error:#}"
+            ));
+            true
+        }
+    }
+}
+
+fn wants_proof(response: &Response<Bytes>) -> bool {
+    response.headers().contains_key(token_proof::HEADER)
+}
+
+/// Older nodes refuse a token with a proof, so their clusters get one without.
+fn print(session_token: &str, secret: &str, with_proof: bool) -> Result<()> {
+    if with_proof {
+        return output::line(&token_proof::bearer_token(session_token, secret));
+    }
+    eprint_line("warning: the token has no proof, because a node is older than version 0.3");
+    output::line(session_token)
 }

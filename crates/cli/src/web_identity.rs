@@ -5,12 +5,12 @@ use std::path::Path;
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use clap::Args;
-use http::{Request, Uri};
+use http::{Request, Response, Uri};
 use http_body_util::Full;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use crate::exchange::{ServiceError, exchange, form};
+use crate::exchange::{ServiceError, form, response_to};
 
 /// The name of a session for which none is given.
 const SESSION_NAME: &str = "keystead";
@@ -61,7 +61,7 @@ impl RoleArguments {
             .header("host", authority.as_str())
             .header("content-type", "application/x-www-form-urlencoded; charset=utf-8")
             .body(Full::new(Bytes::from(self.form(token))))?;
-        credentials(endpoint, request).await
+        credentials(endpoint, &call_sts(endpoint, request).await?)
     }
 
     fn form(&self, token: &str) -> String {
@@ -78,23 +78,30 @@ impl RoleArguments {
     }
 }
 
-/// Sends a request to STS; gives the credentials that it answers, in the form of `credential_process`.
-pub async fn credentials(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<Value> {
-    let (status, body) = exchange(endpoint, request).await?;
-    let answer = std::str::from_utf8(&body).context("the answer is not UTF-8 text")?;
+/// Sends a request to STS, and gives the response if it is a success.
+pub async fn call_sts(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<Response<Bytes>> {
+    let response = response_to(endpoint, request).await?;
+    let status = response.status().as_u16();
+    if status == 200 {
+        return Ok(response);
+    }
+    let answer = String::from_utf8_lossy(response.body());
+    let Some(code) = element(&answer, "Code") else {
+        bail!(
+            "{endpoint} answered with status {status} and not with an STS error; check that the \
+            endpoint is a KMS"
+        );
+    };
+    let message = element(&answer, "Message").unwrap_or_default();
+    Err(ServiceError { code, message }.into())
+}
+
+/// The credentials in a response of STS, in the form of `credential_process`.
+pub fn credentials(endpoint: &Uri, response: &Response<Bytes>) -> Result<Value> {
+    let answer = std::str::from_utf8(response.body()).context("the answer is not UTF-8 text")?;
     let member = |name: &str| {
         element(answer, name).with_context(|| format!("the answer of {endpoint} has no {name}"))
     };
-    if status != 200 {
-        let Some(code) = element(answer, "Code") else {
-            bail!(
-                "{endpoint} answered with status {status} and not with an STS error; check that the \
-                endpoint is a KMS"
-            );
-        };
-        let message = element(answer, "Message").unwrap_or_default();
-        return Err(ServiceError { code, message }.into());
-    }
     Ok(json!({
         "Version": 1,
         "AccessKeyId": member("AccessKeyId")?,

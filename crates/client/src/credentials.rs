@@ -5,13 +5,13 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 
 use tokio::process::Command;
-use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
 use crate::nodes::Nodes;
 use crate::sts::AssumeRoleWithWebIdentityRequest;
 use crate::sts::security_token_service_client::SecurityTokenServiceClient;
+use crate::token::{TokenMetadata, bearer_token};
 
 /// How long a token of a command is used; it must be valid for longer.
 const COMMAND_INTERVAL: Duration = Duration::from_secs(900);
@@ -19,9 +19,9 @@ const COMMAND_INTERVAL: Duration = Duration::from_secs(900);
 const RETRY: Duration = Duration::from_secs(10);
 
 /// What a client says who it is with.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub enum Credentials {
-    /// A session token, until it expires.
+    /// A token from `keystead token` or [`bearer_token`], until it expires.
     Token(String),
     /// A role that is assumed with an OIDC token, such as that of a Kubernetes service account.
     WebIdentity {
@@ -32,6 +32,20 @@ pub enum Credentials {
     },
     /// The token that `keystead token` prints for the credentials of AWS's tools.
     Command,
+}
+
+impl std::fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Token(_) => f.write_str("Token(..)"),
+            Self::WebIdentity { role_arn, token_file } => f
+                .debug_struct("WebIdentity")
+                .field("role_arn", role_arn)
+                .field("token_file", token_file)
+                .finish(),
+            Self::Command => f.write_str("Command"),
+        }
+    }
 }
 
 /// Why there is no token.
@@ -53,7 +67,7 @@ pub enum CredentialsError {
 
 /// Sends the newest token with each call.
 #[derive(Clone)]
-pub struct Bearer(Arc<RwLock<MetadataValue<Ascii>>>);
+pub struct Bearer(Arc<RwLock<TokenMetadata>>);
 
 impl std::fmt::Debug for Bearer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -63,8 +77,7 @@ impl std::fmt::Debug for Bearer {
 
 impl Interceptor for Bearer {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        let token = self.0.read().unwrap_or_else(PoisonError::into_inner).clone();
-        request.metadata_mut().insert("authorization", token);
+        self.0.read().unwrap_or_else(PoisonError::into_inner).add_to(request.metadata_mut());
         Ok(request)
     }
 }
@@ -99,7 +112,7 @@ impl Credentials {
     async fn get(
         &self,
         sts: &mut SecurityTokenServiceClient<Nodes>,
-    ) -> Result<(MetadataValue<Ascii>, Option<Duration>), CredentialsError> {
+    ) -> Result<(TokenMetadata, Option<Duration>), CredentialsError> {
         let (token, renew_after) = match self {
             Self::Token(token) => (token.clone(), None),
             Self::Command => {
@@ -126,12 +139,11 @@ impl Credentials {
                 let made = answer.into_inner().credentials.ok_or(CredentialsError::Malformed)?;
                 let expires = made.expiration.and_then(|time| SystemTime::try_from(time).ok());
                 let left = expires.and_then(|time| time.duration_since(SystemTime::now()).ok());
-                (made.session_token.unwrap_or_default(), Some(left.unwrap_or(RETRY) / 2))
+                let token = bearer_token(made.session_token(), made.secret_access_key());
+                (token, Some(left.unwrap_or(RETRY) / 2))
             }
         };
-        let mut value = MetadataValue::try_from(format!("Bearer {}", token.trim()))
-            .map_err(|_| CredentialsError::Malformed)?;
-        value.set_sensitive(true);
-        Ok((value, renew_after))
+        let metadata = TokenMetadata::new(token.trim()).map_err(|_| CredentialsError::Malformed)?;
+        Ok((metadata, renew_after))
     }
 }

@@ -4,8 +4,10 @@
 
 mod credentials;
 mod nodes;
+mod token;
 
 pub use credentials::{Credentials, CredentialsError};
+pub use token::bearer_token;
 pub use tonic;
 
 use std::time::Duration;

@@ -25,7 +25,7 @@ use keystead_types::{KeyArn, KmsArn, Principal, RequestId};
 
 use crate::call::Call;
 use crate::operations::{Operation, StateRule, key_state};
-use crate::{managed_keys, recipient};
+use crate::{managed_keys, publishing, recipient};
 
 /// A request on its way through.
 pub struct Handling {
@@ -156,7 +156,10 @@ async fn carry_out<O: Operation>(
         session: caller.session.as_ref(),
         sent: Sent::Request(&handling.request),
     };
-    Authoriser::new(&caller.principal, circumstances).check(&mut resources, record)?;
+    let unsafe_use = {
+        let authoriser = Authoriser::new(&caller.principal, circumstances);
+        publishing::authorise(O::PUBLISHING, region.security, &authoriser, &mut resources, record)?
+    };
 
     let mut call = Call {
         region,
@@ -174,7 +177,10 @@ async fn carry_out<O: Operation>(
         None => perform::<O>(&call, input).await?,
     };
     if let Some(text) = O::warning(&call) {
-        record.warning(text);
+        record.warning(&text);
+    }
+    if let Some(kind) = unsafe_use {
+        pipeline::note_unsafe_use(kind, record);
     }
     record.response(O::record_response(&call, &output));
     if let Some(arn) = O::created(&call, &output) {

@@ -10,5 +10,6 @@ pub mod managed_keys;
 pub mod operations;
 pub mod propose;
 pub mod published;
+pub mod publishing;
 mod recipient;
 pub mod registry;

@@ -4,6 +4,7 @@
 //! request without credentials never walks through all keys.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use base64::Engine;
@@ -12,6 +13,7 @@ use keystead_api::{Error, messages};
 use keystead_crypto::jwk::Jwk;
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
+use keystead_state::{Alias, View};
 use keystead_types::{AccountId, AliasName, KeyId, KeyState, KeyUsage};
 use serde_json::{Value, json};
 
@@ -19,6 +21,18 @@ const PREFIX: &str = "alias/well-known/jwks/";
 /// How many of an account's aliases with that prefix count.
 const MAX_ALIASES: usize = 100;
 const DEADLINE: Duration = Duration::from_secs(5);
+
+/// Whether an alias of this name publishes its key.
+pub fn publishes(name: &AliasName) -> bool {
+    name.as_str().starts_with(PREFIX)
+}
+
+/// The aliases of an account that publish keys, in the order of their names.
+pub fn aliases(view: &View, account: AccountId) -> impl Iterator<Item = &Alias> {
+    static START: LazyLock<AliasName> =
+        LazyLock::new(|| PREFIX.parse().expect("invariant: the prefix is an alias name"));
+    view.aliases_of(account, Some(&START)).take_while(|alias| publishes(&alias.name))
+}
 
 /// The enabled signing keys that an account has published. An unknown account has none.
 ///
@@ -28,10 +42,8 @@ pub async fn key_set(region: &RegionServer, account: AccountId) -> Result<Value,
     let _inside = region.throttle.enter()?;
     let view = region.barrier(Instant::now() + DEADLINE).await?;
     let now = clock::now().max(view.clock());
-    let prefix: AliasName = PREFIX.parse().map_err(|_| messages::internal())?;
-    let aliases = view.aliases_of(account, Some(&prefix));
-    let aliases = aliases.take_while(|alias| alias.name.as_str().starts_with(PREFIX));
-    let ids: BTreeSet<KeyId> = aliases.take(MAX_ALIASES).map(|alias| alias.target).collect();
+    let counted = aliases(&view, account).take(MAX_ALIASES);
+    let ids: BTreeSet<KeyId> = counted.map(|alias| alias.target).collect();
     let mut keys = Vec::new();
     for key in ids.iter().filter_map(|id| view.key_as_of(id, now)) {
         let is_usable = matches!(key.state, KeyState::Enabled | KeyState::Updating);

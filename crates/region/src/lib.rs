@@ -21,6 +21,7 @@ pub mod paging;
 pub mod peer_news;
 pub mod quotas;
 pub mod region;
+pub mod security;
 pub mod sigv4;
 pub mod slow_work;
 pub mod throttle;

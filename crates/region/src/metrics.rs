@@ -10,10 +10,25 @@ use metrics::{
     histogram,
 };
 
+use crate::security::UnsafeUse;
+
 /// Describes the metrics to the recorder.
 pub fn describe() {
     describe_node();
     describe_work();
+    describe_unsafe_uses();
+}
+
+fn describe_unsafe_uses() {
+    describe_counter!(
+        "keystead_unsafe_uses_total",
+        "Requests that a setting of `[security]` would have refused, by kind \
+         (`token_without_proof`, `publish_without_permission`)."
+    );
+    // Prometheus sees the first increase only if the counter was there before.
+    for kind in UnsafeUse::ALL {
+        unsafe_uses(kind).increment(0);
+    }
 }
 
 fn describe_node() {
@@ -239,6 +254,15 @@ pub fn throttled(reason: &'static str, class: &'static str) {
             || counter!("keystead_throttled_total", "reason" => reason, "class" => class);
         counters.entry((reason, class)).or_insert_with(register).increment(1);
     });
+}
+
+/// Counts a request that a setting of `[security]` would have refused.
+pub fn unsafe_use(kind: UnsafeUse) {
+    unsafe_uses(kind).increment(1);
+}
+
+fn unsafe_uses(kind: UnsafeUse) -> Counter {
+    counter!("keystead_unsafe_uses_total", "kind" => kind.kind())
 }
 
 /// Counts a call to a custom key store.

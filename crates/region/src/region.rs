@@ -37,6 +37,7 @@ use crate::key_stores::{Backends, Links};
 use crate::next_root::NextRootKey;
 use crate::peer_news::PeersHeard;
 use crate::quotas::Quotas;
+use crate::security::Security;
 use crate::sigv4::SigningKey;
 use crate::slow_work::SlowWork;
 use crate::throttle::{RequestQuotas, Throttle};
@@ -79,6 +80,7 @@ pub struct RegionServer {
     pub faults: Option<Arc<Faults>>,
     pub throttle: Throttle,
     pub quotas: Quotas,
+    pub security: Security,
     workloads: Vec<Workload>,
     /// What this process has heard of its peers.
     pub peers_heard: PeersHeard,
@@ -168,6 +170,7 @@ impl RegionServer {
             faults: None,
             throttle: Throttle::new(RequestQuotas::default()),
             quotas: Quotas::default(),
+            security: Security::default(),
             workloads: Vec::new(),
             peers_heard: PeersHeard::new(),
             asked: OnceLock::new(),
@@ -203,6 +206,12 @@ impl RegionServer {
     #[must_use]
     pub fn with_quotas(self, quotas: Quotas) -> Self {
         Self { throttle: Throttle::new(quotas.requests.clone()), quotas, ..self }
+    }
+
+    /// Sets the checks of `[security]`.
+    #[must_use]
+    pub fn with_security(self, security: Security) -> Self {
+        Self { security, ..self }
     }
 
     /// Sets the data folder.

@@ -21,7 +21,7 @@ pub mod process {
 
 pub use explain::{CorrectedStatement, corrected_statements};
 pub use front::{Front, FrontOptions, closed_until, is_from_page};
-pub use keystead_access::{authenticate, request};
+pub use keystead_access::{authenticate, request, token_proof};
 pub use keystead_iam::declared;
 pub use keystead_lifecycle::due::report_last_uses;
 pub use keystead_lifecycle::rehearsal::rehearse;
@@ -45,6 +45,7 @@ pub use keystead_region::audit::{AuditTrail, Recent};
 pub use keystead_region::error::RegionError;
 pub use keystead_region::quotas::Quotas;
 pub use keystead_region::region::RegionServer;
+pub use keystead_region::security::Security;
 pub use keystead_region::throttle::{Class, Rates, RequestQuotas};
 pub use keystead_region::{clock, faults, key_stores, metrics, sigv4};
 pub use keystead_state::{Difference, Quotas as ResourceQuotas};

@@ -12,8 +12,13 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let ca = std::fs::read(std::env::var("AWS_CA_BUNDLE").expect("AWS_CA_BUNDLE names a file"))?;
     let nodes = std::env::var("KEYSTEAD_NODES").expect("KEYSTEAD_NODES has the URLs of the nodes");
     let connection = Connection::new(nodes.split(','), Some(&ca))?;
-    // Or `Credentials::WebIdentity` in a pod.
-    let mut kms = connection.kms(Credentials::Command).await?;
+    // A pod has a role and a token file. Elsewhere, the client runs `keystead token`.
+    let in_pod = (std::env::var("AWS_ROLE_ARN"), std::env::var("AWS_WEB_IDENTITY_TOKEN_FILE"));
+    let credentials = match in_pod {
+        (Ok(role_arn), Ok(file)) => Credentials::WebIdentity { role_arn, token_file: file.into() },
+        _ => Credentials::Command,
+    };
+    let mut kms = connection.kms(credentials).await?;
 
     let encryption_context = HashMap::from([("purpose".to_owned(), "example".to_owned())]);
     let encrypt = EncryptRequest {

@@ -23,7 +23,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use keystead_server::backup::CopyPlace;
 use keystead_server::{
-    AutomaticSeals, ClientAuthority, IssuerConfig, ProxyOptions, Quotas, Reads, secure_url,
+    AutomaticSeals, ClientAuthority, IssuerConfig, ProxyOptions, Quotas, Reads, Security,
+    secure_url,
 };
 use keystead_telemetry::Otlp;
 use keystead_types::{AccountId, Region};
@@ -95,6 +96,8 @@ pub struct Config {
     pub issuers: Vec<IssuerConfig>,
     /// The account whose published keys are at `/.well-known/jwks.json`.
     pub jwks_account: Option<AccountId>,
+    /// The checks that earlier releases did not make.
+    pub security: Security,
     /// The collector of metrics and traces.
     pub otlp: Option<Otlp>,
     /// Proxies, HSMs and the CAs of attestation documents.
@@ -174,6 +177,9 @@ impl Config {
         for (certificate, _) in certificates {
             doubts.extend(keystead_server::tls::doubts(certificate).into_iter().flatten());
         }
+        let unsafe_settings = self.security.unsafe_settings();
+        doubts
+            .extend(unsafe_settings.map(|off| format!("set {} = true: {}", off.setting, off.risk)));
         doubts
     }
 
@@ -211,6 +217,10 @@ impl Config {
             quotas: quotas::quotas(&read)?,
             issuers: oidc::issuers(&read)?,
             jwks_account: read.parsed("jwks", "account", |id| Ok(id.parse()?))?,
+            security: Security {
+                require_token_proof: read.flag("security", "require_token_proof")?,
+                require_publish_permission: read.flag("security", "require_publish_permission")?,
+            },
             otlp: otlp::otlp(&read)?,
             external: External::read(&read)?,
         })

@@ -35,6 +35,16 @@ pub const KEYS: &[Key] = &[
         "account",
         "account whose published keys are at /.well-known/jwks.json; default: none",
     ),
+    (
+        "security",
+        "require_token_proof",
+        "refuse session tokens in gRPC calls that do not prove their secret; default: false",
+    ),
+    (
+        "security",
+        "require_publish_permission",
+        "require kms:PublishKey for aliases that publish a key; default: false",
+    ),
     ("admin", "listen", "address for operators on other machines; default: none"),
     ("admin", "client_ca", "PEM file with the CA of the operators' certificates"),
     (

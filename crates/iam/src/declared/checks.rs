@@ -12,10 +12,11 @@ use serde_json::Value;
 use crate::absent;
 
 /// Actions that no operation is called like.
-const OTHER_ACTIONS: [&str; 13] = [
+const OTHER_ACTIONS: [&str; 14] = [
     "iam:PassRole",
     "iam:SetSecurityTokenServicePreferences",
     "iam:UpdateCloudFrontPublicKey",
+    "kms:PublishKey",
     "kms:ReEncryptFrom",
     "kms:ReEncryptTo",
     "kms:SynchronizeMultiRegionKey",

@@ -82,6 +82,7 @@ use keystead_state::proto::outcome::Result as First;
 use keystead_types::{KeyArn, KeySpec, KeyUsage};
 
 use crate::call::Call;
+use crate::publishing::Publishing;
 
 pub use key_state::StateRule;
 
@@ -109,6 +110,8 @@ pub trait Operation: Send + Sync + Sized + 'static {
     const SHARED: bool = false;
     /// Whether AWS answers success with an empty body.
     const EMPTY_REPLY: bool = false;
+    /// What it does to an alias that publishes a key.
+    const PUBLISHING: Publishing = Publishing::Nothing;
 
     /// The attested recipient, if the request names one.
     fn recipient(_input: &Self::Input) -> Option<&kms::RecipientInfo> {

@@ -9,6 +9,7 @@ use keystead_state::proto;
 use super::{Operation, StateRule};
 use crate::call::Call;
 use crate::propose;
+use crate::publishing::Publishing;
 
 pub struct UpdateAlias;
 
@@ -20,6 +21,7 @@ impl Operation for UpdateAlias {
     const READ_ONLY: bool = false;
     const STATES: StateRule = StateRule::Any;
     const EMPTY_REPLY: bool = true;
+    const PUBLISHING: Publishing = Publishing::Publishes;
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         Ok(vec![

@@ -122,7 +122,7 @@ async fn new_root_key(
 }
 
 /// A key by its id or ARN.
-fn key_id(text: &str) -> Result<KeyId, Status> {
+pub(super) fn key_id(text: &str) -> Result<KeyId, Status> {
     let by_arn = text.parse::<KeyArn>().map(|arn| arn.id).ok();
     let found = by_arn.or_else(|| text.parse().ok());
     found.ok_or_else(|| Status::invalid_argument(format!("{text:?} is not a key id or ARN")))

@@ -15,6 +15,7 @@ mod repair;
 mod root_of_trust;
 mod service;
 mod services;
+mod withdraw;
 
 use std::fs::{File, OpenOptions, Permissions, TryLockError};
 use std::io;

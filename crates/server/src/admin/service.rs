@@ -22,7 +22,7 @@ use keystead_types::{AccountId, NodeId, RequestId, UnixMillis};
 use tonic::transport::server::UdsConnectInfo;
 use tonic::{Request, Response, Status};
 
-use super::{fail_over, regions, repair, services};
+use super::{fail_over, regions, repair, services, withdraw};
 use crate::admin::refusal::refused;
 use crate::explain::{Explainer, NoAnswer};
 use crate::readiness::Readiness;
@@ -594,6 +594,17 @@ impl Admin for AdminService {
         self.note(&request, "Report")?;
         let proto::ReportRequest { region, older_than_ms } = request.into_inner();
         self.look(&region, move |at| Ok(at.report(older_than_ms))).await
+    }
+
+    async fn withdraw_key(
+        &self,
+        request: Request<proto::WithdrawKeyRequest>,
+    ) -> Result<Response<proto::WithdrawKeyResponse>, Status> {
+        let operator = self.note(&request, "WithdrawKey")?;
+        let proto::WithdrawKeyRequest { region, key } = request.into_inner();
+        let (region, view) = self.newest(&region).await?;
+        let record = |account, aliases| self.record(&operator, "WithdrawKey", account, aliases);
+        withdraw::run(&region, &view, &key, record).await.map(Response::new)
     }
 }
 

@@ -1,6 +1,8 @@
-//! What is worth a look: keys that are open to everybody, access keys that are old or a root's.
+//! What is worth a look: keys that are published or open to everybody, access keys that are old or a
+//! root's, and unsafe settings.
 
 use keystead_admin_api::proto;
+use keystead_kms::published;
 use keystead_policy::{Caller, Context};
 use keystead_region::clock;
 use keystead_state::{Account, Credential, Key, User};
@@ -16,6 +18,7 @@ impl Explainer<'_> {
         for account in self.view.accounts() {
             let keys = self.view.keys_of(account.id, None);
             report.open_keys.extend(keys.flat_map(|key| self.open(key)));
+            report.publishing_aliases.extend(self.publishing_aliases(account.id));
             let found = self.access_keys(account, now);
             let (old, root) = (&mut report.old_access_keys, &mut report.root_access_keys);
             old.extend(found.iter().filter(|key| key.age_ms > older_than_ms).cloned());
@@ -23,7 +26,28 @@ impl Explainer<'_> {
         }
         let corrected = corrected_statements(self.view).into_iter();
         report.corrected = corrected.map(Into::into).collect();
+        report.unsafe_settings = self.unsafe_settings();
         report
+    }
+
+    fn publishing_aliases(&self, account: AccountId) -> Vec<proto::PublishingAlias> {
+        let aliases = published::aliases(self.view, account).map(|alias| {
+            let key = KeyArn { region: self.region.name().clone(), account, id: alias.target };
+            let (name, updated_ms) = (alias.name.to_string(), alias.updated.0);
+            proto::PublishingAlias { name, key: key.to_string(), updated_ms }
+        });
+        aliases.collect()
+    }
+
+    fn unsafe_settings(&self) -> Vec<proto::UnsafeSetting> {
+        // A development node has no such settings.
+        if self.region.takes_fixed_keys {
+            return Vec::new();
+        }
+        let settings = self.region.security.unsafe_settings();
+        settings
+            .map(|off| proto::UnsafeSetting { setting: off.setting.into(), risk: off.risk.into() })
+            .collect()
     }
 
     /// The statements of a key's policy by which a stranger may use it, as far as it matters who

@@ -4,12 +4,13 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use http::{HeaderMap, Method, Request, Response, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use keystead_access::authenticate::{self, Denied};
 use keystead_access::caller::Caller;
 use keystead_access::pipeline::{self, Admitted, Way};
 use keystead_access::record::Record;
 use keystead_access::request::WireRequest;
+use keystead_access::token_proof;
 use keystead_api::Error;
 use keystead_api::query::{
     self, Fault, FaultCode, Format, IAM_NAMESPACE, Params, STS_NAMESPACE, messages,
@@ -128,7 +129,11 @@ pub(super) async fn serve(front: &Front, mut request: WireRequest) -> Response<B
         Ok(body) => (StatusCode::OK, body),
         Err(fault) => failed(service, format, &fault, &id),
     };
-    respond(status, format, body, Some(request.request_id))
+    let mut response = respond(status, format, body, Some(request.request_id));
+    if front.default_region().is_some_and(|region| token_proof::is_wanted(region)) {
+        response.headers_mut().insert(token_proof::HEADER, HeaderValue::from_static("true"));
+    }
+    response
 }
 
 /// The parameters of a request. In a URL a `+` is a plus sign, as the signature has it.

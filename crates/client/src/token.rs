@@ -1,0 +1,52 @@
+//! Bearer tokens: `SESSION_TOKEN~PROOF`, where the proof shows that the sender knows the secret
+//! access key of the session.
+
+use hmac::{Hmac, KeyInit, Mac};
+use sha2::Sha256;
+use tonic::metadata::errors::InvalidMetadataValue;
+use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
+
+const SEPARATOR: char = '~';
+const MESSAGE: &[u8] = b"keystead bearer token";
+const PROOF_METADATA: &str = "keystead-token-proof";
+
+/// The bearer token for credentials that STS returned, for [`Credentials::Token`](crate::Credentials).
+#[must_use]
+pub fn bearer_token(session_token: &str, secret_access_key: &str) -> String {
+    format!("{session_token}{SEPARATOR}{}", proof(secret_access_key))
+}
+
+fn proof(secret: &str) -> String {
+    let mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes());
+    let mac = mac.expect("invariant: HMAC takes keys of any length");
+    hex::encode(mac.chain_update(MESSAGE).finalize().into_bytes())
+}
+
+/// A bearer token as metadata. The proof has its own entry, which nodes before version 0.3 ignore.
+pub(crate) struct TokenMetadata {
+    authorization: MetadataValue<Ascii>,
+    proof: Option<MetadataValue<Ascii>>,
+}
+
+impl TokenMetadata {
+    pub(crate) fn new(bearer: &str) -> Result<Self, InvalidMetadataValue> {
+        let (token, proof) = match bearer.split_once(SEPARATOR) {
+            Some((token, proof)) => (token, Some(sensitive(proof)?)),
+            None => (bearer, None),
+        };
+        Ok(Self { authorization: sensitive(&format!("Bearer {token}"))?, proof })
+    }
+
+    pub(crate) fn add_to(&self, metadata: &mut MetadataMap) {
+        metadata.insert("authorization", self.authorization.clone());
+        if let Some(proof) = &self.proof {
+            metadata.insert(PROOF_METADATA, proof.clone());
+        }
+    }
+}
+
+fn sensitive(text: &str) -> Result<MetadataValue<Ascii>, InvalidMetadataValue> {
+    let mut value = MetadataValue::try_from(text)?;
+    value.set_sensitive(true);
+    Ok(value)
+}

@@ -1,0 +1,69 @@
+//! The section `[security]` of the configuration: checks that earlier releases did not make, and
+//! that are therefore off unless the configuration turns them on.
+
+/// Which of these checks a node makes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Security {
+    /// A session token in a gRPC call needs the proof of its secret access key.
+    pub require_token_proof: bool,
+    /// An alias that publishes a key needs `kms:PublishKey`.
+    pub require_publish_permission: bool,
+}
+
+/// A check that is off.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct UnsafeSetting {
+    /// The setting that turns it on.
+    pub setting: &'static str,
+    /// What is possible without it.
+    pub risk: &'static str,
+}
+
+impl Security {
+    /// The checks that are off.
+    pub fn unsafe_settings(self) -> impl Iterator<Item = UnsafeSetting> {
+        let tokens = UnsafeSetting {
+            setting: "security.require_token_proof",
+            risk: "anyone who sees a session token, such as in a presigned URL, can use it over gRPC",
+        };
+        let publishing = UnsafeSetting {
+            setting: "security.require_publish_permission",
+            risk: "anyone who may create a key and an alias can publish a key that verifiers trust",
+        };
+        let all =
+            [(self.require_token_proof, tokens), (self.require_publish_permission, publishing)];
+        all.into_iter().filter(|(is_on, _)| !is_on).map(|(_, setting)| setting)
+    }
+}
+
+/// A request that one of the checks would have refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum UnsafeUse {
+    TokenWithoutProof,
+    PublishWithoutPermission,
+}
+
+impl UnsafeUse {
+    pub const ALL: [Self; 2] = [Self::TokenWithoutProof, Self::PublishWithoutPermission];
+
+    /// Its label in the metric.
+    pub fn kind(self) -> &'static str {
+        match self {
+            Self::TokenWithoutProof => "token_without_proof",
+            Self::PublishWithoutPermission => "publish_without_permission",
+        }
+    }
+
+    /// The warning in its audit record.
+    pub fn warning(self) -> &'static str {
+        match self {
+            Self::TokenWithoutProof => {
+                "The session token has no proof. security.require_token_proof would refuse this call."
+            }
+            Self::PublishWithoutPermission => {
+                "The caller lacks kms:PublishKey. security.require_publish_permission would refuse \
+                 this call."
+            }
+        }
+    }
+}

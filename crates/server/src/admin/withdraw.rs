@@ -1,0 +1,38 @@
+//! An operator withdraws a published key.
+
+use keystead_admin_api::proto::WithdrawKeyResponse;
+use keystead_kms::published;
+use keystead_region::audit::Parameters;
+use keystead_region::error::RegionError;
+use keystead_region::region::RegionServer;
+use keystead_state::View;
+use keystead_state::proto::{DeleteAlias, Reason, command};
+use keystead_types::AccountId;
+use tonic::Status;
+
+use super::break_glass::key_id;
+use super::refusal::refused;
+
+/// Deletes the aliases that publish a key, once `record` has written them down.
+pub(super) async fn run(
+    region: &RegionServer,
+    view: &View,
+    key: &str,
+    record: impl FnOnce(AccountId, Parameters) -> Result<(), Status>,
+) -> Result<WithdrawKeyResponse, Status> {
+    let id = key_id(key)?;
+    let account = view.key(&id).ok_or_else(|| Status::not_found(format!("no key {key}")))?.account;
+    let names = view.aliases_to(id).filter(|name| published::publishes(name));
+    let aliases: Vec<String> = names.map(ToString::to_string).collect();
+    let parameters = Parameters::new().text("keyId", &Some(id.to_string()));
+    record(account, parameters.texts("aliasNames", &aliases))?;
+    for name in &aliases {
+        let delete = DeleteAlias { account: account.number(), name: name.clone() };
+        match region.carry_out(command::Operation::DeleteAlias(delete)).await {
+            // Somebody else may have deleted it meanwhile.
+            Ok(()) | Err(RegionError::Rejected(Reason::AliasNotFound)) => {}
+            Err(error) => return Err(refused(error)),
+        }
+    }
+    Ok(WithdrawKeyResponse { aliases })
+}
