@@ -7,6 +7,7 @@ import signal
 import socket
 import subprocess
 import time
+import tomllib
 from dataclasses import dataclass
 
 import ports
@@ -88,6 +89,8 @@ def test_up_prints_what_a_shell_needs(cluster):
     assert all(opens(cluster.client(exports, node), blob) for node in (1, 2, 3))
     status = cluster.done("status")
     assert all(f"node-{node}" in status for node in (1, 2, 3))
+    settings = tomllib.loads((cluster.folder / "node-1/keystead.toml").read_text())
+    assert settings["security"] == {"require_token_proof": True, "require_publish_permission": True}
 
 
 def test_up_again_starts_what_was_killed_and_nothing_else(cluster):

@@ -46,6 +46,12 @@ tls:
     dnsNames: []
     clusterDomain: cluster.local
 
+# The settings of [security] in keystead.toml: true or false. With null, `helm install` turns them on, and
+# `helm upgrade` keeps what the release has. Argo CD and `helm template` render every upgrade as an installation.
+security:
+  requireTokenProof: null
+  requirePublishPermission: null
+
 # Each pod keeps its backups on its data volume, and copies them to a directory of its own name.
 backup:
   enabled: false

@@ -66,9 +66,36 @@ s3_endpoint = {{ toJson . }}
 {{- fail "backup.s3.url and backup.claim require backup.enabled=true" }}
 {{- end }}
 {{- end }}
+{{- with include "keystead.security" . }}
+
+[security]
+{{- . }}
+{{- end }}
 
 [audit]
 path = "/var/log/keystead/audit.json"
 
 {{ .Values.extraConfig }}
+{{- end -}}
+
+{{/*
+The lines of [security]. Without a value, an installation turns a check on, and an upgrade keeps what the
+release has: its clients may depend on a check being off.
+*/}}
+{{- define "keystead.security" -}}
+{{- $installed := "" -}}
+{{- if .Release.IsUpgrade -}}
+{{- $map := lookup "v1" "ConfigMap" .Release.Namespace (include "keystead.name" .) -}}
+{{- $installed = dig "data" "keystead.toml" "" $map -}}
+{{- end -}}
+{{- if regexMatch `(?m)^\s*\[security\]` .Values.extraConfig -}}
+{{- fail "extraConfig has [security]: set security.requireTokenProof and security.requirePublishPermission" -}}
+{{- end -}}
+{{- range list "requireTokenProof" "requirePublishPermission" -}}
+{{- $line := printf "%s = true" (snakecase .) -}}
+{{- $given := get (default dict $.Values.security) . -}}
+{{- if ternary (eq (toString $given) "true") (or $.Release.IsInstall (contains $line $installed)) (kindIs "bool" $given) }}
+{{ $line }}
+{{- end -}}
+{{- end -}}
 {{- end -}}

@@ -1,0 +1,36 @@
+"""A node warns of each setting of `[security]` that is off, and new installations have them on."""
+
+import re
+import tomllib
+
+import pytest
+from node import ROOT, serving
+from security import report
+
+SETTINGS = ["require_token_proof", "require_publish_permission"]
+# Each has the configuration of a new installation.
+SHIPPED = [
+    "README.md",
+    "docs/configuration.md",
+    "deploy/compose/keystead.toml",
+    "deploy/kubernetes/keystead.toml",
+    "deploy/packages/keystead.toml",
+]
+
+
+@pytest.mark.parametrize("on", [[], SETTINGS[:1], SETTINGS], ids=len)
+def test_the_start_the_check_and_the_report_warn(tmp_path, on):
+    off = [f"security.{name}" for name in SETTINGS if name not in on]
+    with serving(tmp_path, {"security": dict.fromkeys(on, True)} if on else {}) as server:
+        checked = server.run("config", "check")
+        assert checked.returncode == 0
+        warnings = "".join(line for line in server.output().splitlines() if '"WARN"' in line)
+        for text in (warnings, checked.stderr, server.run("report").stdout):
+            assert re.findall(r"security\.\w+", text) == off
+        assert [each["Setting"] for each in report(server)["UnsafeSettings"]] == off
+
+
+@pytest.mark.parametrize("path", SHIPPED)
+def test_a_new_installation_has_them(path):
+    section = re.search(r"^\[security\]\n(.+\n)+", (ROOT / path).read_text(), re.M)
+    assert tomllib.loads(section[0])["security"] == dict.fromkeys(SETTINGS, True)
