@@ -234,7 +234,7 @@ fn schedule(config: &Config, file: &Path) -> Option<Schedule> {
     let BackupConfig { folder, every, keep, copies } = config.backups.clone()?;
     let arguments = ["backup", "rehearse", "--config"].map(OsString::from).into_iter();
     let rehearsal = arguments.chain([file.into()]).collect();
-    Some(Schedule { region: config.region.clone(), folder, every, keep, copies, rehearsal })
+    Some(Schedule { folder, every, keep, copies, rehearsal })
 }
 
 /// The workloads that all authorities vouch for.

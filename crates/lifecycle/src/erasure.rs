@@ -12,6 +12,7 @@ use keystead_state::View;
 use keystead_state::proto::{self, command};
 use keystead_types::UnixMillis;
 
+use crate::backup_folder::BackupFolder;
 use crate::recovery::former_data;
 
 /// How often it is looked for something to erase.
@@ -70,7 +71,7 @@ fn must_erase(server: &RegionServer, view: &View) -> bool {
 /// What was lost since then may be in them.
 pub fn copies_from_before(server: &RegionServer, time: UnixMillis) -> Vec<String> {
     let time = SystemTime::UNIX_EPOCH + Duration::from_millis(time.0);
-    let backups = server.backups.iter().flat_map(|schedule| schedule.made_before(time));
+    let backups = BackupFolder::of(server).into_iter().flat_map(|folder| folder.made_before(time));
     let former = server.folder.iter().flat_map(|folder| former_data(folder).unwrap_or_default());
     let own = backups.chain(former).map(|path| path.display().to_string());
     let copies = server.backups.iter().flat_map(|schedule| &schedule.copies);

@@ -4,6 +4,8 @@
 
 pub mod backup;
 pub mod backup_copies;
+pub mod backup_folder;
+mod backup_owner;
 pub mod boot;
 pub mod cluster;
 pub mod due;

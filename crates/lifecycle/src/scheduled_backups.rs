@@ -1,7 +1,4 @@
 //! Backups that a node makes by itself, each restored on trial at once.
-//!
-//! All there is to know of them is in their folder: a backup that still has its samples beside it was not
-//! restored on trial, or did not pass.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -10,13 +7,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use keystead_region::backups::{Ages, CopyPlace, CopyStatus, SAMPLES, Schedule};
+use keystead_region::backups::{CopyPlace, CopyStatus, SAMPLES, Schedule};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 
 use super::rehearsal::samples;
 use crate::backup;
+use crate::backup_folder::{Ages, BackupFolder, ages};
 
 const DRAFT: &str = "part";
 /// How often it is looked whether one is due.
@@ -31,11 +29,11 @@ pub async fn run_backups(server: Arc<RegionServer>) {
     let Some(schedule) = &server.backups else { return };
     let (patience, mut tried) = (RETRY.min(schedule.every), None::<Instant>);
     loop {
-        let ages = schedule.ages().await.unwrap_or_default();
-        let due = ages.made.is_none_or(|age| age >= schedule.every);
+        let made = ages(&server).await.unwrap_or_default().made;
+        let due = made.is_none_or(|age| age >= schedule.every);
         if due && tried.is_none_or(|tried| tried.elapsed() >= patience) {
             tried = Some(Instant::now());
-            let failure = back_up(&server, schedule.clone()).await.err();
+            let failure = back_up(&server).await.err();
             if let Some(error) = &failure {
                 metrics::counter!("keystead_backup_failures_total").increment(1);
                 tracing::error!(
@@ -45,18 +43,23 @@ pub async fn run_backups(server: Arc<RegionServer>) {
             }
             server.backup_failure.store(failure.map(|error| Arc::new(error.to_string())));
         }
-        tell(schedule).await;
+        tell(&server, schedule).await;
         tokio::time::sleep(LOOK).await;
     }
 }
 
-async fn back_up(server: &Arc<RegionServer>, schedule: Schedule) -> io::Result<()> {
+async fn back_up(server: &Arc<RegionServer>) -> io::Result<()> {
     let view = server.barrier(Instant::now() + BARRIER_TIME).await.map_err(io::Error::other)?;
     let region = Arc::clone(server);
+    let folder = BackupFolder::of(server);
+    let folder = folder.ok_or_else(|| io::Error::other("the Region is not initialised"))?;
     let making = tokio::task::spawn_blocking(move || {
+        let BackupFolder { schedule, owner } = &folder;
         fs::create_dir_all(&schedule.folder)?;
-        let time = clock::now().to_string().replace(':', "");
-        let path = schedule.folder.join(schedule.name(&time));
+        let path = schedule.folder.join(owner.name(clock::now()));
+        if fs::symlink_metadata(&path).is_ok() {
+            return Err(io::Error::other(format!("{} exists; check the clock", path.display())));
+        }
         if let Err(error) = write_to(&path, &region, &view) {
             // Else a full disk stays full.
             drop(fs::remove_file(path.with_extension(DRAFT)));
@@ -66,7 +69,7 @@ async fn back_up(server: &Arc<RegionServer>, schedule: Schedule) -> io::Result<(
         tracing::info!(path = %path.display(), index = view.applied(), "scheduled backup created");
         let passed = schedule.rehearse(&path);
         // In either case: else those that do not pass would fill the disk.
-        schedule.remove_old(&path)?;
+        folder.remove_old(&path)?;
         passed?;
         tracing::info!(path = %path.display(), "scheduled backup verified by a test restore");
         Ok(())
@@ -87,14 +90,14 @@ fn write_to(path: &Path, region: &RegionServer, view: &View) -> io::Result<()> {
     path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
 }
 
-async fn tell(schedule: &Schedule) {
+async fn tell(server: &RegionServer, schedule: &Schedule) {
     for CopyStatus { place, age, .. } in schedule.copies.iter().map(CopyPlace::status) {
         if let Some(age) = age {
             metrics::gauge!("keystead_backup_copied_age_seconds", "place" => place)
                 .set(age.as_secs_f64());
         }
     }
-    let Ok(Ages { made, restored }) = schedule.ages().await else { return };
+    let Ok(Ages { made, restored }) = ages(server).await else { return };
     if let Some(age) = made {
         metrics::gauge!("keystead_backup_age_seconds").set(age.as_secs_f64());
     }

@@ -26,10 +26,19 @@ pub struct S3Place {
     pub endpoint: Option<String>,
 }
 
+/// The names of the backups in a place.
+#[derive(Debug, Default)]
+pub struct Copies {
+    /// Those that this cluster wrote, oldest first.
+    pub own: Vec<String>,
+    /// Those that may contain its keys, although it cannot prove that it wrote them.
+    pub unproven: Vec<String>,
+}
+
 #[derive(Debug, Default)]
 struct Known {
-    /// The names of the copies, oldest first; `None` before it was reached.
-    names: Option<Vec<String>>,
+    /// `None` before the place was reached.
+    names: Option<Copies>,
     failure: Option<String>,
 }
 
@@ -66,8 +75,8 @@ impl CopyPlace {
         self.s3.as_ref()
     }
 
-    /// Notes which copies there are, oldest first, or why it is not known.
-    pub fn note(&self, found: Result<Vec<String>, String>) {
+    /// Notes which copies there are, or why it is not known.
+    pub fn note(&self, found: Result<Copies, String>) {
         let mut known = self.lock();
         match found {
             Ok(names) => *known = Known { names: Some(names), failure: None },
@@ -77,7 +86,7 @@ impl CopyPlace {
 
     pub fn status(&self) -> CopyStatus {
         let known = self.lock();
-        let newest = known.names.as_ref().and_then(|names| made_at(names.last()?));
+        let newest = known.names.as_ref().and_then(|names| made_at(names.own.last()?));
         let age = newest.map(|at| SystemTime::now().duration_since(at).unwrap_or_default());
         CopyStatus { place: self.text.clone(), age, failure: known.failure.clone() }
     }
@@ -86,7 +95,8 @@ impl CopyPlace {
     pub fn made_before(&self, time: SystemTime) -> Vec<String> {
         let known = self.lock();
         let Some(names) = &known.names else { return vec![self.text.clone()] };
-        let old = names.iter().filter(|name| made_at(name).is_none_or(|made| made <= time));
+        let all = names.unproven.iter().chain(&names.own);
+        let old = all.filter(|name| made_at(name).is_none_or(|made| made <= time));
         old.map(|name| format!("{}/{name}", self.text.trim_end_matches('/'))).collect()
     }
 
@@ -109,8 +119,8 @@ impl fmt::Display for CopyPlace {
     }
 }
 
-/// When a backup was made, by its name: `2026-12-22T163500Z-eu-west-1.backup`.
-fn made_at(name: &str) -> Option<SystemTime> {
+/// When a backup was made, by the start of its name: `2026-12-22T163500Z`.
+pub fn made_at(name: &str) -> Option<SystemTime> {
     let (day, time) = name.split_once('Z')?.0.split_once('T')?;
     let time = [time.get(..2)?, time.get(2..4)?, time.get(4..)?].join(":");
     let made: UnixMillis = format!("{day}T{time}Z").parse().ok()?;
@@ -144,7 +154,7 @@ mod tests {
         let now = SystemTime::now();
         assert_eq!(place.made_before(now), ["s3://kept"], "what is not known may be there");
         let names = ["2020-01-02T030405Z-eu-west-1.backup", "2021-01-02T030405Z-eu-west-1.backup"];
-        place.note(Ok(names.map(str::to_owned).to_vec()));
+        place.note(Ok(Copies { own: names.map(str::to_owned).to_vec(), unproven: Vec::new() }));
         place.note(Err("away".to_owned()));
         let newest = SystemTime::UNIX_EPOCH + Duration::from_secs(1_609_556_645);
         let status = place.status();

@@ -8,14 +8,18 @@ mod folder;
 mod s3;
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use keystead_region::backups::{CopyPlace, Schedule};
+use keystead_region::backups::{Copies, CopyPlace, Schedule};
 use keystead_region::region::RegionServer;
+use keystead_types::NodeId;
 use tokio::time::sleep;
+
+use crate::backup_folder::newest_restored;
+use crate::backup_owner::{self, Owner, Writer};
 
 /// How often it is looked whether there is a new backup.
 const LOOK: Duration = Duration::from_secs(5);
@@ -25,25 +29,25 @@ const LONGEST: Duration = Duration::from_secs(600);
 
 /// Where copies are kept.
 enum Store {
-    Folder(Arc<Path>),
+    Folder(PathBuf),
     S3(s3::Bucket),
 }
 
 /// Copies the backups of the schedule to where they shall be, for ever.
 pub async fn run_copies(server: Arc<RegionServer>) {
     let Some(schedule) = &server.backups else { return };
-    join_all(schedule.copies.iter().map(|place| keep_copies(schedule, place))).await;
+    join_all(schedule.copies.iter().map(|place| keep_copies(&server, schedule, place))).await;
 }
 
-async fn keep_copies(schedule: &Schedule, place: &CopyPlace) {
+async fn keep_copies(server: &RegionServer, schedule: &Schedule, place: &CopyPlace) {
     let (mut last, mut wait) = (None, RETRY);
     loop {
-        let newest = schedule.newest_restored().await;
-        let Some(newest) = newest.filter(|newest| last.as_ref() != Some(newest)) else {
+        let newest = newest_restored(server).await;
+        let Some((owner, newest)) = newest.filter(|(_, name)| last.as_ref() != Some(name)) else {
             sleep(LOOK).await;
             continue;
         };
-        match copy(schedule, place, &newest).await {
+        match copy(schedule, place, &owner, &newest).await {
             Ok(names) => {
                 tracing::info!(%place, name = newest, "backup copied");
                 place.note(Ok(names));
@@ -60,52 +64,87 @@ async fn keep_copies(schedule: &Schedule, place: &CopyPlace) {
     }
 }
 
-/// Copies a backup, and removes the oldest copies above the number that is kept. Gives those there are.
-async fn copy(schedule: &Schedule, place: &CopyPlace, name: &str) -> io::Result<Vec<String>> {
+/// Copies a backup, and removes the cluster's oldest copies above the number that is kept. Returns those
+/// that are left.
+async fn copy(
+    schedule: &Schedule,
+    place: &CopyPlace,
+    owner: &Owner,
+    name: &str,
+) -> io::Result<Copies> {
     let store = Store::open(place).await?;
-    let mut names = store.names(schedule).await?;
-    if !names.iter().any(|known| known == name) {
-        store.put(name, &schedule.folder.join(name)).await?;
-        names.push(name.to_owned());
+    let (mut copies, mut others) = (Copies::default(), Vec::new());
+    for found in store.names().await?.into_iter().filter(|found| owner.is_name(found)) {
+        match owner.writer(&found, &store.head(&found).await) {
+            Writer::ThisCluster => copies.own.push(found),
+            Writer::Unproven => copies.unproven.push(found),
+            Writer::OtherCluster => others.push(found),
+        }
+    }
+    backup_owner::report_others(place, copies.unproven.len() + others.len());
+    let target = owner.name_of_copy(name);
+    let is_newest = |found: &String| found == name || *found == target;
+    if !copies.own.iter().any(is_newest) {
+        if copies.unproven.contains(&target) || others.contains(&target) {
+            return Err(io::Error::other(format!("{target} exists there with other contents")));
+        }
+        store.put(&target, &schedule.folder.join(name), owner.node).await?;
+        copies.own.push(target.clone());
     }
     // They begin with their time.
-    names.sort_unstable();
-    while names.len() > schedule.keep.max(1) && names[0] != name {
-        store.remove(&names[0]).await?;
-        names.remove(0);
+    copies.own.sort_unstable();
+    while copies.own.len() > schedule.keep.max(1) && !is_newest(&copies.own[0]) {
+        store.remove(&copies.own.remove(0)).await?;
     }
-    Ok(names)
+    Ok(copies)
 }
 
 impl Store {
     async fn open(place: &CopyPlace) -> io::Result<Self> {
         match place.s3() {
-            None => Ok(Self::Folder(Path::new(place.text()).into())),
+            None => Ok(Self::Folder(place.text().into())),
             Some(s3) => s3::Bucket::open(s3).await.map(Self::S3),
         }
     }
 
-    /// The names of this Region's backups there.
-    async fn names(&self, schedule: &Schedule) -> io::Result<Vec<String>> {
-        let mut names = match self {
-            Self::Folder(folder) => folder::names(folder.clone()).await,
+    /// The names of the files directly in the place.
+    async fn names(&self) -> io::Result<Vec<String>> {
+        match self {
+            Self::Folder(folder) => on_disk(folder.clone(), backup_owner::file_names).await,
             Self::S3(bucket) => bucket.names().await,
-        }?;
-        names.retain(|name| schedule.is_name(name));
-        Ok(names)
+        }
     }
 
-    async fn put(&self, name: &str, from: &Path) -> io::Result<()> {
+    /// The start of a file, which has the header of a backup.
+    async fn head(&self, name: &str) -> io::Result<Vec<u8>> {
         match self {
-            Self::Folder(folder) => folder::put(folder.clone(), name.to_owned(), from.into()).await,
+            Self::Folder(folder) => on_disk(folder.join(name), backup_owner::head).await,
+            Self::S3(bucket) => bucket.head(name, backup_owner::HEAD).await,
+        }
+    }
+
+    async fn put(&self, name: &str, from: &Path, node: NodeId) -> io::Result<()> {
+        match self {
+            Self::Folder(folder) => {
+                let from = from.to_owned();
+                on_disk(folder.join(name), move |path| folder::put(&from, path, node)).await
+            }
             Self::S3(bucket) => bucket.put(name, from).await,
         }
     }
 
     async fn remove(&self, name: &str) -> io::Result<()> {
         match self {
-            Self::Folder(folder) => tokio::fs::remove_file(folder.join(name)).await,
+            Self::Folder(folder) => on_disk(folder.join(name), backup_owner::remove).await,
             Self::S3(bucket) => bucket.remove(name).await,
         }
     }
+}
+
+/// Works with a path on another thread: it may be on a machine that does not answer.
+async fn on_disk<T: Send + 'static>(
+    path: PathBuf,
+    work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    tokio::task::spawn_blocking(move || work(&path)).await.map_err(io::Error::other)?
 }

@@ -19,6 +19,10 @@ impl Bucket {
         match *self {}
     }
 
+    pub(super) async fn head(&self, _name: &str, _length: u64) -> io::Result<Vec<u8>> {
+        match *self {}
+    }
+
     pub(super) async fn put(&self, _name: &str, _from: &Path) -> io::Result<()> {
         match *self {}
     }

@@ -52,16 +52,30 @@ impl Bucket {
         Ok(Self { client: Client::from_conf(config.build()), bucket, prefix })
     }
 
-    /// The names of all objects there.
+    /// The names of the objects there, without those below a longer prefix.
     pub(super) async fn names(&self) -> io::Result<Vec<String>> {
         let listing = self.client.list_objects_v2().bucket(&self.bucket).prefix(&self.prefix);
-        let (mut pages, mut names) = (listing.into_paginator().send(), Vec::new());
+        let (mut pages, mut names) = (listing.delimiter("/").into_paginator().send(), Vec::new());
         while let Some(page) = pages.next().await {
             let page = page.map_err(failed)?;
             let keys = page.contents().iter().filter_map(|object| object.key());
             names.extend(keys.filter_map(|key| key.strip_prefix(&self.prefix)).map(str::to_owned));
         }
         Ok(names)
+    }
+
+    /// The first bytes of an object.
+    pub(super) async fn head(&self, name: &str, length: u64) -> io::Result<Vec<u8>> {
+        let request = self.client.get_object().bucket(&self.bucket).key(self.key(name));
+        let object = request.range(format!("bytes=0-{}", length - 1)).send().await;
+        let (mut body, mut head) = (object.map_err(failed)?.body, Vec::new());
+        // A storage may ignore the range.
+        while (head.len() as u64) < length
+            && let Some(bytes) = body.try_next().await.map_err(io::Error::other)?
+        {
+            head.extend_from_slice(&bytes);
+        }
+        Ok(head)
     }
 
     pub(super) async fn put(&self, name: &str, from: &Path) -> io::Result<()> {

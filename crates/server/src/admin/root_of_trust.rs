@@ -14,7 +14,7 @@ use keystead_lifecycle::seals::{
     self, AutomaticSeals, GateError, NewSeal, PeopleSeals, Progress, SealState, have_people,
     states, warnings,
 };
-use keystead_lifecycle::{backup, rewrap};
+use keystead_lifecycle::{backup, backup_folder, rewrap};
 use keystead_region::backups::CopyStatus;
 use keystead_region::region::RegionServer;
 use tokio::time::timeout;
@@ -237,7 +237,7 @@ impl RootOfTrust for AdminService {
         let Some(schedule) = &region.backups else {
             return Ok(Response::new(proto::BackupScheduleResponse::default()));
         };
-        let ages = schedule.ages().await;
+        let ages = backup_folder::ages(region).await;
         let ages = ages.map_err(|error| Status::internal(format!("the folder: {error}")))?;
         Ok(Response::new(proto::BackupScheduleResponse {
             folder: schedule.folder.display().to_string(),

@@ -1,0 +1,133 @@
+//! The scheduled backups in `backup.folder`. One that still has its samples beside it has not passed its
+//! test restore. Other members, clusters and Regions may share the directory.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+use std::{fs, io};
+
+use keystead_region::backups::{SAMPLES, Schedule};
+use keystead_region::region::RegionServer;
+
+use crate::backup_owner::{Owner, Writer, file_names, head, remove, report_others};
+
+/// A test restore ends after this time.
+const LONGEST_TEST: Duration = Duration::from_secs(3600);
+
+/// The directory, as one node sees it.
+pub(crate) struct BackupFolder {
+    pub schedule: Schedule,
+    pub owner: Owner,
+}
+
+/// The ages of the cluster's newest backups; `None` where there is none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Ages {
+    pub made: Option<Duration>,
+    pub restored: Option<Duration>,
+}
+
+/// A file with the name of a backup.
+struct Found {
+    name: String,
+    path: PathBuf,
+    age: Duration,
+    /// Whether it passed its test restore.
+    restored: bool,
+}
+
+impl BackupFolder {
+    /// `None` if the node has no schedule, or no state yet.
+    pub fn of(server: &RegionServer) -> Option<Self> {
+        let owner = Owner::of(&server.view(), server.node().id())?;
+        Some(Self { schedule: server.backups.clone()?, owner })
+    }
+
+    /// The backups from before a time that may contain the cluster's keys. A directory that cannot be
+    /// read may have some.
+    pub fn made_before(&self, time: SystemTime) -> Vec<PathBuf> {
+        let Ok(found) = self.newest_first() else { return vec![self.schedule.folder.clone()] };
+        let since = SystemTime::now().duration_since(time).unwrap_or_default();
+        let old = found.into_iter().rev().filter(|file| file.age >= since);
+        old.filter(|file| self.writer(file) != Writer::OtherCluster).map(|file| file.path).collect()
+    }
+
+    /// Removes the cluster's oldest backups above the number that is kept. It spares the one just made, the
+    /// last that could be restored, and those that another member is testing.
+    pub fn remove_old(&self, made: &Path) -> io::Result<()> {
+        let (own, others): (Vec<_>, Vec<_>) =
+            self.newest_first()?.into_iter().partition(|file| self.is_own(file));
+        report_others(&self.schedule.folder.display(), others.len());
+        let last_good = own.iter().position(|file| file.restored);
+        for (at, file) in own.iter().enumerate().skip(self.schedule.keep.max(1)) {
+            let in_test = !file.restored
+                && file.age < LONGEST_TEST
+                && self.owner.is_of_other_node(&file.name);
+            if Some(at) != last_good && file.path != made && !in_test {
+                remove(&file.path)?;
+                drop(fs::remove_file(file.path.with_extension(SAMPLES)));
+            }
+        }
+        Ok(())
+    }
+
+    /// The cluster's newest backup, or the newest that could be restored.
+    fn newest(&self, must_be_restored: bool) -> io::Result<Option<Found>> {
+        let mut found = self.newest_first()?.into_iter();
+        Ok(found.find(|file| (file.restored || !must_be_restored) && self.is_own(file)))
+    }
+
+    fn is_own(&self, file: &Found) -> bool {
+        self.writer(file) == Writer::ThisCluster
+    }
+
+    fn writer(&self, file: &Found) -> Writer {
+        self.owner.writer(&file.name, &head(&file.path))
+    }
+
+    fn newest_first(&self) -> io::Result<Vec<Found>> {
+        let Schedule { folder, every, .. } = &self.schedule;
+        let names = match file_names(folder) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            names => names?,
+        };
+        let (now, mut found) = (SystemTime::now(), Vec::new());
+        for name in names.into_iter().filter(|name| self.owner.is_name(name)) {
+            let path = folder.join(&name);
+            // Before the file itself: a removal takes the samples last.
+            let restored = !path.with_extension(SAMPLES).exists();
+            let Ok(made) = fs::metadata(&path).and_then(|file| file.modified()) else { continue };
+            // A file server may be a little ahead. What is far ahead is from a wrong clock, and must not
+            // keep the next backup from being made.
+            let age = now.duration_since(made).unwrap_or_else(|ahead| {
+                if ahead.duration() < *every { Duration::ZERO } else { Duration::MAX }
+            });
+            found.push(Found { name, path, age, restored });
+        }
+        found.sort_by(|one, other| one.age.cmp(&other.age).then(other.name.cmp(&one.name)));
+        Ok(found)
+    }
+}
+
+/// The ages of the cluster's newest backups in a node's directory.
+///
+/// # Errors
+/// The directory cannot be read.
+pub async fn ages(server: &RegionServer) -> io::Result<Ages> {
+    let Some(folder) = BackupFolder::of(server) else { return Ok(Ages::default()) };
+    // The directory may be on a machine that does not answer.
+    let looking = tokio::task::spawn_blocking(move || {
+        let age = |restored| folder.newest(restored).map(|file| file.map(|file| file.age));
+        Ok(Ages { made: age(false)?, restored: age(true)? })
+    });
+    looking.await.map_err(io::Error::other)?
+}
+
+/// The name of the cluster's newest backup that could be restored.
+pub(crate) async fn newest_restored(server: &RegionServer) -> Option<(Owner, String)> {
+    let folder = BackupFolder::of(server)?;
+    let looking = tokio::task::spawn_blocking(move || {
+        let newest = folder.newest(true).ok()??;
+        Some((folder.owner, newest.name))
+    });
+    looking.await.ok()?
+}

@@ -1,0 +1,152 @@
+//! Which files in a place are this cluster's scheduled backups. Only those are counted and removed.
+//!
+//! The name of a backup is `TIME-CLUSTER-INCARNATION-NODE-REGION.backup`, so no two nodes write the same
+//! file. Versions up to 0.2.0 wrote `TIME-REGION.backup`. The header of a backup says who wrote it. Where
+//! the node cannot read it, as without `s3:GetObject`, the ids in the name decide.
+//!
+//! A restored or recovered cluster has the id of the original, but does not own its backups: they may have
+//! changes that it lacks, and the original may still run.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use keystead_region::backups::made_at;
+use keystead_state::View;
+use keystead_types::{ClusterId, Incarnation, NodeId, Region, UnixMillis};
+
+use crate::backup::Backup;
+
+/// So many bytes at the start of a backup contain its header.
+pub(crate) const HEAD: u64 = 256 << 10;
+
+/// A node of a cluster, as the writer of backups.
+#[derive(Debug, Clone)]
+pub(crate) struct Owner {
+    pub cluster: ClusterId,
+    pub incarnation: Incarnation,
+    pub node: NodeId,
+    pub region: Region,
+}
+
+/// Who wrote a file that has the name of a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Writer {
+    /// A member of this cluster, in this incarnation.
+    ThisCluster,
+    /// Another incarnation, or the file does not tell. It may contain this cluster's keys.
+    Unproven,
+    OtherCluster,
+}
+
+impl Owner {
+    /// `None` until the node has a state.
+    pub fn of(view: &View, node: NodeId) -> Option<Self> {
+        let (cluster, region) = (view.cluster_id()?, view.region()?.clone());
+        Some(Self { cluster, incarnation: view.incarnation(), node, region })
+    }
+
+    /// The name of this node's backup of a time.
+    pub fn name(&self, time: UnixMillis) -> String {
+        self.name_at(&time.to_string().replace(':', ""))
+    }
+
+    fn name_at(&self, time: &str) -> String {
+        let Self { cluster, incarnation, node, region } = self;
+        format!("{time}-{cluster}-{incarnation}-{node}-{region}.backup")
+    }
+
+    /// The name for a copy of one of the cluster's backups. It always has the ids.
+    pub fn name_of_copy(&self, name: &str) -> String {
+        match self.parts(name) {
+            Some((time, None)) => self.name_at(time),
+            _ => name.to_owned(),
+        }
+    }
+
+    /// Whether this is the name of a scheduled backup of the Region, by any cluster.
+    pub fn is_name(&self, name: &str) -> bool {
+        self.parts(name).is_some()
+    }
+
+    /// Whether the name says that another node wrote the backup.
+    pub fn is_of_other_node(&self, name: &str) -> bool {
+        matches!(self.parts(name), Some((_, Some(ids))) if ids.node != self.node)
+    }
+
+    /// Who wrote a file, by its name and its first [`HEAD`] bytes.
+    pub fn writer(&self, name: &str, head: &io::Result<Vec<u8>>) -> Writer {
+        let named = self.parts(name).and_then(|(_, ids)| ids);
+        let by_name = named.map(|ids| self.compare(ids.cluster, ids.incarnation));
+        match (by_name, head) {
+            (None | Some(Writer::ThisCluster), Ok(head)) => match Backup::open(&head[..]) {
+                Ok(backup) => self.compare(backup.about().cluster, backup.about().incarnation),
+                Err(_) => Writer::Unproven,
+            },
+            _ => by_name.unwrap_or(Writer::Unproven),
+        }
+    }
+
+    fn compare(&self, cluster: ClusterId, incarnation: Incarnation) -> Writer {
+        match (cluster == self.cluster, incarnation == self.incarnation) {
+            (true, true) => Writer::ThisCluster,
+            (true, false) => Writer::Unproven,
+            (false, _) => Writer::OtherCluster,
+        }
+    }
+
+    /// The time and the ids in a name.
+    fn parts<'n>(&self, name: &'n str) -> Option<(&'n str, Option<Ids>)> {
+        made_at(name)?;
+        let name = name.strip_suffix(&format!("-{}.backup", self.region))?;
+        let (time, ids) = name.split_at(name.find('Z')? + 1);
+        if ids.is_empty() {
+            return Some((time, None));
+        }
+        let (ids, node) = ids.strip_prefix('-')?.rsplit_once('-')?;
+        let (cluster, incarnation) = ids.rsplit_once('-')?;
+        let number = |text: &str| u64::from_str_radix(text, 16).ok();
+        let (incarnation, node) = (Incarnation(number(incarnation)?), NodeId(number(node)?));
+        Some((time, Some(Ids { cluster: cluster.parse().ok()?, incarnation, node })))
+    }
+}
+
+struct Ids {
+    cluster: ClusterId,
+    incarnation: Incarnation,
+    node: NodeId,
+}
+
+/// The first [`HEAD`] bytes of a file.
+pub(crate) fn head(path: &Path) -> io::Result<Vec<u8>> {
+    let mut head = Vec::new();
+    File::open(path)?.take(HEAD).read_to_end(&mut head)?;
+    Ok(head)
+}
+
+/// The names of the regular files in a directory, without links and subdirectories.
+pub(crate) fn file_names(folder: &Path) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in std::fs::read_dir(folder)? {
+        let entry = entry?;
+        if entry.file_type().is_ok_and(|kind| kind.is_file()) {
+            names.extend(entry.file_name().into_string());
+        }
+    }
+    Ok(names)
+}
+
+/// Removes a file. Another member that shares the directory may have been faster.
+pub(crate) fn remove(path: &Path) -> io::Result<()> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
+/// Tells the operator about backups that no retention will remove.
+pub(crate) fn report_others(place: &dyn std::fmt::Display, count: usize) {
+    if count > 0 {
+        tracing::warn!(%place, count, "keeping backups that this cluster cannot prove it wrote");
+    }
+}

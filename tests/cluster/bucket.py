@@ -1,0 +1,66 @@
+"""A bucket that speaks enough of S3's protocol for copies of backups. Its objects are files."""
+
+import contextlib
+import http.server
+import threading
+import urllib.parse
+
+NAME = "kept"
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+
+    def log_message(self, *_):
+        pass
+
+    def answer(self, status, body=b""):
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def refuse(self, status, code):
+        self.answer(status, f"<Error><Code>{code}</Code><Message>no</Message></Error>".encode())
+
+    @property
+    def file(self):
+        path = urllib.parse.unquote(urllib.parse.urlsplit(self.path).path)
+        return self.server.folder / path.removeprefix(f"/{NAME}").lstrip("/")
+
+    def do_GET(self):
+        query = dict(urllib.parse.parse_qsl(urllib.parse.urlsplit(self.path).query))
+        if "list-type" in query:
+            return self.list(query.get("prefix", ""), "delimiter" in query)
+        if not self.server.readable:
+            return self.refuse(403, "AccessDenied")
+        if not self.file.is_file():
+            return self.refuse(404, "NoSuchKey")
+        last = int(self.headers["Range"].removeprefix("bytes=0-"))
+        return self.answer(206, self.file.read_bytes()[: last + 1])
+
+    def list(self, prefix, delimited):
+        folder = self.server.folder
+        files = (folder / prefix).glob("*" if delimited else "**/*")
+        keys = sorted(file.relative_to(folder) for file in files if file.is_file())
+        contents = "".join(f"<Contents><Key>{key}</Key></Contents>" for key in keys)
+        self.answer(200, f"<ListBucketResult>{contents}</ListBucketResult>".encode())
+
+    def do_PUT(self):
+        self.file.write_bytes(self.rfile.read(int(self.headers["Content-Length"])))
+        self.answer(200)
+
+    def do_DELETE(self):
+        self.file.unlink(missing_ok=True)
+        self.answer(204)
+
+
+@contextlib.contextmanager
+def bucket(folder):
+    """Its server. Without `readable`, the credentials lack s3:GetObject."""
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        server.folder, server.readable = folder, True
+        server.endpoint = f"http://127.0.0.1:{server.server_port}"
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield server
+        server.shutdown()
