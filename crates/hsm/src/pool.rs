@@ -47,6 +47,11 @@ impl Pool {
         Self { opening, limit, logins, places: Semaphore::new(WORKERS), idle: Arc::default() }
     }
 
+    /// Whether the token has rejected the PIN. It is not tried again.
+    pub fn has_wrong_pin(&self) -> bool {
+        self.logins.0.try_lock().is_ok_and(|failed| matches!(*failed, Some((_, Failure::WrongPin))))
+    }
+
     /// Sends a request to the token.
     ///
     /// # Errors
@@ -55,7 +60,9 @@ impl Pool {
         let _place = timeout(self.limit, self.places.acquire()).await.or(Err(Failure::TimedOut))?;
         let limit = match request {
             // These are the first calls with new settings.
-            Request::Check | Request::Find { .. } => self.limit * START_FACTOR,
+            Request::Check | Request::CountsWrongPins | Request::Find { .. } => {
+                self.limit * START_FACTOR
+            }
             _ => self.limit,
         };
         timeout(limit, self.ask(request)).await.unwrap_or(Err(Failure::TimedOut))

@@ -28,6 +28,8 @@ pub(crate) struct Opening {
 pub enum Request {
     /// Succeeds if the session works.
     Check,
+    /// Returns 1 if, when the session began, the token had seen a wrong PIN since the last login, else 0.
+    CountsWrongPins,
     /// Succeeds if the key exists.
     Find { key: String },
     /// Creates the key unless it exists.

@@ -33,6 +33,7 @@ pub fn serve() -> io::Result<()> {
 struct Worker {
     token: String,
     session: Session,
+    counts_wrong_pins: bool,
     /// By label: a search takes longer with each key in the token.
     handles: HashMap<String, ObjectHandle>,
 }
@@ -47,7 +48,8 @@ impl Worker {
         {
             return Err(Failure::WrongPin);
         }
-        Ok(Self { token: token.label, session, handles: HashMap::new() })
+        let counts_wrong_pins = found.user_pin_count_low() || found.user_pin_final_try();
+        Ok(Self { token: token.label, session, counts_wrong_pins, handles: HashMap::new() })
     }
 
     fn answer(&mut self, request: Request) -> Response {
@@ -55,6 +57,7 @@ impl Worker {
             Request::Check => {
                 self.session.get_session_info()?;
             }
+            Request::CountsWrongPins => return Ok(vec![self.counts_wrong_pins.into()]),
             Request::Find { key } => {
                 self.find(&key)?.ok_or(Failure::NoKey)?;
             }

@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_region::key_stores::{Fault, RequestMetadata, label};
+use keystead_region::key_stores::{Fault, Occasion, RequestMetadata, label};
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, Connection, command};
 use keystead_state::{Backend, KeyStore};
@@ -74,8 +74,9 @@ async fn connect(server: &RegionServer, store: &KeyStore) -> Result<(), Fault> {
         kms_request_id: id.to_string(),
         ..RequestMetadata::default()
     };
-    let link = server.key_stores.trial(store, server.keyring());
-    link.inspect_err(|fault| fault.log(&store.id))?.check(cause).await
+    let link =
+        server.key_stores.trial(&server.view(), store, server.keyring(), Occasion::Connect).await?;
+    link.check(cause).await
 }
 
 /// Destroys only what the state knows as deleted. A key that it merely does not know may be newer than the

@@ -3,7 +3,7 @@
 use keystead_api::kms::{UpdateCustomKeyStoreRequest as Changes, XksProxyConnectivityType};
 use keystead_api::{Error, ErrorCode};
 use keystead_region::audit::Parameters;
-use keystead_region::key_stores::{Fault, seal_secret};
+use keystead_region::key_stores::{Fault, Occasion, seal_secret};
 use keystead_state::proto::ProxyBackend;
 use keystead_state::{Backend, KeyStore};
 
@@ -107,8 +107,9 @@ pub(super) fn require(kind: &str, members: &[Member]) -> Result<(), Error> {
 pub(super) async fn verify(call: &Call<'_>, store: &KeyStore) -> Result<(), Error> {
     let links = &call.region.key_stores;
     let _trial = links.begin_trial(store.account).map_err(Fault::in_settings)?;
-    let link = links.trial(store, call.region.keyring()).map_err(Fault::in_settings)?;
+    let trial = || links.trial(&call.view, store, call.region.keyring(), Occasion::NewSettings);
     let Backend::Hsm(backend) = &store.backend else {
+        let link = trial().await.map_err(Fault::in_settings)?;
         return link.check(key_store::cause(call)).await.map_err(Fault::in_settings);
     };
     let hsm = links.backends.hsm(store.account, backend).map_err(Fault::in_settings)?;
@@ -121,7 +122,10 @@ pub(super) async fn verify(call: &Call<'_>, store: &KeyStore) -> Result<(), Erro
     let moves = before.is_some_and(|before| before.backend != store.backend);
     match stores.any_key(&store.id).filter(|_| moves) {
         // Only a copy of the former token will do, and only a login shows that.
-        Some(key) => link.find_key(key).await.map_err(Fault::in_settings),
+        Some(key) => {
+            let link = trial().await.map_err(Fault::in_settings)?;
+            link.find_key(key).await.map_err(Fault::in_settings)
+        }
         None => hsm.check_present(&store.id).await.map_err(Fault::in_settings),
     }
 }

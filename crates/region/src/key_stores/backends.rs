@@ -86,9 +86,16 @@ impl Hsm {
 
     /// Checks that the token is there, without a login.
     pub async fn check_present(&self, store_id: &str) -> Result<(), Fault> {
-        let checked = Pool::new(self.token.clone(), None, Logins::default(), self.timeout)
-            .call(&Request::Check)
-            .await;
-        checked.map(drop).map_err(Fault::from).inspect_err(|fault| fault.log(store_id))
+        self.ask(&Request::Check).await.map(drop).inspect_err(|fault| fault.log(store_id))
+    }
+
+    /// Whether the token has seen a wrong PIN since the last login.
+    pub(super) async fn counts_wrong_pins(&self) -> Result<bool, Fault> {
+        Ok(self.ask(&Request::CountsWrongPins).await? == [1])
+    }
+
+    async fn ask(&self, request: &Request) -> Result<Vec<u8>, Fault> {
+        let pool = Pool::new(self.token.clone(), None, Logins::default(), self.timeout);
+        Ok(pool.call(request).await?)
     }
 }

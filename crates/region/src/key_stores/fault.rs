@@ -36,6 +36,10 @@ pub enum Fault {
     UnknownHsm,
     #[error(transparent)]
     Hsm(#[from] Failure),
+    #[error("Your account has tried three wrong passwords on this HSM within an hour.")]
+    TooManyPins,
+    #[error("The HSM has counted a wrong password; try again after somebody has logged in to it.")]
+    PinsCounted,
     #[error("Too many requests are waiting for this custom key store.")]
     Busy,
     #[error("The node cannot use the credential of this custom key store.")]
@@ -84,7 +88,9 @@ impl Fault {
             }
             Self::UnknownHsm => Code::ClusterNotFound,
             Self::Hsm(Failure::Absent(_)) => Code::InsufficientCloudhsmHsms,
-            Self::Hsm(Failure::Locked(_)) => Code::UserLockedOut,
+            Self::Hsm(Failure::Locked(_)) | Self::TooManyPins | Self::PinsCounted => {
+                Code::UserLockedOut
+            }
             Self::Hsm(Failure::TimedOut) => Code::NetworkErrors,
             Self::Hsm(_) | Self::Busy | Self::Internal => Code::InternalError,
         }
@@ -98,7 +104,9 @@ impl Fault {
             (Self::Hsm(Failure::Absent(_) | Failure::TimedOut), _) => {
                 ErrorCode::CloudHsmClusterNotActiveException
             }
-            (Self::Hsm(_), _) => ErrorCode::CloudHsmClusterInvalidConfigurationException,
+            (Self::Hsm(_) | Self::TooManyPins | Self::PinsCounted, _) => {
+                ErrorCode::CloudHsmClusterInvalidConfigurationException
+            }
             (Self::UnknownService, _) => ErrorCode::XksProxyVpcEndpointServiceNotFoundException,
             (Self::OtherService, _) => {
                 ErrorCode::XksProxyVpcEndpointServiceInvalidConfigurationException

@@ -72,8 +72,22 @@ impl Link {
     pub async fn check(&self, cause: RequestMetadata) -> Result<(), Fault> {
         match &self.kind {
             Kind::Proxy(proxy) => self.call("proxy", proxy.check_health(cause)).await,
-            Kind::Hsm(_) => self.call_hsm(Request::Check).await.map(drop),
+            Kind::Hsm(_) => self.log_in().await,
         }
+    }
+
+    pub(super) fn store_id(&self) -> &str {
+        &self.store_id
+    }
+
+    /// Logs in to the HSM, unless this link has a session.
+    pub(super) async fn log_in(&self) -> Result<(), Fault> {
+        self.call_hsm(Request::Check).await.map(drop)
+    }
+
+    /// Whether the HSM has rejected the store's PIN.
+    pub(super) fn has_wrong_pin(&self) -> bool {
+        matches!(&self.kind, Kind::Hsm(pool) if pool.has_wrong_pin())
     }
 
     /// Checks an external key, or creates a key in the HSM.

@@ -6,6 +6,7 @@
 mod backends;
 mod fault;
 mod link;
+mod pin_tries;
 mod proxy;
 
 use std::collections::HashMap;
@@ -15,8 +16,8 @@ use keystead_api::{Error, messages};
 use keystead_crypto::keyring::{Keyring, Purpose};
 use keystead_hsm::Logins;
 use keystead_state::limits::KEY_STORES_PER_ACCOUNT;
-use keystead_state::proto::KeyStoreSettings;
-use keystead_state::{KeyStore, View};
+use keystead_state::proto::{Connection, KeyStoreSettings};
+use keystead_state::{Backend, KeyStore, View};
 use keystead_types::AccountId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -24,6 +25,8 @@ pub use backends::{Accounts, Backends, Hsm, Proxy};
 pub use fault::Fault;
 pub use keystead_xks::RequestMetadata;
 pub use link::{Link, label};
+pub use pin_tries::Occasion;
+use pin_tries::{PinTries, PinTry};
 
 /// The links of this node, by the id of their store.
 #[derive(Default)]
@@ -31,6 +34,7 @@ pub struct Links {
     pub backends: Backends,
     /// They outlive a connection, so that only new settings try a wrong PIN again.
     logins: Mutex<HashMap<String, (KeyStoreSettings, Logins)>>,
+    pin_tries: PinTries,
     trials: Mutex<HashMap<AccountId, Arc<Semaphore>>>,
     open: Mutex<HashMap<String, Arc<Link>>>,
 }
@@ -47,7 +51,7 @@ impl Links {
         if let Some(link) = known.filter(|link| link.revision == store.revision) {
             return Ok(link.clone());
         }
-        let link = Arc::new(self.trial(store, keyring)?);
+        let link = Arc::new(self.new_link(store, keyring)?);
         if known.is_none_or(|known| known.revision < link.revision) {
             open.insert(store.id.clone(), link.clone());
         }
@@ -61,16 +65,53 @@ impl Links {
         trials.entry(account).or_insert_with(new).clone().try_acquire_owned().or(Err(Fault::Busy))
     }
 
-    /// A link that is not kept: to try settings that are not in the state yet.
-    pub fn trial(&self, store: &KeyStore, keyring: &Keyring) -> Result<Link, Fault> {
+    /// A link that is not kept: to try settings that are not known to work. For an HSM it logs in, if the
+    /// account may try a PIN.
+    pub async fn trial(
+        &self,
+        view: &View,
+        store: &KeyStore,
+        keyring: &Keyring,
+        occasion: Occasion,
+    ) -> Result<Link, Fault> {
+        let link = self.new_link(store, keyring).inspect_err(|fault| fault.log(&store.id))?;
+        let Some(hsm) = self.hsm_of(store) else { return Ok(link) };
+        let stores = view.key_stores();
+        let on_token = |other: &&Arc<KeyStore>| {
+            other.id != store.id
+                && self.hsm_of(other).is_some_and(|its| its.token.label == hsm.token.label)
+        };
+        let is_connected = |other: &KeyStore| other.connection == Connection::Connected;
+        let is_shared = stores.all().filter(on_token).any(|other| {
+            other.account != store.account
+                && (is_connected(other) || stores.any_key(&other.id).is_some())
+        });
+        let connected = stores
+            .all()
+            .filter(on_token)
+            .filter(|other| is_connected(other))
+            .filter_map(|other| self.new_link(other, keyring).ok())
+            .find(|link| !link.has_wrong_pin());
+        let (hsm, account) = (hsm.clone(), store.account);
+        self.pin_tries.log_in(PinTry { hsm, account, occasion, link, is_shared, connected }).await
+    }
+
+    fn hsm_of(&self, store: &KeyStore) -> Option<&Hsm> {
+        let Backend::Hsm(backend) = &store.backend else { return None };
+        self.backends.hsm(store.account, backend).ok()
+    }
+
+    fn new_link(&self, store: &KeyStore, keyring: &Keyring) -> Result<Link, Fault> {
         let secret =
             keyring.open_value(Purpose::Credential, &binding(&store.id), &store.sealed_secret);
         let secret = secret.ok().and_then(|secret| String::from_utf8(secret.to_vec()).ok());
         let secret = secret.ok_or(Fault::Internal)?;
         let mut all = lock(&self.logins);
         let (settings, logins) = all.entry(store.id.clone()).or_default();
-        if *settings != store.settings() {
-            (*settings, *logins) = (store.settings(), Logins::default());
+        // A new name is no reason to try a PIN again.
+        let new = KeyStoreSettings { name: String::new(), ..store.settings() };
+        if *settings != new {
+            (*settings, *logins) = (new, Logins::default());
         }
         Link::new(&self.backends, store, secret, logins.clone())
     }

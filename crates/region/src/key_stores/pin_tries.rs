@@ -1,0 +1,122 @@
+//! Limits the wrong PINs that an account tries on an HSM.
+//!
+//! A token counts wrong PINs for all accounts together and does not tell its limit, which may be three. A
+//! successful login resets its count. So an account may add only one wrong PIN to that count while others
+//! depend on the token, and the node then logs in with the PIN of a connected store.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use keystead_hsm::Failure;
+use keystead_types::{AccountId, UnixMillis};
+
+use super::backends::Hsm;
+use super::fault::Fault;
+use super::link::Link;
+use crate::clock;
+
+/// Wrong PINs of an account on a token within `WINDOW_MS`. The node's own logins reset the token's count,
+/// so only this limits guessing.
+const WRONG_PINS: usize = 3;
+const WINDOW_MS: u64 = 3_600_000;
+
+/// Why settings are tried that are not known to work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Occasion {
+    /// The store connects. Only the leader does that.
+    Connect,
+    /// New settings are checked, as when a store moves to another token. Any node does that, and knows
+    /// only its own tries.
+    NewSettings,
+}
+
+/// The tries of this node, by the label of the token: several `[[hsm]]` may name one token.
+#[derive(Default)]
+pub(super) struct PinTries(Mutex<HashMap<String, Arc<tokio::sync::Mutex<Accounts>>>>);
+
+type Accounts = HashMap<AccountId, WrongPins>;
+
+#[derive(Default)]
+struct WrongPins {
+    /// The times of those within the window.
+    recent: Vec<UnixMillis>,
+    /// Those since this node last logged in to the token.
+    since_login: usize,
+}
+
+/// A login with a PIN that may be wrong.
+pub(super) struct PinTry {
+    pub hsm: Hsm,
+    pub account: AccountId,
+    pub occasion: Occasion,
+    pub link: Link,
+    /// Whether another account has a connected store or keys on the token.
+    pub is_shared: bool,
+    /// A new link of a connected store on the same token.
+    pub connected: Option<Link>,
+}
+
+impl PinTries {
+    /// Logs in if the account may try. One try at a time reaches each token.
+    pub(super) async fn log_in(&self, attempt: PinTry) -> Result<Link, Fault> {
+        let token = {
+            let mut tokens = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            tokens.entry(attempt.hsm.token.label.clone()).or_default().clone()
+        };
+        let mut accounts = token.lock_owned().await;
+        // The token counts a wrong PIN even if the caller goes away.
+        let tried = tokio::spawn(async move { attempt.run(&mut accounts).await });
+        tried.await.unwrap_or(Err(Fault::Internal))
+    }
+}
+
+impl PinTry {
+    async fn run(self, accounts: &mut Accounts) -> Result<Link, Fault> {
+        if self.link.has_wrong_pin() {
+            return Err(Failure::WrongPin.into());
+        }
+        let wrong = accounts.entry(self.account).or_default();
+        let now = clock::now();
+        wrong.recent.retain(|at| at.0.abs_diff(now.0) < WINDOW_MS);
+        if wrong.recent.len() >= WRONG_PINS {
+            return Err(self.refused(Fault::TooManyPins));
+        }
+        if wrong.since_login >= self.unchecked_tries() {
+            let counts = self.hsm.counts_wrong_pins().await;
+            if counts.inspect_err(|fault| fault.log(self.link.store_id()))? {
+                return Err(self.refused(Fault::PinsCounted));
+            }
+        }
+        let result = self.link.log_in().await;
+        let mut logged_in = result.is_ok();
+        if matches!(result, Err(Fault::Hsm(Failure::WrongPin))) {
+            wrong.recent.push(now);
+            wrong.since_login += 1;
+            logged_in = self.reset_count().await;
+        }
+        if logged_in {
+            accounts.values_mut().for_each(|wrong| wrong.since_login = 0);
+        }
+        result.map(|()| self.link)
+    }
+
+    /// How many wrong PINs the account may leave in the token's count. After these, it may try only while
+    /// the token reports none.
+    fn unchecked_tries(&self) -> usize {
+        match (self.is_shared, self.occasion) {
+            (false, _) => WRONG_PINS,
+            (true, Occasion::Connect) => 1,
+            (true, Occasion::NewSettings) => 0,
+        }
+    }
+
+    async fn reset_count(&self) -> bool {
+        let Some(connected) = &self.connected else { return false };
+        connected.log_in().await.is_ok()
+    }
+
+    fn refused(&self, fault: Fault) -> Fault {
+        fault.log(self.link.store_id());
+        fault
+    }
+}
