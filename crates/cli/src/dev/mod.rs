@@ -1,6 +1,7 @@
 //! `keystead dev`: one process, no setup, well-known credentials, this machine only.
 
 mod controls;
+mod directory;
 mod faults;
 mod local_kms;
 mod regions;
@@ -71,6 +72,9 @@ pub async fn run(arguments: DevArguments) -> Result<()> {
     let signals = serve::Signals::watch()?;
     serve::harden();
     check_address(&arguments)?;
+    if !arguments.ephemeral {
+        directory::refuse_server(&arguments.data_dir, &arguments.regions)?;
+    }
     let address = arguments.listen;
     let plan = plan(arguments)?;
     let listener = Listener::bind(address, None).await?;

@@ -15,6 +15,7 @@ use keystead_server::{AuditTrail, Front, FrontOptions, Readiness, Recent, Region
 use keystead_types::Region;
 use tokio::sync::{Mutex, watch};
 
+use super::directory::SEAL;
 use crate::apply;
 use crate::config::External;
 use crate::serve::{self, Running};
@@ -115,7 +116,7 @@ impl Plan {
                 let created = std::fs::create_dir_all(&folder);
                 created.with_context(|| format!("create {}", folder.display()))?;
                 // Beside the data: convenient, and no protection at all.
-                let path = folder.join("seal.key");
+                let path = folder.join(SEAL);
                 let seal = if path.exists() { seal::file::open } else { seal::file::create };
                 (Place::Folder(folder), seal(&path)?)
             }

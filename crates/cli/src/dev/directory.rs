@@ -1,0 +1,49 @@
+//! Keeps a development node, with its well-known credentials, out of the data of a server.
+//!
+//! A server has its database directly in its data directory. A development node has a subdirectory for
+//! each Region, with the database and the seal file, and its admin socket above these.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, bail};
+use keystead_server::boot::DATABASE;
+use keystead_types::Region;
+
+/// The seal file in the directory of a Region.
+pub const SEAL: &str = "seal.key";
+/// Only a server has these beside its database: the lock of its admin socket, and its certificates.
+const OF_SERVER: [&str; 2] = ["admin.lock", "peer"];
+
+/// Refuses a directory that is a server's data directory, or the volume around one.
+pub fn refuse_server(folder: &Path, regions: &[Region]) -> Result<()> {
+    let Some(found) = server_in(folder, regions) else { return Ok(()) };
+    bail!(
+        "{} is the data directory of a server, and `keystead dev` has well-known credentials; run \
+        `keystead server`, or choose another --data-dir; nothing was changed",
+        found.display()
+    )
+}
+
+fn server_in(folder: &Path, regions: &[Region]) -> Option<PathBuf> {
+    if has_database(folder) {
+        return Some(folder.to_owned());
+    }
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let nodes = entries.map(|entry| entry.path()).filter(|path| has_database(path));
+    let (development, servers): (Vec<_>, Vec<_>) = nodes.partition(|path| is_development(path));
+    // A directory that development nodes already use may have a server beside them.
+    let is_served = |path: &Path| regions.iter().any(|region| path.ends_with(region.as_str()));
+    servers.into_iter().find(|path| development.is_empty() || is_served(path))
+}
+
+fn has_database(folder: &Path) -> bool {
+    ["CURRENT", "IDENTITY"].iter().any(|file| folder.join(DATABASE).join(file).exists())
+}
+
+fn is_development(folder: &Path) -> bool {
+    let name = folder.file_name().and_then(|name| name.to_str());
+    name.is_some_and(|name| name.parse::<Region>().is_ok())
+        && folder.join(SEAL).exists()
+        && !OF_SERVER.iter().any(|file| folder.join(file).exists())
+}
