@@ -75,7 +75,8 @@ def test_a_secret_in_a_configuration_that_does_not_work(line, tmp_path):
 @pytest.mark.parametrize("prefix", ["", "kms-0_1  | ", "Jan  2 03:04:05 kms-0 keystead[7]: "])
 def test_why_earlier_starts_failed(prefix, tmp_path):
     node = Server(tmp_path).configure()
-    failed = node.run("server", KEYSTEAD_CLUSTER_JOIN_SECRET=CANARY).stderr.splitlines()[-1]
+    # As versions up to 0.2.0 wrote it.
+    failed = f"keystead: read the join secret {CANARY}: No such file or directory (os error 2)"
     panic = ["thread 'main' panicked at crates/raft/src/node.rs:1:1:", "invariant: it leads"]
     report = diagnose(node, "".join(f"{prefix}{line}\r\n" for line in [failed, *panic, "other"]))
     assert report["Log"] == [failed.replace(f"{CANARY}:", "(redacted)"), *panic]

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use http::{Request, Response, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper_util::rt::TokioIo;
+use keystead_net::pem;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use serde_json::Value;
@@ -136,6 +137,7 @@ pub fn tls_config() -> Result<rustls::ClientConfig> {
             let path = Path::new(&path);
             let failed = || format!("read AWS_CA_BUNDLE {}", path.display());
             for certificate in CertificateDer::pem_file_iter(path).with_context(failed)? {
+                let certificate = certificate.map_err(|error| anyhow!(pem::problem(&error)));
                 roots.add(certificate.with_context(failed)?)?;
             }
             ensure!(!roots.is_empty(), "AWS_CA_BUNDLE {} has no certificate", path.display());

@@ -25,6 +25,7 @@ mod login;
 mod manual;
 mod output;
 mod profile;
+mod redact;
 mod region;
 mod repair;
 mod root;
@@ -39,9 +40,11 @@ mod web_identity;
 mod withdraw;
 mod xks;
 
+use std::io::Write;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
+use rustix::fs::Mode;
 
 /// Which optional parts are in this build.
 #[cfg(feature = "test-clock")]
@@ -142,12 +145,15 @@ const EVENT_INTERVAL: u32 = 8;
 
 /// Runs the command that the arguments of the process name.
 pub fn run() -> ExitCode {
+    // Everything that a command or its libraries create is for its user alone, whatever umask it inherits.
+    rustix::process::umask(Mode::RWXG | Mode::RWXO);
     // Only a node starts this, so it is in no help and no completion.
     if std::env::args_os().nth(1).is_some_and(|first| first == keystead_hsm::WORKER_COMMAND) {
         serve::harden();
         return keystead_hsm::serve().map_or(exit::FAILED.into(), |()| ExitCode::SUCCESS);
     }
-    let arguments = Arguments::parse();
+    redact::hide_arguments();
+    let arguments = Arguments::try_parse().unwrap_or_else(|error| refuse_arguments(&error));
     let runtime = match tokio::runtime::Builder::new_multi_thread()
         .event_interval(EVENT_INTERVAL)
         .enable_all()
@@ -203,6 +209,17 @@ pub fn run() -> ExitCode {
     result.unwrap_or_else(|error| report(&error, failed))
 }
 
+/// Ends the process as clap does, but quotes no secret.
+fn refuse_arguments(error: &clap::Error) -> ! {
+    let said = error.to_string();
+    let redacted = redact::text(&said);
+    if redacted == said {
+        error.exit();
+    }
+    let _ = std::io::stderr().write_all(redacted.as_bytes());
+    std::process::exit(error.exit_code())
+}
+
 /// An error with its causes, each once: some errors name theirs themselves.
 fn with_causes(error: &anyhow::Error) -> String {
     error.chain().fold(String::new(), |text, cause| match cause.to_string() {
@@ -213,9 +230,8 @@ fn with_causes(error: &anyhow::Error) -> String {
 }
 
 fn report(error: &anyhow::Error, failed: u8) -> ExitCode {
-    use std::io::Write;
     // Where standard error is gone there is nobody to tell; the exit code still says it.
-    let _ = writeln!(std::io::stderr(), "keystead: {}", with_causes(error));
+    let _ = writeln!(std::io::stderr(), "keystead: {}", redact::text(&with_causes(error)));
     let refused = error.downcast_ref::<exchange::ServiceError>().is_some();
     ExitCode::from(if refused { exit::REFUSED } else { failed })
 }

@@ -6,6 +6,8 @@ use std::sync::Mutex;
 use tracing_appender::non_blocking::{NonBlocking, WorkerGuard};
 use tracing_subscriber::EnvFilter;
 
+use crate::redact;
+
 /// What is logged by default. When a node stops, the library's front reports that its inside is gone.
 const FILTER: &str = "info,openraft=error,openraft::raft::raft_inner=off";
 
@@ -18,11 +20,11 @@ pub fn install(json: bool) {
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_ansi(std::io::stderr().is_terminal())
-        .with_writer(std::io::stderr);
+        .with_writer(|| redact::Stderr);
     // A second subscriber in one process changes nothing.
     let _ = if json {
         // If the log is not read, lines are dropped: a node must not wait for its reader.
-        let (writer, guard) = NonBlocking::new(std::io::stderr());
+        let (writer, guard) = NonBlocking::new(redact::Stderr);
         if let Ok(mut kept) = WRITER.lock() {
             *kept = Some(guard);
         }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 use clap::{Args, Command};
 use clap_complete::Shell;
+use rustix::fs::Mode;
 
 /// Arguments of `keystead completions`.
 #[derive(Args)]
@@ -32,6 +33,8 @@ pub fn completions(arguments: &CompletionsArguments, mut program: Command) -> Re
 
 /// Runs `keystead man-pages`.
 pub fn man_pages(ManPagesArguments { folder }: &ManPagesArguments, program: Command) -> Result<()> {
+    // All users read man pages.
+    rustix::process::umask(Mode::WGRP | Mode::WOTH);
     std::fs::create_dir_all(folder)
         .and_then(|()| clap_mangen::generate_to(program, folder))
         .with_context(|| format!("write man pages to {}", folder.display()))

@@ -95,7 +95,7 @@ impl SecretArguments {
 /// A line of text for whoever sits there; standard output may be a file.
 pub fn eprint_line(text: &str) {
     // Where standard error is gone there is nobody to tell.
-    let _ = writeln!(std::io::stderr(), "{text}");
+    let _ = writeln!(std::io::stderr(), "{}", crate::redact::text(text));
 }
 
 fn read_file(path: &Path) -> Result<Zeroizing<String>> {

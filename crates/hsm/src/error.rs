@@ -1,7 +1,7 @@
 //! The errors of modules and tokens.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use cryptoki::error::Error;
 
@@ -9,7 +9,7 @@ use cryptoki::error::Error;
 #[derive(Debug, thiserror::Error)]
 pub enum Pkcs11Error {
     /// The PIN file cannot be read.
-    #[error("PIN file {}: {cause}", path.display())]
+    #[error("PIN file {}: {cause}", unless_pin(path))]
     PinFile {
         /// Its path.
         path: PathBuf,
@@ -98,6 +98,14 @@ pub enum Pkcs11Error {
     /// Something else went wrong in the module or the token.
     #[error("the PKCS#11 module reports an error: {}", reason(.0))]
     Failed(#[from] Error),
+}
+
+/// A path, unless it may be the PIN itself.
+fn unless_pin(path: &Path) -> String {
+    if path.is_absolute() || path.exists() {
+        return path.display().to_string();
+    }
+    "of seal.pkcs11_pin_file".to_owned()
 }
 
 /// An error in a few words: the library would quote a paragraph of the standard.

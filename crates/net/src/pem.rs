@@ -1,5 +1,17 @@
 //! PEM files as people save them: with a byte order mark, or joined without a line break between two parts.
 
+use rustls::pki_types::pem::Error;
+
+/// What is wrong with a file. The parser's own text lists the bytes of a line, which may be a whole key.
+pub fn problem(error: &Error) -> String {
+    match error {
+        Error::IllegalSectionStart { .. } | Error::MissingSectionEnd { .. } => {
+            "each section needs a BEGIN line and an END line of their own".to_owned()
+        }
+        other => other.to_string(),
+    }
+}
+
 /// The text with each part on lines of its own.
 pub fn tidy(text: &[u8]) -> Vec<u8> {
     const JOINED: &[u8] = b"----------BEGIN ";

@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use rustls::pki_types::pem;
 use thiserror::Error;
 
+use crate::pem::problem;
+
 /// Why a certificate and key cannot be used.
 #[derive(Debug, Error)]
 pub enum TlsError {
@@ -18,7 +20,7 @@ pub enum TlsError {
         cause: io::Error,
     },
     /// The file of certificates is not PEM.
-    #[error("{path} holds no readable PEM certificates: {cause}")]
+    #[error("{path} holds no readable PEM certificates: {}", problem(cause))]
     Certificate {
         /// The file.
         path: PathBuf,
@@ -32,7 +34,7 @@ pub enum TlsError {
         path: PathBuf,
     },
     /// The file of the key is not PEM, or holds no private key.
-    #[error("{path} holds no readable PEM private key: {cause}")]
+    #[error("{path} holds no readable PEM private key: {}", problem(cause))]
     Key {
         /// The file.
         path: PathBuf,

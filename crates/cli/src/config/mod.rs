@@ -32,8 +32,8 @@ use read::{Reader, from_environment, from_home, misspelt, size};
 use settings::{KEYS, LISTS};
 
 pub use external::External;
-pub use read::duration;
-pub use redacted::{Redacted, is_path};
+pub use read::{duration, is_path};
+pub use redacted::Redacted;
 
 /// Where commands look for the configuration first.
 pub const LOCAL_FILE: &str = "keystead.toml";

@@ -1,11 +1,28 @@
 //! Reading a TOML table whose keys may also be variables: texts, units, and what is misspelt.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use toml::{Table, Value};
+
+use crate::redact;
+
+/// Settings that name files with secrets.
+pub const SECRET_FILES: [&str; 7] = [
+    "admin.key",
+    "cluster.join_secret",
+    "oidc.issuer.token_file",
+    "otlp.headers_file",
+    "seal.path",
+    "seal.pkcs11_pin_file",
+    "tls.key",
+];
+
+/// A shorter value in their place is taken for a file name: it may be part of other texts.
+const SHORTEST_PASTED: usize = 16;
+const LONGEST_EXTENSION: usize = 8;
 
 /// A key: its section, its name, what it is for.
 pub type Key = (&'static str, &'static str, &'static str);
@@ -25,7 +42,7 @@ impl Reader {
         let mut table = table(text)?;
         refuse_unknown(&table, keys, lists)?;
         overlay(&mut table, keys, variable);
-        table.iter().try_for_each(|(name, value)| refuse_private_key(name, value))?;
+        table.iter().try_for_each(|(name, value)| check_pasted(name, value))?;
         Ok(Self(table))
     }
 
@@ -114,24 +131,51 @@ impl Reader {
 pub fn table(text: &str) -> Result<Table> {
     let text = text.trim_start_matches('\u{feff}');
     text.parse().map_err(|error: toml::de::Error| {
-        // The error itself would quote the line, into which somebody may have pasted a secret.
+        // The error itself would quote the line, which may have a secret.
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-        anyhow!("TOML parse error at line {}: {}", before.split('\n').count(), error.message())
+        let line = before.split('\n').count();
+        let column = before.chars().rev().take_while(|letter| *letter != '\n').count() + 1;
+        anyhow!("TOML parse error at line {line}, column {column}: {}", error.message())
     })
 }
 
-/// Refuses a private key in the place of its file's path, before another error quotes that path.
-fn refuse_private_key(setting: &str, value: &Value) -> Result<()> {
+/// Refuses PEM in the place of a file name, and keeps other pasted secrets out of errors and logs.
+fn check_pasted(setting: &str, value: &Value) -> Result<()> {
     match value {
-        Value::String(text) if text.contains("PRIVATE KEY-----") => {
-            bail!("{setting} contains a private key; save it in a file, and set the file's path")
+        Value::Table(inner) => {
+            inner.iter().try_for_each(|(name, value)| check_pasted(&full(setting, name), value))
         }
-        Value::Array(items) => items.iter().try_for_each(|item| refuse_private_key(setting, item)),
-        Value::Table(inner) => inner
-            .iter()
-            .try_for_each(|(name, value)| refuse_private_key(&full(setting, name), value)),
+        Value::Array(items) => items.iter().try_for_each(|item| check_pasted(setting, item)),
+        Value::String(text) if redact::has_pem(text) => {
+            bail!("{setting} contains PEM text: save that to a file, and set the name of the file")
+        }
+        Value::String(text) => {
+            if looks_secret(setting, text) {
+                redact::hide(text);
+            }
+            Ok(())
+        }
         _ => Ok(()),
     }
+}
+
+/// Whether a value is a key, a URL with a password, or no file name where that of a secret belongs.
+fn looks_secret(setting: &str, text: &str) -> bool {
+    let after_scheme = text.split_once("://").map(|(_, rest)| rest);
+    let is_file_name = || {
+        let extension = Path::new(text).extension();
+        extension.is_some_and(|extension| extension.len() <= LONGEST_EXTENSION)
+            || (text.starts_with(['/', '.', '~']) && !text.ends_with('='))
+            || is_path(text)
+    };
+    redact::has_key(text)
+        || after_scheme.is_some_and(|rest| rest.contains(['@', '?']))
+        || (SECRET_FILES.contains(&setting) && text.len() >= SHORTEST_PASTED && !is_file_name())
+}
+
+/// Whether a text names a file, or a missing one in a directory that exists.
+pub fn is_path(text: &str) -> bool {
+    from_home(text).is_ok_and(|path| redact::is_in_directory(&path))
 }
 
 /// A path; `~` stands for the home directory.

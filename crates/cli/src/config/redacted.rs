@@ -6,21 +6,9 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use toml::{Table, Value};
 
-use super::read::{from_environment, from_home, full, overlay, table};
+use super::read::{SECRET_FILES, from_environment, full, is_path, overlay, table};
 use super::settings::{KEYS, LISTS};
-
-const REDACTED: &str = "(redacted)";
-
-/// Settings that name files with secrets.
-const SECRET_FILES: [&str; 7] = [
-    "admin.key",
-    "cluster.join_secret",
-    "oidc.issuer.token_file",
-    "otlp.headers_file",
-    "seal.path",
-    "seal.pkcs11_pin_file",
-    "tls.key",
-];
+use crate::redact::{self, REDACTED};
 
 /// Shorter values are part of too many other texts to be removed from those.
 const SHORTEST_SECRET: usize = 4;
@@ -48,9 +36,9 @@ impl Redacted {
         Ok(Self { settings, removed: removed.collect() })
     }
 
-    /// A text, such as an error, without the values that were removed from the settings.
+    /// A text, such as an error, without PEM and the values that were removed from the settings.
     pub fn scrub(&self, text: &str) -> String {
-        self.removed.iter().fold(text.to_owned(), |text, value| text.replace(value, REDACTED))
+        self.removed.iter().fold(redact::text(text), |text, value| text.replace(value, REDACTED))
     }
 }
 
@@ -70,16 +58,13 @@ fn redact(setting: &str, value: &mut Value, removed: &mut Vec<String>) {
     }
 }
 
-/// Whether a text names a file, or a missing one in a directory that exists. Base64 may begin with a slash,
-/// so the root directory does not count.
-pub fn is_path(text: &str) -> bool {
-    let is_folder = |folder: &Path| folder.file_name().is_some() && folder.exists();
-    from_home(text).is_ok_and(|path| path.exists() || path.ancestors().any(is_folder))
-}
-
 fn may_be_secret(setting: &str, value: &str) -> bool {
     let is_known =
         KEYS.iter().chain(LISTS).any(|(section, name, _)| full(section, name) == setting);
     // URLs have passwords before the one and tokens after the other.
-    !is_known || value.contains(['@', '?']) || (SECRET_FILES.contains(&setting) && !is_path(value))
+    !is_known
+        || value.contains(['@', '?'])
+        || redact::has_pem(value)
+        || redact::has_key(value)
+        || (SECRET_FILES.contains(&setting) && !is_path(value))
 }

@@ -11,6 +11,7 @@ use tokio::process::Command;
 
 use super::program::output_of;
 use crate::config::is_path;
+use crate::redact::{self, REDACTED};
 
 const LINES: usize = 1000;
 
@@ -52,7 +53,7 @@ fn last_lines(log: impl BufRead) -> io::Result<Value> {
             let is_entry = |it: &Value| it["level"].is_string() && it["fields"].is_object();
             last.extend(serde_json::from_str(line).ok().filter(is_entry));
         } else if after_panic || is_last_words(line) {
-            last.push_back(without_long_words(line).into());
+            last.push_back(without_long_words(&redact::text(line)).into());
         }
         after_panic = line.starts_with(PANIC);
         if last.len() > LINES {
@@ -80,6 +81,6 @@ fn without_long_words(line: &str) -> String {
     let is_plain = |word: &str| {
         word.len() < LONG_WORD || word.contains(".rs:") || is_path(word.trim_end_matches(':'))
     };
-    let words = line.split(' ').map(|word| if is_plain(word) { word } else { "(redacted)" });
+    let words = line.split(' ').map(|word| if is_plain(word) { word } else { REDACTED });
     words.collect::<Vec<_>>().join(" ")
 }

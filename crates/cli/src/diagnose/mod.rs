@@ -105,7 +105,6 @@ async fn page(address: SocketAddr, path: &str) -> Result<Value> {
 }
 
 fn part(found: Result<Value>) -> Value {
-    // The further lines of a syntax error quote the configuration.
     found.unwrap_or_else(|error| json!({ "Error": format!("{error:#}").lines().next() }))
 }
 

@@ -1,0 +1,124 @@
+//! Keeps secrets out of errors and logs when somebody has pasted one in the place of a file name.
+
+use std::io::{self, Write};
+use std::path::Path;
+use std::sync::{PoisonError, RwLock};
+
+/// What stands in the place of a secret.
+pub const REDACTED: &str = "(redacted)";
+
+const PEM_BEGIN: &str = "-----BEGIN";
+const PEM_END: &str = "-----END";
+/// `-----BEGIN` in base64, as in a Kubernetes Secret.
+const ENCODED_PEM_BEGIN: &str = "LS0tLS1CRUdJT";
+/// After these, the PEM parser lists the bytes of a line, which may be a whole key.
+const PEM_ERRORS: [&str; 2] = ["illegal section start: [", "missing section end marker: ["];
+
+/// 32 bytes have 43 characters in base64.
+const SHORTEST_KEY: usize = 40;
+
+/// The values that this process was given and must not show.
+static HIDDEN: RwLock<Vec<String>> = RwLock::new(Vec::new());
+
+/// Whether a text contains PEM, plain or in base64.
+pub fn has_pem(text: &str) -> bool {
+    text.contains(PEM_BEGIN) || text.contains(ENCODED_PEM_BEGIN)
+}
+
+/// Whether a text contains enough base64 for a key, and is no URL, ARN or path in a directory that exists.
+pub fn has_key(text: &str) -> bool {
+    let classes = [u8::is_ascii_uppercase, u8::is_ascii_lowercase, u8::is_ascii_digit];
+    let is_key = |run: &str| {
+        run.len() >= SHORTEST_KEY && classes.iter().all(|class| run.as_bytes().iter().any(class))
+    };
+    let is_name =
+        || text.contains("://") || text.starts_with("arn:") || is_in_directory(Path::new(text));
+    text.split(|letter| !is_base64(letter)).any(is_key) && !is_name()
+}
+
+/// Whether a path exists or is below a directory that does. Base64 may begin with a slash, so the root
+/// directory does not count.
+pub fn is_in_directory(path: &Path) -> bool {
+    path.exists() || path.ancestors().any(|folder| folder.file_name().is_some() && folder.exists())
+}
+
+fn is_base64(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || matches!(letter, '+' | '/' | '=')
+}
+
+/// Removes a value from all later errors and log lines.
+pub fn hide(value: &str) {
+    let mut hidden = HIDDEN.write().unwrap_or_else(PoisonError::into_inner);
+    // Errors quote values as they are or escaped, and a log line escapes them once more.
+    let escape = |text: &str| {
+        let quoted = format!("{text:?}");
+        quoted[1..quoted.len() - 1].to_owned()
+    };
+    let once = escape(value);
+    hidden.extend([escape(&once), once, value.to_owned()]);
+}
+
+/// Hides the arguments of this process that contain a key.
+pub fn hide_arguments() {
+    for argument in std::env::args_os().skip(1).filter_map(|text| text.into_string().ok()) {
+        let flag = argument.split_once('=').filter(|(name, _)| name.starts_with("--"));
+        let value = flag.map_or(argument.as_str(), |(_, value)| value);
+        if !has_pem(value) && has_key(value) {
+            hide(value);
+        }
+    }
+}
+
+/// A text without PEM and without the hidden values. JSON stays valid.
+pub fn text(text: &str) -> String {
+    let hidden = HIDDEN.read().unwrap_or_else(PoisonError::into_inner);
+    let text = hidden.iter().fold(text.to_owned(), |text, value| text.replace(value, REDACTED));
+    let text = cut(&text, PEM_BEGIN, pem_length);
+    let text = cut(&text, ENCODED_PEM_BEGIN, |rest| {
+        length_of(rest, |letter| is_base64(letter) || matches!(letter, '\n' | '\r' | '\\'))
+    });
+    PEM_ERRORS.iter().fold(text, |text, start| {
+        let bytes = |letter: char| letter.is_ascii_digit() || matches!(letter, ',' | ' ' | ']');
+        cut(&text, start, |rest| start.len() + length_of(&rest[start.len()..], bytes))
+    })
+}
+
+/// Replaces each part that begins with `start`. `length` measures it in the rest of the text.
+fn cut(mut text: &str, start: &str, length: impl Fn(&str) -> usize) -> String {
+    let mut kept = String::new();
+    while let Some(at) = text.find(start) {
+        kept.extend([&text[..at], REDACTED]);
+        text = &text[at + length(&text[at..]).max(start.len())..];
+    }
+    kept + text
+}
+
+/// A PEM section ends with its end line or, if it was cut short, where its characters end.
+fn pem_length(text: &str) -> usize {
+    let length = length_of(text, |letter| {
+        is_base64(letter) || letter.is_whitespace() || matches!(letter, '-' | '\\' | ':' | ',')
+    });
+    let end = text[..length].find(PEM_END).map(|at| at + PEM_END.len());
+    let dashes = end.and_then(|end| Some(end + text[end..length].find("-----")? + "-----".len()));
+    dashes.unwrap_or(length)
+}
+
+/// The length of the start of a text that has only such characters. A last backslash belongs to what follows.
+fn length_of(text: &str, belongs: impl Fn(char) -> bool) -> usize {
+    let end = text.find(|letter| !belongs(letter)).unwrap_or(text.len());
+    text[..end].trim_end_matches(['\\', '\n']).len()
+}
+
+/// Standard error, for writers that pass one whole message at a time.
+pub struct Stderr;
+
+impl Write for Stderr {
+    fn write(&mut self, message: &[u8]) -> io::Result<usize> {
+        io::stderr().write_all(text(&String::from_utf8_lossy(message)).as_bytes())?;
+        Ok(message.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
+}
