@@ -86,7 +86,7 @@ class Machine:
         inside += ["--root", "--wd"]
         return [*inside, "env", "--chdir", self.folder, "bash", "-euo", "pipefail", "-c", text]
 
-    def run(self, text, answers=None, status=0, **environment):
+    def run(self, text, answers=None, status=0, seconds=RUN_SECONDS, **environment):
         """Runs commands; gives what they print. What they export is there for the next ones.
         With answers, they run at a terminal, where somebody types them."""
         # Variables and functions go into the environment of the next commands.
@@ -99,7 +99,7 @@ class Machine:
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
                 text=True,
-                timeout=RUN_SECONDS,
+                timeout=seconds,
                 cwd="/",
             )
             printed, ended = done.stdout, done.returncode

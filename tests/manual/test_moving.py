@@ -1,12 +1,34 @@
 """docs/moving.md in both directions: moto in the place of AWS KMS and LocalStack, OpenBao in that
 of both transit engines."""
 
+import json
+
 import pytest
 from machine import eventually
+from pages import blocks
 
 PAGE = "docs/moving.md"
 ACCOUNT = "123456789012"
 AWS = "From AWS KMS or LocalStack"
+
+# `aws` takes a second to start, and `copy` calls it many times.
+COPY_SECONDS = 300
+
+
+def as_pasted(block):
+    """A block in a shell that goes on after an error, as a user's does."""
+    return f"set +euo pipefail\n{block}[ $? = 0 ] || exit 1"
+
+
+def assert_failure_changes_nothing(node, block, source):
+    """The block gets a ciphertext that it cannot decrypt."""
+    node.run(f"cp {source} good && echo d3Jvbmc= >{source}")
+    before = node.run("sha256sum secret secret.old")
+    try:
+        node.run(as_pasted(block), status=1)
+    finally:
+        assert node.run("sha256sum secret secret.old") == before
+    node.run(f"mv good {source}")
 
 
 @pytest.fixture(scope="module")
@@ -22,35 +44,73 @@ def node(configured):
     return machine
 
 
-@pytest.mark.runs(PAGE, AWS, "Copy the keys", "Re-encrypt data")
-def test_from_aws(node, text):
+@pytest.fixture(scope="module")
+def old(node):
+    """The node, with the old service and its profile."""
     node.serve("moto_server --port 4566")
     eventually(
         lambda: "ok" in node.run("curl --silent http://localhost:4566/moto-api/ && echo ok || true")
     )
-    [profile] = text(PAGE, AWS)
+    [profile] = blocks(PAGE)[AWS]
     node.run(profile.replace("AKIA…", "AKIAOLD").replace("…", "secret"))
-    node.run("""
-        id=$(old create-key --description "wages of all" --tags TagKey=team,TagValue=pay \
-          --key-usage ENCRYPT_DECRYPT --query KeyMetadata.KeyId --output text)
-        old create-alias --alias-name alias/payroll --target-key-id $id
-        id=$(old create-key --key-spec HMAC_256 --key-usage GENERATE_VERIFY_MAC \
-          --query KeyMetadata.KeyId --output text)
-        old create-alias --alias-name alias/tickets --target-key-id $id
+    node.run(
+        """
+        new() {
+          id=$(old create-key "${@:2}" --query KeyMetadata.KeyId --output text)
+          old create-alias --alias-name "alias/$1" --target-key-id $id
+        }
+        new payroll --description "wages of all" --tags TagKey=team,TagValue=pay \
+          --key-usage ENCRYPT_DECRYPT
+        new tickets --key-spec HMAC_256 --key-usage GENERATE_VERIFY_MAC --multi-region
+        old create-alias --alias-name alias/vouchers --target-key-id $id
+        old disable-key --key-id $id
+        new former --key-usage ENCRYPT_DECRYPT
+        old schedule-key-deletion --key-id $id --pending-window-in-days 7
+        """,
+        seconds=COPY_SECONDS,
+    )
+    return node
+
+
+@pytest.mark.runs(PAGE, AWS, "Copy the keys")
+def test_copy_keeps_state_aliases_and_kind(old, text):
+    def keys():
+        listed = json.loads(old.run("keystead key list --output json"))
+        return {" ".join(sorted(key["Aliases"])): key for key in listed}
+
+    [copy] = text(PAGE, "Copy the keys")
+    old.run(f"echo mine >policy.json\n{as_pasted(copy)}", seconds=COPY_SECONDS)
+    copied = keys()
+    facts = ("KeyState", "KeySpec", "MultiRegion")
+    assert {names: [key[fact] for fact in facts] for names, key in copied.items()} == {
+        "alias/payroll": ["Enabled", "SYMMETRIC_DEFAULT", False],
+        "alias/tickets alias/vouchers": ["Disabled", "HMAC_256", True],
+        "alias/former": ["PendingDeletion", "SYMMETRIC_DEFAULT", False],
+    }
+    payroll = copied["alias/payroll"]
+    assert payroll["Description"] == "wages of all"
+    assert '"pay"' in old.run(f"aws kms list-resource-tags --key-id {payroll['KeyId']}")
+    assert old.run("cat policy.json") == "mine\n"
+    old.run(as_pasted("copy alias/vouchers\n"))
+    assert keys() == copied
+
+
+@pytest.mark.runs(PAGE, "Re-encrypt data")
+def test_from_aws(old, text):
+    old.run("""
+        keystead key describe alias/payroll || keystead key create --alias payroll
         printf hello >plaintext
         old encrypt --key-id alias/payroll --plaintext fileb://plaintext --query CiphertextBlob \
           --output text | base64 --decode >secret.old
     """)
-    [copy] = text(PAGE, "Copy the keys")
-    node.run(copy)
-    assert "wages of all" in node.run("aws kms describe-key --key-id alias/payroll")
-    assert "HMAC_256" in node.run("aws kms describe-key --key-id alias/tickets")
     there, back = text(PAGE, "Re-encrypt data")
-    node.run(f"{there}\nrm secret.old")
-    assert node.run("keystead key decrypt <secret") == "hello"
-    node.run(back)
+    old.run(f"{there}\nrm secret.old")
+    assert old.run("keystead key decrypt <secret") == "hello"
+    old.run(back)
     decrypt = "old decrypt --ciphertext-blob fileb://secret.old --query Plaintext --output text"
-    assert node.run(f"{decrypt} | base64 --decode") == "hello"
+    assert old.run(f"{decrypt} | base64 --decode") == "hello"
+    assert_failure_changes_nothing(old, back, "secret")
+    assert_failure_changes_nothing(old, there, "secret.old")
 
 
 @pytest.mark.runs(PAGE, "Re-encrypt data from transit", "Take signing and HMAC keys along")
@@ -75,6 +135,9 @@ def test_from_transit(node, text):
     node.run(back)
     decrypt = "bao write -field=plaintext transit/decrypt/payroll ciphertext=$(cat secret.old)"
     assert node.run(f"{decrypt} | base64 --decode") == "hello"
+    assert_failure_changes_nothing(node, back, "secret")
+    node.run("aws kms delete-alias --alias-name alias/payroll")
+    assert_failure_changes_nothing(node, there, "secret.old")
     signing, authenticating = text(PAGE, "Take signing and HMAC keys along")
     node.run(f"""{signing}
         cut -d: -f3 signature.old | base64 --decode >signature
