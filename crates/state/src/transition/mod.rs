@@ -343,7 +343,7 @@ impl<'v> Transition<'v> {
 
     pub(crate) fn put_alias(&mut self, alias: Alias) {
         let row = rows::alias(alias.account, &alias.name);
-        let old = self.view.alias(alias.account, &alias.name).map(|old| records::alias(old));
+        let old = self.view.alias(alias.account, &alias.name).map(records::alias);
         self.put(row, old, records::alias(&alias));
         self.unindex_alias(alias.account, &alias.name);
         self.view.aliases_by_key.insert_mut((alias.target, alias.name.clone()));
@@ -351,7 +351,7 @@ impl<'v> Transition<'v> {
     }
 
     pub(crate) fn remove_alias(&mut self, account: AccountId, name: &AliasName) {
-        let old = self.view.alias(account, name).map(|old| records::alias(old));
+        let old = self.view.alias(account, name).map(records::alias);
         self.delete(rows::alias(account, name), old);
         self.unindex_alias(account, name);
         self.view.aliases.remove_mut(&(account, name.clone()));
