@@ -2,9 +2,10 @@ use std::sync::Arc;
 
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::random;
-use keystead_crypto::seal::Seal;
+use keystead_crypto::seal::{Seal, SealError};
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::region::RegionServer;
+use keystead_state::View;
 use keystead_types::{KeySpec, KeyUsage};
 
 use super::*;

@@ -1,0 +1,234 @@
+//! The file format of a backup.
+//!
+//! | part | bytes |
+//! |---|---|
+//! | magic | `KSTDBKUP` |
+//! | version, `1` | u32 |
+//! | header: length, then `keystead.backup.v1.Header` | u32, n |
+//! | records, sealed piece by piece | see [`keystead_crypto::pieces`] |
+//!
+//! Each record is `u16 length ‖ row key ‖ u32 length ‖ value`, in the order of the row keys. The pieces
+//! are bound to SHA-256 of everything before them, so that no header fits other records. All integers
+//! are big-endian.
+
+use std::io::{self, BufReader, BufWriter, Read, Write};
+
+use keystead_crypto::CryptoError;
+use keystead_crypto::digest::sha256;
+use keystead_crypto::keyring::{Keyring, Purpose};
+use keystead_crypto::pieces::{OpeningReader, SealingWriter, Whole};
+use keystead_crypto::seal::{self, SealError, SealedRoot};
+use keystead_state::View;
+use keystead_types::{ClusterId, Incarnation, Region, UnixMillis};
+use prost::Message;
+
+/// What a backup says about itself, generated from `proto/keystead/backup/v1`.
+#[allow(missing_docs, unused_qualifications, clippy::all, clippy::pedantic)]
+pub mod proto {
+    include!(concat!(env!("OUT_DIR"), "/keystead.backup.v1.rs"));
+}
+
+const MAGIC: [u8; 8] = *b"KSTDBKUP";
+
+const VERSION: u32 = 1;
+/// Longer than a header can be.
+const MAX_HEADER: u32 = 1 << 20;
+/// Longer than a record can be.
+const MAX_VALUE: u32 = 64 << 20;
+
+/// A backup that cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    /// It is something else.
+    #[error("this is no backup of keystead's, or it is damaged")]
+    Foreign,
+    /// A newer version made it.
+    #[error("the backup has format {0}, this version understands up to {VERSION}: use a newer one")]
+    TooNew(u32),
+    /// No seal opens it.
+    #[error(transparent)]
+    Seal(#[from] SealError),
+    /// The machinery failed.
+    #[error(transparent)]
+    Crypto(#[from] CryptoError),
+    /// It cannot be read to its end, or has been changed.
+    #[error("the backup cannot be used: {0}")]
+    Damaged(#[from] io::Error),
+}
+
+/// What a backup is of.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct About {
+    /// The cluster.
+    pub cluster: ClusterId,
+    /// Which life of it.
+    pub incarnation: Incarnation,
+    /// The Region that it serves.
+    pub region: Region,
+    /// The last log entry that it includes.
+    pub index: u64,
+    /// Raft's term at that entry.
+    pub term: u64,
+    /// The replicated clock at that entry.
+    pub clock: UnixMillis,
+    /// The root key under each seal that there was.
+    pub sealed_roots: Vec<SealedRoot>,
+}
+
+/// A backup whose header has been read. Nobody vouches for it before the rest has been.
+pub struct Backup<R> {
+    about: About,
+    binding: [u8; 32],
+    records: R,
+}
+
+impl<R: Read> Backup<BufReader<R>> {
+    /// Reads what a backup is of.
+    ///
+    /// # Errors
+    /// See [`BackupError`].
+    pub fn open(input: R) -> Result<Self, BackupError> {
+        let mut records = BufReader::with_capacity(1 << 20, input);
+        let mut head = [0; 16];
+        records.read_exact(&mut head).map_err(|_| BackupError::Foreign)?;
+        let number =
+            |at: usize| u32::from_be_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
+        let (version, length) = (number(8), number(12));
+        if head[..8] != MAGIC {
+            return Err(BackupError::Foreign);
+        }
+        if version > VERSION {
+            return Err(BackupError::TooNew(version));
+        }
+        if version != VERSION || length > MAX_HEADER {
+            return Err(BackupError::Foreign);
+        }
+        let mut header = vec![0; length as usize];
+        records.read_exact(&mut header).map_err(|_| BackupError::Foreign)?;
+        let about = proto::Header::decode(&header[..]).ok().and_then(About::read);
+        let binding = sha256(&[&head[..], &header].concat());
+        Ok(Self { about: about.ok_or(BackupError::Foreign)?, binding, records })
+    }
+
+    /// What it is of, by its own word.
+    pub fn about(&self) -> &About {
+        &self.about
+    }
+
+    /// Reads the state, all of it, with a seal that opens it; and gives the keys to it.
+    ///
+    /// # Errors
+    /// See [`BackupError`].
+    pub fn read(self, seals: &[seal::Seal]) -> Result<(About, View, Keyring), BackupError> {
+        let Self { about, binding, records } = self;
+        let root = seal::unseal(seals, &about.sealed_roots, about.cluster)?;
+        let keyring = Keyring::new(&root)?;
+        let whole = Whole { keyring: &keyring, purpose: Purpose::Backup, binding: &binding };
+        let mut rows = Records { reader: OpeningReader::new(whole, records), failure: None };
+        let view = View::from_rows(&mut rows, about.index);
+        if let Some(error) = rows.failure {
+            return Err(error.into());
+        }
+        let view = view.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+        if view.cluster_id() != Some(about.cluster) || view.region() != Some(&about.region) {
+            return Err(BackupError::Foreign);
+        }
+        Ok((about, view, keyring))
+    }
+}
+
+impl About {
+    fn read(header: proto::Header) -> Option<Self> {
+        Some(Self {
+            cluster: ClusterId::new(header.cluster_id.try_into().ok()?),
+            incarnation: Incarnation(header.incarnation),
+            region: header.region.parse().ok()?,
+            index: header.index,
+            term: header.term,
+            clock: UnixMillis(header.clock_ms),
+            sealed_roots: header.sealed_roots.into_iter().map(Into::into).collect(),
+        })
+    }
+}
+
+/// Writes a backup of a View, which the seals of that View open.
+///
+/// # Errors
+/// The region is not initialised, or the output failed.
+pub fn write(view: &View, term: u64, keyring: &Keyring, output: impl Write) -> io::Result<()> {
+    let absent = || io::Error::other("the region is not initialised");
+    let header = proto::Header {
+        cluster_id: view.cluster_id().ok_or_else(absent)?.bytes().to_vec(),
+        incarnation: view.incarnation().0,
+        region: view.region().ok_or_else(absent)?.to_string(),
+        index: view.applied(),
+        term,
+        clock_ms: view.clock().0,
+        sealed_roots: view.sealed_roots().iter().cloned().map(Into::into).collect(),
+    };
+    let header = header.encode_to_vec();
+    let length = u32::try_from(header.len()).map_err(io::Error::other)?;
+    let head = [&MAGIC[..], &VERSION.to_be_bytes(), &length.to_be_bytes(), &header].concat();
+    let binding = sha256(&head);
+
+    let mut output = BufWriter::with_capacity(1 << 20, output);
+    output.write_all(&head)?;
+    // The region may be at the next root key by now.
+    let keyring = keyring.until_epoch(seal::newest_epoch(view.sealed_roots()));
+    let whole = Whole { keyring: &keyring, purpose: Purpose::Backup, binding: &binding };
+    let mut records = SealingWriter::new(whole, output);
+    for (key, value) in view.rows() {
+        let key_length = u16::try_from(key.len()).map_err(io::Error::other)?;
+        let value_length = u32::try_from(value.len()).map_err(io::Error::other)?;
+        records.write_all(&key_length.to_be_bytes())?;
+        records.write_all(&key)?;
+        records.write_all(&value_length.to_be_bytes())?;
+        records.write_all(&value)?;
+    }
+    records.finish()?.flush()
+}
+
+/// The records of a backup. It ends early at the first failure and keeps it.
+struct Records<R> {
+    reader: R,
+    failure: Option<io::Error>,
+}
+
+impl<R: Read> Records<R> {
+    fn next_record(&mut self) -> io::Result<Option<(Vec<u8>, Vec<u8>)>> {
+        let mut length = [0; 2];
+        // Only between two records may there be nothing more.
+        if self.reader.read(&mut length[..1])? == 0 {
+            return Ok(None);
+        }
+        self.reader.read_exact(&mut length[1..])?;
+        let key = read_part(&mut self.reader, u16::from_be_bytes(length).into())?;
+        let mut length = [0; 4];
+        self.reader.read_exact(&mut length)?;
+        let value = read_part(&mut self.reader, u32::from_be_bytes(length))?;
+        Ok(Some((key, value)))
+    }
+}
+
+impl<R: Read> Iterator for Records<R> {
+    type Item = (Vec<u8>, Vec<u8>);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.failure.is_some() {
+            return None;
+        }
+        self.next_record().unwrap_or_else(|error| {
+            self.failure = Some(error);
+            None
+        })
+    }
+}
+
+fn read_part(reader: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
+    if length > MAX_VALUE {
+        return Err(io::ErrorKind::InvalidData.into());
+    }
+    let mut part = vec![0; length as usize];
+    reader.read_exact(&mut part)?;
+    Ok(part)
+}
