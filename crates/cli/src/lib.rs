@@ -43,7 +43,8 @@ mod xks;
 use std::io::Write;
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use keystead_server::build_info;
 use rustix::fs::Mode;
 
 /// Which optional parts are in this build.
@@ -143,8 +144,9 @@ mod exit {
 /// requests of one account that of another would go unseen.
 const EVENT_INTERVAL: u32 = 8;
 
-/// Runs the command that the arguments of the process name.
-pub fn run() -> ExitCode {
+/// Runs the command that the arguments of the process name. `commit` is what the program was built
+/// from.
+pub fn run(commit: &'static str) -> ExitCode {
     // Everything that a command or its libraries create is for its user alone, whatever umask it inherits.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     // Only a node starts this, so it is in no help and no completion.
@@ -153,7 +155,8 @@ pub fn run() -> ExitCode {
         return keystead_hsm::serve().map_or(exit::FAILED.into(), |()| ExitCode::SUCCESS);
     }
     redact::hide_arguments();
-    let arguments = Arguments::try_parse().unwrap_or_else(|error| refuse_arguments(&error));
+    build_info::set_commit(commit);
+    let arguments = arguments(commit);
     let runtime = match tokio::runtime::Builder::new_multi_thread()
         .event_interval(EVENT_INTERVAL)
         .enable_all()
@@ -218,6 +221,14 @@ fn refuse_arguments(error: &clap::Error) -> ! {
     }
     let _ = std::io::stderr().write_all(redacted.as_bytes());
     std::process::exit(error.exit_code())
+}
+
+/// Parses the command line, or exits with the help, the version or an error.
+fn arguments(commit: &str) -> Arguments {
+    let version: &str = format!("{VERSION} (commit {commit})").leak();
+    let matches = Arguments::command().version(version).try_get_matches();
+    let arguments = matches.and_then(|matches| Arguments::from_arg_matches(&matches));
+    arguments.unwrap_or_else(|error| refuse_arguments(&error))
 }
 
 /// An error with its causes, each once: some errors name theirs themselves.

@@ -116,10 +116,16 @@ fn as_json(status: &StatusResponse) -> Value {
     let not_ready = Some(&status.not_ready).filter(|why| !why.is_empty());
     json!({
         "Version": status.version,
+        "Commit": commit(status),
         "Sealed": status.sealed,
         "NotReady": not_ready,
         "Regions": regions,
     })
+}
+
+/// Nodes before version 0.3.0 do not tell it.
+fn commit(status: &StatusResponse) -> Option<&str> {
+    Some(status.commit.as_str()).filter(|commit| !commit.is_empty())
 }
 
 fn region_as_json(region: &RegionStatus) -> Value {
@@ -142,10 +148,12 @@ fn as_table(status: &StatusResponse) -> (Vec<String>, Vec<Value>) {
             rows[at][&region.name] = value;
         }
     }
-    rows.push(json!({ "Region": "Software" }));
-    let last = rows.len() - 1;
-    for region in &status.regions {
-        rows[last][&region.name] = status.version.as_str().into();
+    for (label, value) in [("Software", json!(status.version)), ("Commit", json!(commit(status)))] {
+        let mut row = json!({ "Region": label });
+        for region in &status.regions {
+            row[&region.name] = value.clone();
+        }
+        rows.push(row);
     }
     (columns, rows)
 }
@@ -214,6 +222,7 @@ mod tests {
     fn json_says_null_for_what_is_not_there() {
         let status = as_json(&two_regions());
         assert_eq!(status["Version"], "9.8.7");
+        assert_eq!(status.get("Commit"), Some(&Value::Null));
         assert_eq!(status["Regions"][1]["Region"], "eu-west-1");
         assert_eq!(status["Regions"][1]["Keys"], 4);
         assert!(status["Regions"][0].as_object().unwrap()["Leader"].is_null());

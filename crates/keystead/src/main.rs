@@ -9,5 +9,5 @@ use mimalloc::MiMalloc;
 static ALLOCATOR: ZeroingAllocator<MiMalloc> = ZeroingAllocator::over(MiMalloc);
 
 fn main() -> std::process::ExitCode {
-    keystead::run()
+    keystead::run(env!("KEYSTEAD_BUILT_FROM"))
 }

@@ -32,7 +32,10 @@ fn describe_unsafe_uses() {
 }
 
 fn describe_node() {
-    describe_gauge!("keystead_build_info", "Always 1; the label is the version of the program.");
+    describe_gauge!(
+        "keystead_build_info",
+        "Always 1; the labels are the program's version and commit."
+    );
     describe_gauge!("keystead_ready", "1 if the node passed its last check of readiness, else 0.");
     describe_gauge!("keystead_sealed", "1 while the node waits to be unsealed, else 0.");
     describe_gauge!("keystead_keys", "Keys of all accounts, in any state.");

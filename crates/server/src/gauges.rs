@@ -6,11 +6,12 @@ use keystead_raft::{Role, Verdict};
 use keystead_region::region::RegionServer;
 use metrics::{counter, gauge};
 
+use crate::build_info;
 use crate::readiness::{NotReady, Readiness};
 
 /// Sets them to what is true now. It may wait for a disk.
 pub(crate) fn refresh(readiness: &Readiness) {
-    gauge!("keystead_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1);
+    gauge!("keystead_build_info", "version" => build_info::VERSION, "commit" => build_info::commit()).set(1);
     let is_sealed = matches!(readiness.not_started(), NotReady::Sealed);
     gauge!("keystead_sealed").set(u8::from(is_sealed));
     if let Some(folder) = readiness.audit().and_then(|audit| audit.folder()) {

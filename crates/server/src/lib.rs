@@ -1,10 +1,11 @@
 //! The server: listeners, the request pipeline, the operations.
 //!
 //! A [`Front`] takes requests of all wires and hands each to the pipeline of one
-//! [`RegionServer`]. Nothing here is process-wide: a Region is a value.
+//! [`RegionServer`]. Only [`build_info`] is process-wide: a Region is a value.
 #![forbid(unsafe_code)]
 
 pub mod admin;
+pub mod build_info;
 mod explain;
 mod front;
 mod gauges;

@@ -53,6 +53,7 @@ pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
     };
     let mut report = json!({
         "Version": version,
+        "Commit": keystead_server::build_info::commit(),
         "Machine": machine::facts(),
         "Settings": part(settings),
         "Node": part(node),

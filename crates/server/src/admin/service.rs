@@ -199,7 +199,8 @@ impl Admin for AdminService {
         self.note(&request, "Status")?;
         let regions = self.served.regions().unwrap_or_default();
         Ok(Response::new(StatusResponse {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: crate::build_info::VERSION.to_owned(),
+            commit: crate::build_info::commit().to_owned(),
             regions: regions.iter().map(|region| region_status(region)).collect(),
             sealed: self.gate().is_some_and(|gate| gate.is_waiting()),
             not_ready: self

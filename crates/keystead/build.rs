@@ -1,0 +1,62 @@
+//! Finds the commit that the program is built from. No other crate knows it at compile time, so a
+//! new commit compiles only this one again.
+
+use std::path::Path;
+use std::process::Command;
+use std::{env, fs};
+
+const ROOT: &str = "../..";
+/// A fixed number: the length of Git's abbreviation depends on the clone.
+const DIGITS: usize = 12;
+
+fn main() {
+    println!("cargo:rerun-if-env-changed=KEYSTEAD_COMMIT");
+    println!("cargo:rerun-if-changed=commit");
+    let given = env::var("KEYSTEAD_COMMIT").ok().filter(|given| !given.is_empty());
+    let commit = match given {
+        Some(given) => Some(abbreviate(&given).unwrap_or_else(|| {
+            panic!(
+                "KEYSTEAD_COMMIT is {given:?}; it must have at least {DIGITS} hexadecimal digits"
+            )
+        })),
+        None => of_archive().or_else(of_checkout),
+    };
+    println!("cargo:rustc-env=KEYSTEAD_BUILT_FROM={}", commit.as_deref().unwrap_or("unknown"));
+}
+
+/// `git archive` writes the commit into this file; see `.gitattributes`.
+fn of_archive() -> Option<String> {
+    abbreviate(fs::read_to_string("commit").ok()?.trim())
+}
+
+fn of_checkout() -> Option<String> {
+    // Git would also find a repository that only surrounds these sources.
+    if !Path::new(ROOT).join(".git").exists() {
+        return None;
+    }
+    let branch = git(&["symbolic-ref", "--quiet", "HEAD"]);
+    watch("HEAD");
+    watch("reftable");
+    // A packed branch has no file until its next commit.
+    if branch.is_some_and(|branch| !watch(&branch)) {
+        watch("refs/heads");
+    }
+    abbreviate(&git(&["rev-parse", "HEAD"])?)
+}
+
+/// Tells Cargo about a file of Git if it exists. A missing one would cause a build every time.
+fn watch(name: &str) -> bool {
+    let path = git(&["rev-parse", "--git-path", name]).map(|path| Path::new(ROOT).join(path));
+    let path = path.filter(|path| path.exists());
+    path.inspect(|path| println!("cargo:rerun-if-changed={}", path.display())).is_some()
+}
+
+fn git(arguments: &[&str]) -> Option<String> {
+    let output = Command::new("git").current_dir(ROOT).args(arguments).output().ok()?;
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
+
+fn abbreviate(commit: &str) -> Option<String> {
+    let is_hexadecimal = commit.bytes().all(|byte| byte.is_ascii_hexdigit());
+    commit.get(..DIGITS).filter(|_| is_hexadecimal).map(str::to_ascii_lowercase)
+}
