@@ -2,12 +2,14 @@
 
 import datetime
 import json
+import os
 import pathlib
 import shutil
 import tarfile
 import time
 
 import answers
+import backends
 import pytest
 from expect import refused
 from node import ROOT, Server
@@ -33,7 +35,15 @@ class Found:
         self.folder = folder
         self.expected = answers.read((folder / "expected.json").read_text())
         settings = {"": {"region": self.expected["region"]}}
-        self.server = Server(folder, settings, environment or {}).configure()
+        environment, self.backends = environment or {}, None
+        if "proxy_keys" in self.expected:
+            if not os.path.exists(backends.MODULE):
+                pytest.skip("SoftHSM is not installed")
+            region, keys = self.expected["region"], self.expected["proxy_keys"]
+            self.backends = backends.Backends(folder, region, keys)
+            settings |= self.backends.settings
+            environment |= self.backends.environment
+        self.server = Server(folder, settings, environment).configure()
         self.server.process = None
         self.clients = {}
 
@@ -62,6 +72,8 @@ class Found:
         if process is not None and process.poll() is None:
             process.kill()
             process.wait()
+        if self.backends:
+            self.backends.close()
 
     def check(self, concerns=lambda question: True):
         """Everybody is answered what the program that wrote it answered."""
@@ -69,9 +81,13 @@ class Found:
         for question in filter(concerns, self.expected["answers"]):
             asked = self.client(question["caller"], question["service"])
             found = without_aws(answers.ask(asked, question["operation"], question["members"]))
-            if not has(found, question["answer"]):
+            if not has(found, without_aws(question["answer"])):
                 wrong.append(f"{question}, and now {found}")
         assert not wrong, "\n\n".join([f"{len(wrong)} answers differ", *wrong[:SHOWN]])
+        if published := self.expected.get("published"):
+            assert has(answers.published(self.server.endpoint, self.expected["account"]), published)
+        if role := self.expected.get("used_role"):
+            assert has(self.client(service="iam").get_role(RoleName=role["RoleName"])["Role"], role)
 
 
 def without_aws(answer):

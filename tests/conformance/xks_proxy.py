@@ -139,8 +139,9 @@ class Proxy(http.server.ThreadingHTTPServer):
 
     request_queue_size = 256
 
-    def __init__(self, folder):
+    def __init__(self, folder, region="us-east-1"):
         super().__init__(("127.0.0.1", 0), Handler)
+        self.scope = f"{region}/kms-xks-proxy"
         authority = trustme.CA()
         self.ca_file = folder / "proxy-ca.pem"
         authority.cert_pem.write_to_path(self.ca_file)
@@ -166,7 +167,7 @@ class Proxy(http.server.ThreadingHTTPServer):
             pass  # The node hung up, as it should after many of the faults.
 
     def answer(self, path, headers, body):
-        signed = (headers["Host"], path, headers["X-Amz-Date"], body)
+        signed = (headers["Host"], path, headers["X-Amz-Date"], body, self.scope)
         right = [authorization(credential, *signed) for credential in CREDENTIALS.items()]
         if headers["Authorization"] not in right:
             return error("AuthenticationFailedException")

@@ -6,6 +6,7 @@ import json
 
 import boto3
 import botocore.exceptions
+import urllib3
 
 # Of the request itself, or of when things were used, which goes on.
 VOLATILE = ("ResponseMetadata", "RoleLastUsed")
@@ -36,6 +37,28 @@ def lasting(answer):
     if isinstance(answer, dict):
         return {name: lasting(value) for name, value in answer.items() if name not in VOLATILE}
     return [lasting(value) for value in answer] if isinstance(answer, list) else answer
+
+
+def published(endpoint, account):
+    """The key set of an account."""
+    return urllib3.request("GET", f"{endpoint}/{account}/.well-known/jwks.json").json()
+
+
+def exports(made):
+    """Credentials of IAM or STS, by the names of a shell's variables."""
+    names = {
+        "AccessKeyId": "AWS_ACCESS_KEY_ID",
+        "SecretAccessKey": "AWS_SECRET_ACCESS_KEY",
+        "SessionToken": "AWS_SESSION_TOKEN",
+    }
+    return {variable: made[name] for name, variable in names.items() if name in made}
+
+
+def policy(effect, actions, resource=None, **more):
+    statement = {"Effect": effect, "Action": actions} | more
+    if resource:
+        statement["Resource"] = resource
+    return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
 
 
 def write(value):

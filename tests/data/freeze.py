@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Lets a released program write a data folder and a backup, and packs them: freeze.py PROGRAM NAME.
 
-Needs the packages of tests/conformance/requirements.txt.
+Needs SoftHSM, tests/conformance in PYTHONPATH, and the packages of its requirements.txt.
 """
 
 import contextlib
@@ -15,7 +15,11 @@ import tarfile
 import tempfile
 import time
 
+import additions
 import answers
+from additions import MESSAGE
+from answers import exports, policy
+from backends import TOKENS, Backends
 from botocore.exceptions import BotoCoreError, ClientError
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, padding
@@ -31,7 +35,7 @@ REGION, ACCOUNT, PORT = "eu-central-1", "111122223333", 29470
 PEER, PEER_PORT = "eu-west-1", 29480
 SERVICE = "s3.amazonaws.com"
 BACKUP = "backup.keystead"
-PACKED = ("data", "seal.key", "keystead.toml", "expected.json", BACKUP)
+PACKED = ("data", "seal.key", "keystead.toml", "expected.json", BACKUP, TOKENS)
 CONFIGURATION = """\
 region = "{region}"
 name = "node"
@@ -46,8 +50,8 @@ path = "seal.key"
 path = "audit.json"
 [keys]
 erase_within = "4s"
+use_interval = "1s"
 """
-MESSAGE = b"written once"
 # A key of each kind, and the algorithm that it is used with.
 KINDS = [
     *((f"RSA_{size}", "ENCRYPT_DECRYPT", "RSAES_OAEP_SHA_256") for size in (2048, 3072, 4096)),
@@ -75,7 +79,11 @@ class World:
     def __init__(self, program, folder):
         self.program, self.folder = program, folder
         self.callers, self.questions = {}, []
-        self.callers["root"], self.node = start(program, folder, REGION, PORT)
+        self.backends = Backends(folder, REGION)
+        self.backends.create_token()
+        os.environ |= self.backends.environment
+        tables = self.backends.settings
+        self.callers["root"], self.node = start(program, folder, REGION, PORT, tables)
         self.kms, self.iam = self.client("kms"), self.client("iam")
         await_service(self.kms)
 
@@ -116,9 +124,10 @@ def main(program, name):
             take_on(world, keys)
             give_provider(world)
             add_service(world)
+            added = additions.add_all(world)
             ask_of_all(world)
             await_erasure(world)
-            expected = {
+            expected = added | {
                 "account": ACCOUNT,
                 "region": REGION,
                 "callers": world.callers,
@@ -137,10 +146,14 @@ def main(program, name):
         pack(world.folder, HERE / f"{name}.tar.gz")
 
 
-def start(program, folder, region, port):
+def start(program, folder, region, port, tables=None):
     """A new node; gives the access key of its account, and the process."""
     ports = {"port": port, "operations": port + 2, "regions": port + 4}
-    (folder / "keystead.toml").write_text(CONFIGURATION.format(region=region, **ports))
+    text = CONFIGURATION.format(region=region, **ports)
+    for name, [table] in (tables or {}).items():
+        text += f"[[{name}]]\n" + "".join(f"{key} = {json.dumps(table[key])}\n" for key in table)
+    # The file is packed, and must name no path of this machine.
+    (folder / "keystead.toml").write_text(text.replace(f"{folder}/", ""))
     printed = run(program, folder, "cluster", "init", "--account", ACCOUNT)
     access_key = exported(printed)
     return access_key, subprocess.Popen([program, "server"], cwd=folder, stderr=subprocess.DEVNULL)
@@ -453,23 +466,6 @@ def await_erasure(world):
     """The node has made a snapshot, and its log begins after it."""
     snapshots = world.folder / "data" / "snapshots"
     eventually(lambda: any(snapshots.iterdir()), "there is no snapshot")
-
-
-def exports(made):
-    """Credentials of IAM or STS, by the names of a shell's variables."""
-    names = {
-        "AccessKeyId": "AWS_ACCESS_KEY_ID",
-        "SecretAccessKey": "AWS_SECRET_ACCESS_KEY",
-        "SessionToken": "AWS_SESSION_TOKEN",
-    }
-    return {variable: made[name] for name, variable in names.items() if name in made}
-
-
-def policy(effect, actions, resource=None, **more):
-    statement = {"Effect": effect, "Action": actions} | more
-    if resource:
-        statement["Resource"] = resource
-    return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
 
 
 def pack(folder, archive):
