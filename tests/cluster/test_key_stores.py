@@ -8,7 +8,9 @@ from expect import refused_saying
 from key_stores import FIRST, Backends, Store, decrypt, encrypt
 from node import eventually, features
 from test_backups import MADE
-from test_versions import OLDER
+
+# Key stores need cluster version 9.
+OLDER = {"KEYSTEAD_TEST_UNDERSTANDS": "8"}
 
 
 @pytest.fixture

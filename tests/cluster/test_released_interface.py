@@ -1,18 +1,24 @@
 """Whatever worked against a released program keeps working: its commands, flags, members of output,
 settings, variables, routes and metrics, each used once with it and with the program under test."""
 
+import itertools
 import json
 import re
 import subprocess
 
 import pytest
+import urllib3
 from node import ACCOUNT, OTHER_ACCOUNT, binary, clean_environment
-from releases import PACKED, unpacked
+from releases import LAST, RELEASES
 from sealing import initialise, unformed
 
 JSON = ("--output", "json")
 ROUTES = ("healthz", "readyz", "metrics", "")
+TRUST = {
+    "Statement": {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": ACCOUNT}}
+}
 DECLARED = f'[[account]]\nid = "{ACCOUNT}"\n[[account.user]]\nname = "ann"\n'
+DECLARED += f"[[account.role]]\nname = 'all'\ntrust_policy = '{json.dumps(TRUST)}'\n"
 PERSON = f"arn:aws:iam::{ACCOUNT}:user/ann"
 ASKED = ("--action", "kms:Decrypt", "--key-id", "{key}")
 EXPLAINED = [
@@ -80,8 +86,26 @@ COMMANDS = [
     ("backup", "restore", "{backup}", "--yes"),
     ("cluster", "recover", "--yes"),
 ]
-# A user without a policy is denied, a node that runs has its data folder in use, and nothing is at
-# the root of the port for operations.
+# What later releases added. It runs after the commands above.
+ADDED_COMMANDS = {
+    "0.2.0": [
+        ("apply", "--file", "{declared}", "--prune", "--deletions", "0", "--yes"),
+        ("backup", "check-policies", "{backup}", *JSON),
+        ("region", "report", *JSON),
+        ("region", "fail-over", "eu-west-1", "--yes", *JSON),
+        ("diagnose", "--log", "{log}"),
+        ("token", "--duration", "900"),
+        ("completions", "bash"),
+        ("man-pages", "{pages}"),
+        ("cluster", "rotate-authority"),
+        ("account", "revoke-sessions", "--account", ACCOUNT, "--role", "all", "--chained"),
+    ]
+}
+# On the port for clients.
+ADDED_ROUTES = {"0.2.0": [f"{ACCOUNT}/.well-known/jwks.json"]}
+WITHOUT_CONFIGURATION = ("key", "token", "completions", "man-pages")
+# A user without a policy is denied, a node that runs has its data folder in use, no other Region
+# is connected, and nothing is at the root of the port for operations.
 REFUSED = {
     *EXPLAINED,
     ("cluster", "transfer-leader"),
@@ -89,6 +113,7 @@ REFUSED = {
     ("cluster", "remove", "nobody"),
     ("backup", "restore", "{backup}", "--yes"),
     ("cluster", "recover", "--yes"),
+    ("region", "fail-over", "eu-west-1", "--yes", *JSON),
     "",
 }
 # Each setting that a file or a variable can say, where it says something else than nothing.
@@ -131,15 +156,61 @@ SETTINGS = {
     "quotas.tags_per_key": "5",
     "quotas.policy_size": "5000",
 }
+ADDED_SETTINGS = {
+    "0.2.0": {
+        "jwks.account": OTHER_ACCOUNT,
+        "backup.copy_to": "s3://bucket/prefix",
+        "backup.s3_region": "us-east-1",
+        "backup.s3_endpoint": "https://localhost:9000",
+        "otlp.endpoint": "https://localhost:4318",
+        "otlp.ca_file": "{folder}/operators.pem",
+        "otlp.headers_file": "{folder}/headers",
+        "otlp.interval": "10s",
+        "otlp.trace_one_in": "5",
+        "attestation.ca_file": "{folder}/operators.pem",
+    }
+}
+# Lists of tables, which have no variables.
+ADDED_TABLES = {
+    "0.2.0": f"""
+        [[xks_proxy]]
+        endpoint = "https://xks.example.com"
+        accounts = "*"
+        address = "127.0.0.1:9475"
+        ca_file = "{{folder}}/operators.pem"
+        vpc_endpoint_service = "com.amazonaws.vpce.us-east-1.vpce-svc-1"
+        timeout = "1s"
+        [[hsm]]
+        cluster_id = "cluster-aaaaaaaaaaa"
+        accounts = ["{ACCOUNT}"]
+        module = "{{program}}"
+        token = "main"
+        trust_anchor_file = "{{folder}}/operators.pem"
+        timeout = "1s"
+        [[oidc.issuer]]
+        url = "https://idp.example.com"
+        token_file = "{{folder}}/headers"
+    """
+}
+
+pytestmark = pytest.mark.parametrize("release", RELEASES, ids=str)
 
 
-def of_each(packed):
-    return packed.parent.name
+def until(release, added):
+    """What this release and those before it added."""
+    versions = [one.version for one in RELEASES[: RELEASES.index(release) + 1]]
+    return [added[version] for version in versions if version in added]
 
 
-@pytest.fixture(scope="module", params=PACKED, ids=of_each)
-def released(request):
-    return unpacked(request.param)
+@pytest.fixture(scope="module")
+def now():
+    """The program under test, used in every way that a release knows."""
+    return uses(binary(), LAST)
+
+
+@pytest.fixture(scope="module")
+def flags_now():
+    return dict(interface(binary()))
 
 
 def interface(program, path=()):
@@ -163,8 +234,16 @@ def shape(value, path=""):
     return {f"{path}: {kind}"}
 
 
-def uses(program):
-    """What comes of each command and route: its status, and what is in the output."""
+def metrics(text):
+    """Each metric with its type, and with each of its labels."""
+    found = set(re.findall(r"^# TYPE (\w+ \w+)$", text, re.MULTILINE))
+    for name, labels in re.findall(r"^(\w+)\{(.*)\} ", text, re.MULTILINE):
+        found |= {f"{name} {label}=" for label in re.findall(r'(\w+)="[^"]*"', labels)}
+    return found
+
+
+def uses(program, release):
+    """What comes of each command and route of a release: its status, and what is in the output."""
     with unformed(size=1) as cluster:
         [node] = cluster.nodes
         node.program = program
@@ -177,10 +256,12 @@ def uses(program):
         key, secret = node.credentials(ACCOUNT)
         caller = node.exports | {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret}
         made, piped, said = {"declared": declared, "backup": backup}, "text", {}
-        for command in COMMANDS:
+        made |= {"pages": cluster.folder / "pages", "log": cluster.folder / "empty.log"}
+        made["log"].touch()
+        for command in itertools.chain(COMMANDS, *until(release, ADDED_COMMANDS)):
             words = [word.format(**made) for word in command]
             # Keys are used as any client uses them.
-            calls = command[0] == "key" and "erasure-status" not in command
+            calls = command[0] in WITHOUT_CONFIGURATION and "erasure-status" not in command
             words += [] if calls else ["--config", node.configuration]
             done = subprocess.run(
                 [program, *words],
@@ -200,32 +281,40 @@ def uses(program):
                 piped = found["CiphertextBlob"]
         for route in ROUTES:
             text = node._page(route).data.decode() if route == "metrics" else ""
-            names = set(re.findall(r"^# TYPE (\w+ \w+)$", text, re.MULTILINE))
-            said[route] = node.get(route), names, ""
+            said[route] = node.get(route), metrics(text), ""
+        for route in itertools.chain(*until(release, ADDED_ROUTES)):
+            with urllib3.PoolManager(ca_certs=node.authority) as pool:
+                page = pool.request("GET", f"{node.endpoint}/{route}")
+            said[route] = page.status, shape(page.json()), ""
         return said
 
 
-def test_every_command_has_the_flags_that_it_had(released):
-    before, now = dict(interface(released)), dict(interface(binary()))
+def test_every_command_has_the_flags_that_it_had(release, flags_now):
+    before, now = dict(interface(release.program())), flags_now
     assert len(before) > 60
     gone = {path: flags - now.get(path, set()) for path, flags in before.items()}
     assert not any(gone.values()) and before.keys() <= now.keys(), gone
 
 
-def test_what_was_used_gives_what_it_gave(released):
-    before, now = uses(released), uses(binary())
+def test_what_was_used_gives_what_it_gave(release, now):
+    before = uses(release.program(), release)
     refused = {use: error for use, (status, _, error) in before.items() if status not in (0, 200)}
-    assert refused.keys() == REFUSED, {use: error[:150] for use, error in refused.items()}
+    assert refused.keys() == REFUSED & before.keys(), {use: refused[use][:150] for use in refused}
     for use, (status, members, error) in before.items():
         assert now[use][0] == status, (use, error, now[use][2])
         assert members <= now[use][1], use
 
 
-def test_every_setting_is_taken_from_a_file_and_from_variables(released):
+def test_every_setting_is_taken_from_a_file_and_from_variables(release):
+    released = release.program()
+    known = dict(itertools.chain(*map(dict.items, (SETTINGS, *until(release, ADDED_SETTINGS)))))
     with unformed(size=1) as cluster:
         [node] = cluster.nodes
         initialise(node)
-        settings = {name: value.format(folder=cluster.folder) for name, value in SETTINGS.items()}
+        settings = {name: value.format(folder=cluster.folder) for name, value in known.items()}
+        tables = "".join(until(release, ADDED_TABLES))
+        tables = tables.format(folder=cluster.folder, program=released)
+        (cluster.folder / "headers").write_text("Authorization: none\n")
         file = cluster.folder / "all.toml"
         base = f'region = "us-east-1"\ndata_dir = "{node.data}"\n'
         variables = {
@@ -233,7 +322,7 @@ def test_every_setting_is_taken_from_a_file_and_from_variables(released):
         }
         for program in (released, binary()):
             command = [program, "config", "check", "--config", file]
-            file.write_text(base + in_toml(settings))
+            file.write_text(base + in_toml(settings) + tables)
             subprocess.run(command, env=clean_environment(), check=True)
             file.write_text(base)
             subprocess.run(command, env=clean_environment(**variables), check=True)
@@ -244,7 +333,7 @@ def in_toml(settings):
     sections = {}
     for name, value in settings.items():
         section, _, name = name.rpartition(".")
-        plain = value.isdigit() or value in ("true", "false")
+        plain = (value.isdigit() and name != "account") or value in ("true", "false")
         sections.setdefault(section, []).append(f"{name} = {value if plain else json.dumps(value)}")
     return "".join(
         "\n".join([f"[{section}]" if section else "", *lines, ""])

@@ -9,7 +9,7 @@ from cluster import running
 from importing import import_material, new_external_key
 from node import OTHER_REGION, eventually
 from regions import Connected, await_agreement, relatives, replicated
-from releases import PACKED, unpacked
+from releases import CLUSTER_VERSION, RELEASES
 from sealing import unformed
 from writers import await_more, check_opens, writing
 
@@ -26,6 +26,8 @@ NOW_TAKEN = [ALLOWED | {"Condition": {"StringEqualsIfExists": {"aws:ResourceTag/
 # A node that has lost material makes a snapshot soon, and its log begins after it.
 SETTINGS = {"keys": {"erase_within": "4s"}}
 INSTALLED = "keystead_raft_snapshots_installed_total"
+
+pytestmark = pytest.mark.parametrize("release", RELEASES, ids=str)
 
 
 class Callers:
@@ -53,7 +55,7 @@ class Callers:
                     encrypt(kms, key)
         for node in self.nodes:
             check_opens(node, written)
-        versions = {node.status()["ClusterVersion"] for node in self.nodes}
+        versions = cluster_versions(self.nodes)
         for kms in self.clients:
             taken = [self.makes(kms, policy) for policy in (ONCE_TAKEN, NOW_TAKEN)]
             # The version may be raised meanwhile.
@@ -91,6 +93,10 @@ class Callers:
         for number, node in enumerate(self.nodes):
             check_opens(node, self.written[number :: len(self.nodes)])
         self.compare(self.keys)
+
+
+def cluster_versions(nodes):
+    return {node.status()["ClusterVersion"] for node in nodes}
 
 
 def keys_digest(node):
@@ -131,10 +137,8 @@ def replace(node, program, empty=False):
     assert not empty or node.metric(INSTALLED) >= 1
 
 
-@pytest.mark.skipif(not PACKED, reason="there are no released programs in ../shared/releases")
-@pytest.mark.parametrize("packed", PACKED, ids=lambda packed: packed.parent.name)
-def test_node_by_node(packed):
-    released = unpacked(packed)
+def test_node_by_node(release):
+    released = release.program()
     with unformed(SETTINGS) as cluster:
         first, second, third = cluster.nodes
         for node in cluster.nodes:
@@ -155,19 +159,23 @@ def test_node_by_node(packed):
         # There is a way back for as long as the last node is not upgraded.
         replace(second, released)
         callers.work()
+        assert cluster_versions(cluster.nodes) == {release.cluster_version}
         for node in (second, third):
             callers.served(first, lambda node=node: replace(node, None))
         callers.work()
         callers.check()
-        assert len({node.status()["ClusterVersion"] for node in cluster.nodes}) == 1
+        eventually(
+            lambda: cluster_versions(cluster.nodes) == {CLUSTER_VERSION},
+            PATIENCE_SECONDS,
+            cluster.describe,
+        )
 
 
-@pytest.mark.skipif(not PACKED, reason="there are no released programs in ../shared/releases")
-@pytest.mark.parametrize("packed", PACKED, ids=lambda packed: packed.parent.name)
-def test_a_primary_moves_to_a_region_of_a_released_version(packed):
-    """It cannot be asked about its replica beforehand."""
+def test_a_primary_moves_to_a_region_of_a_released_version(release):
+    """The first release cannot be asked about its replica beforehand."""
+    released = release.program()
     with running(size=1) as here, unformed(region=OTHER_REGION, size=1) as there:
-        there.nodes[0].program = unpacked(packed)
+        there.nodes[0].program = released
         there.form()
         kms, other = clients = Connected(here, there).connect().clients()
         key = replicated(kms, other, OTHER_REGION)

@@ -5,13 +5,13 @@ import time
 import pytest
 from cluster import running
 from node import eventually, features
+from releases import CLUSTER_VERSION
 
 pytestmark = pytest.mark.skipif(
     "test-clock" not in features(), reason="only a test build pretends to be older"
 )
 
-NEWEST = 9
-OLDER = {"KEYSTEAD_TEST_UNDERSTANDS": str(NEWEST - 1)}
+OLDER = {"KEYSTEAD_TEST_UNDERSTANDS": str(CLUSTER_VERSION - 1)}
 # Longer than a leader takes to look again.
 A_WHILE = 3
 
@@ -24,9 +24,9 @@ def test_the_last_upgraded_node_brings_what_is_new():
     with running(environment=OLDER) as cluster:
         for node in cluster.nodes:
             time.sleep(A_WHILE)
-            assert versions(cluster) == {NEWEST - 1}
+            assert versions(cluster) == {CLUSTER_VERSION - 1}
             node.environment.clear()
             node.restart()
             cluster.await_leader()
-        eventually(lambda: versions(cluster) == {NEWEST}, 30, cluster.describe)
+        eventually(lambda: versions(cluster) == {CLUSTER_VERSION}, 30, cluster.describe)
         assert cluster.nodes[0].client().create_key()

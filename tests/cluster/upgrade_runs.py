@@ -1,10 +1,10 @@
 """Upgrades from a released version under load, many times over: `scripts/long upgrades` runs them.
 
-    python upgrade_runs.py full|half NUMBER
+    python upgrade_runs.py full|half NUMBER [VERSION...]
 
 `full` upgrades three nodes one by one; `half` upgrades two and puts them back. Callers use the AWS
-SDK with its usual retries behind a load balancer. Prints a line of figures, and ends with status 1
-if a call failed or anything was lost.
+SDK with its usual retries behind a load balancer. Prints a line of figures for each release, or
+for those named, and ends with status 1 if a call failed or anything was lost.
 """
 
 import random
@@ -17,7 +17,7 @@ from balancer import Balancer
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 from node import ACCOUNT, eventually, new_client
-from releases import PACKED, unpacked
+from releases import CLUSTER_VERSION, RELEASES
 from sealing import unformed
 
 CALLERS = 6
@@ -94,13 +94,13 @@ def replace(node, program):
     time.sleep(PAUSE_SECONDS)
 
 
-def run(released, full):
+def run(release, full):
     """One upgrade. Gives the calls that were answered and what failed."""
+    released = release.program()
     with unformed() as cluster:
         for node in cluster.nodes:
             node.program = released
         cluster.form()
-        before = {node.status()["ClusterVersion"] for node in cluster.nodes}
         with Balancer(cluster.nodes) as balancer, Load(cluster, balancer.port) as load:
             time.sleep(PAUSE_SECONDS)
             for node in cluster.nodes if full else cluster.nodes[:2]:
@@ -113,9 +113,9 @@ def run(released, full):
             return {node.status()["ClusterVersion"] for node in cluster.nodes}
 
         if full:
-            eventually(lambda: min(versions()) > max(before), PATIENCE_SECONDS, versions)
+            eventually(lambda: versions() == {CLUSTER_VERSION}, PATIENCE_SECONDS, versions)
         else:
-            assert versions() == before
+            assert versions() == {release.cluster_version}
         for number, (key, blob) in enumerate(load.written):
             kms = cluster.nodes[number % len(cluster.nodes)].client()
             if number % 20 == 0 and kms.decrypt(CiphertextBlob=blob)["Plaintext"] != key.encode():
@@ -123,18 +123,27 @@ def run(released, full):
         return load.calls, load.failures
 
 
-def main(kind, number):
-    released, calls, failures = unpacked(PACKED[-1]), Counter(), []
+def repeat(release, kind, number):
+    """Prints the figures of one release, and returns whether anything failed."""
+    calls, failures = Counter(), []
     for _ in range(number):
-        answered, failed = run(released, kind == "full")
+        answered, failed = run(release, kind == "full")
         calls += answered
         failures += failed
     for failure in failures[:20]:
         print(failure, file=sys.stderr)
-    what = "upgrades" if kind == "full" else "upgrades of two nodes, put back"
-    print(f"figures: {number} {what}: {calls.total()} calls, {len(failures)} failed")
+    what = f"upgrades from {release}" + ("" if kind == "full" else " of two nodes, put back")
+    print(f"figures: {number} {what}: {calls.total()} calls, {len(failures)} failed", flush=True)
     return bool(failures)
 
 
+def main(kind, number, *versions):
+    known = {release.version: release for release in RELEASES}
+    if kind not in ("full", "half") or not known.keys() >= set(versions):
+        return f"usage: full|half NUMBER [{'|'.join(known)}]..."
+    failed = [repeat(known[version], kind, int(number)) for version in versions or known]
+    return any(failed)
+
+
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1], int(sys.argv[2])))
+    sys.exit(main(*sys.argv[1:]))

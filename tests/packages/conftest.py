@@ -26,12 +26,10 @@ def debs():
 @pytest.fixture(scope="session")
 def old(tmp_path_factory, program, debs):
     """A folder with all forms of it. It had no packages, and cannot write its own man pages."""
-    if not releases.PACKED:
-        pytest.skip("there is no released program beside this checkout")
+    first = releases.FIRST.program()
     folder = tmp_path_factory.mktemp("old")
     folder.chmod(0o755)
-    first = releases.unpacked(releases.PACKED[0])
-    release = Release(first, "0.0.1", 1_700_000_000, help_files(program), level=1)
+    release = Release(first, releases.FIRST.version, 1_700_000_000, help_files(program), level=1)
     for make in (formats.archive, formats.deb, formats.rpm, formats.wheel):
         make(release, folder)
     image.image(release, base.system(base.packages(debs)), folder)
