@@ -2,7 +2,6 @@
 
 import argparse
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -10,7 +9,7 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from . import base, formats, image, materials
+from . import base, formats, image, materials, versions
 from .release import Release, commit_time, commit_version, help_files, source
 from .tools import ROOT, Failure, run
 from .tree import Entry
@@ -35,8 +34,8 @@ def check(given: argparse.Namespace) -> None:
     """Finds mistakes before the build, which takes long."""
     if given.output.exists() and any(given.output.iterdir()):
         raise Failure(f"{given.output} is not empty: remove it, or use --output")
-    if given.version and not re.fullmatch(r"\d+\.\d+\.\d+(\.post\d+)?", given.version):
-        raise Failure(f"--version {given.version}: write it like 1.2.3 or 1.2.3.post4")
+    if given.version:
+        versions.checked(given.version)
     if given.program:
         run(given.program, "--version")
     if given.sign == "":

@@ -6,6 +6,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+from . import versions
 from .release import (
     ARCHITECTURE,
     COMPLETIONS,
@@ -53,7 +54,7 @@ def deb(release: Release, output: Path) -> None:
     contents = {path: entry.data or b"" for path, entry in sorted(files.items())}
     control = {
         "Package": "keystead",
-        "Version": release.version,
+        "Version": versions.for_system(release.version),
         "Architecture": ARCHITECTURE,
         "Maintainer": "The Keystead developers",
         "Installed-Size": str(sum(map(len, contents.values())) // 1024),
@@ -82,7 +83,7 @@ def rpm(release: Release, output: Path) -> None:
     files = installed(release)
     lines = [
         "Name: keystead",
-        f"Version: {release.version}",
+        f"Version: {versions.for_system(release.version)}",
         "Release: 1",
         f"Summary: {SUMMARY}",
         f"License: {LICENSE}",
@@ -117,9 +118,10 @@ def rpm(release: Release, output: Path) -> None:
 
 def wheel(release: Release, output: Path) -> None:
     """Has no Python code: pip puts the program beside `python`."""
-    name = f"keystead-{release.version}"
+    version = versions.for_python(release.version)
+    name = f"keystead-{version}"
     system = "linux" if release.needs_libstdcxx else f"manylinux_{release.glibc.replace('.', '_')}"
-    about = {"Name": "keystead", "Version": release.version, "Summary": SUMMARY, "License": LICENSE}
+    about = {"Name": "keystead", "Version": version, "Summary": SUMMARY, "License": LICENSE}
     form = {"Generator": "keystead", "Root-Is-Purelib": "false"}
     form["Tag"] = f"py3-none-{system}_{MACHINE}"
     files = under(f"{name}.data/data/share", release.shared) | {

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
+from . import versions
 from .tools import ROOT, run, text
 from .tree import Entry, Tree, compressed
 
@@ -42,8 +43,8 @@ class Release:
     @cached_property
     def glibc(self) -> str:
         """The newest version of glibc that has a symbol which the program needs."""
-        versions = text("readelf", "--version-info", self.program)
-        return f"2.{max(map(int, re.findall(r'GLIBC_2[.]([0-9]+)', versions)))}"
+        needed = text("readelf", "--version-info", self.program)
+        return f"2.{max(map(int, re.findall(r'GLIBC_2[.]([0-9]+)', needed)))}"
 
     @cached_property
     def needs_libstdcxx(self) -> bool:
@@ -61,12 +62,11 @@ def commit_time() -> int:
 
 
 def commit_version() -> str:
-    """The workspace's version at its tag. Elsewhere a later one, for dpkg, rpm and pip alike."""
+    """The workspace's version at its tag. Elsewhere it also has the commit's time."""
     version = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
     if f"v{version}" in text("git", "tag", "--points-at", "HEAD").split():
-        return version
-    time = datetime.datetime.fromtimestamp(commit_time(), datetime.UTC)
-    return f"{version}.post{time:%Y%m%d%H%M%S}"
+        return versions.checked(version)
+    return versions.of_commit(version, commit_time())
 
 
 def source(path: str, mode: int = 0o644) -> Entry:

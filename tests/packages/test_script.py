@@ -9,6 +9,8 @@ from containers import PACKAGES, bash, file_of, run
 from cyclonedx.schema import SchemaVersion
 from cyclonedx.validation.json import JsonStrictValidator
 from node import ROOT
+from packaging.utils import parse_wheel_filename
+from packaging.version import Version
 from pages import blocks
 
 SCRIPT = ROOT / "scripts/package"
@@ -18,6 +20,16 @@ def test_every_file_has_its_checksum():
     checked = bash("sha256sum --check SHA256SUMS", cwd=PACKAGES).splitlines()
     assert checked == sorted(f"{file.name}: OK" for file in PACKAGES.glob("keystead*"))
     assert len(checked) == 6
+
+
+def test_every_format_has_the_same_version():
+    version = json.loads(file_of("cdx.json").read_text())["metadata"]["component"]["version"]
+    system = version.replace("-", "~")
+    assert run("dpkg-deb", "--field", file_of("deb"), "Version") == f"{system}\n"
+    assert run("rpm", "--query", "--package", "--queryformat=%{VERSION}", file_of("rpm")) == system
+    assert parse_wheel_filename(file_of("whl").name)[1] == Version(version)
+    [image] = json.loads(run("tar", "-xOf", file_of("oci.tar"), "manifest.json"))
+    assert image["RepoTags"] == [f"keystead:{version}", "keystead:latest"]
 
 
 def test_the_sbom_lists_what_is_shipped(program):

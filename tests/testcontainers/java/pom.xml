@@ -11,7 +11,7 @@
     <dependency>
       <groupId>keystead</groupId>
       <artifactId>keystead-testcontainers</artifactId>
-      <version>0.1.0</version>
+      <version>0.3.0-SNAPSHOT</version>
       <scope>test</scope>
     </dependency>
     <dependency>
