@@ -4,7 +4,7 @@
     seeds.py FOLDER
 
 makes FOLDER/seeds/TARGET with a file per seed, and where seeds have words, FOLDER/TARGET.dict with
-them.
+them. Needs tests/conformance in PYTHONPATH, and its requirements.
 """
 
 import json
@@ -12,6 +12,9 @@ import pathlib
 import random
 import re
 import sys
+
+import backup_seeds
+import parser_seeds
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 WORD = re.compile(rb"[A-Za-z][A-Za-z0-9:*.-]{2,39}|\$\{[^}]{1,30}\}")
@@ -95,6 +98,11 @@ def main():
     write(folder, "sigv4", signed_requests())
     write(folder, "query", forms())
     write(folder, "evaluator", choices(), words=False)
+    write(folder, "jwt", parser_seeds.tokens())
+    write(folder, "ber", parser_seeds.private_keys(), words=False)
+    write(folder, "attestation", parser_seeds.attestations(), words=False)
+    write(folder, "proxy", parser_seeds.proxy_headers(), words=False)
+    write(folder, "backup", backup_seeds.backups(ROOT / "tests/data"), words=False)
 
 
 if __name__ == "__main__":

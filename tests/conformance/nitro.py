@@ -21,8 +21,10 @@ MODULE = "i-0123456789abcdef0-enc0123456789abcdef"
 class Certified:
     """A key with its certificate. `below` is how many CAs may follow; None for no CA."""
 
-    def __init__(self, name, issuer=None, below=None, hours=(-1, 24), curve=None, purpose=None):
-        self.key = ec.generate_private_key(curve or ec.SECP384R1())
+    def __init__(
+        self, name, issuer=None, below=None, hours=(-1, 24), curve=None, purpose=None, key=None
+    ):
+        self.key = key or ec.generate_private_key(curve or ec.SECP384R1())
         self.name = x509.Name.from_rfc4514_string(f"CN={name}")
         issuer, is_ca = issuer or self, below is not None
         now = datetime.datetime.now(datetime.UTC)

@@ -1,0 +1,12 @@
+//! Generates the header of a backup, as `crates/lifecycle/build.rs` does.
+
+const INCLUDE: &str = "../proto";
+
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    println!("cargo:rerun-if-changed={INCLUDE}/keystead/backup");
+    let descriptors = protox::compile(["keystead/backup/v1/backup.proto"], [INCLUDE])?;
+    prost_build::Config::new()
+        .extern_path(".keystead.state.v1", "::keystead_state::proto")
+        .compile_fds(descriptors)?;
+    Ok(())
+}
