@@ -75,7 +75,10 @@ impl<'a> Authoriser<'a> {
         let name = resource.shown().unwrap_or_default();
         let query = Query { resource: &name, context: &context, ..question.query };
         let policies = Policies { key: None, grants: &[], ..question.policies };
-        let unseen = policy::decide(&query, &policies);
+        let unseen = match policy::decision_steps(&query, &policies) {
+            Some(_) => policy::decide(&query, &policies),
+            None => Verdict::ImplicitDeny(Missing::Steps),
+        };
         let verdict = if unseen.is_allow() { denied } else { &unseen };
         denial(self.principal, resource, Some(verdict))
     }
@@ -123,7 +126,7 @@ fn denying(source: Source) -> Option<&'static str> {
 fn lacking(missing: Missing) -> &'static str {
     match missing {
         Missing::Key | Missing::Trust => "resource-based policy",
-        Missing::Identity | Missing::Account => "identity-based policy",
+        Missing::Identity | Missing::Account | Missing::Steps => "identity-based policy",
         Missing::Boundary => "permissions boundary",
         Missing::Session => "session policy",
     }

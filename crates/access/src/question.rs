@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use keystead_policy::{Attached, Caller, Grant, Policies, Query, Rules, Step, Verdict};
+use keystead_policy::{Attached, Caller, Grant, Missing, Policies, Query, Rules, Step, Verdict};
 use keystead_state::{GrantConstraints, Key, NamedPolicy, OwnPolicies, View};
 use keystead_types::{AccountId, Principal};
 
@@ -108,6 +108,9 @@ pub struct Question<'q, 'p> {
 impl<'p> Question<'_, 'p> {
     /// The answer.
     pub fn decide(&self) -> Verdict<'p> {
+        if let Some(denied) = self.too_much_work() {
+            return denied;
+        }
         let Some((grant, prepared)) = self.retired else {
             return policy::decide(&self.query, &self.policies);
         };
@@ -119,7 +122,16 @@ impl<'p> Question<'_, 'p> {
     /// The same answer to a question about a key, with what each statement and each grant to the
     /// asker had to do with it.
     pub fn explain(&self) -> (Verdict<'p>, Vec<Step<'p>>) {
-        policy::explain(&self.query, &self.policies)
+        match self.too_much_work() {
+            Some(denied) => (denied, Vec::new()),
+            None => policy::explain(&self.query, &self.policies),
+        }
+    }
+
+    /// The denial of a request that would take too long to decide.
+    fn too_much_work(&self) -> Option<Verdict<'p>> {
+        let steps = policy::decision_steps(&self.query, &self.policies);
+        steps.is_none().then_some(Verdict::ImplicitDeny(Missing::Steps))
     }
 }
 

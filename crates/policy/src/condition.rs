@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use keystead_types::Network;
 
 use crate::context::Context;
+use crate::cost::{Cost, LOOKUP};
 use crate::error::{At, PolicyError, Reason};
 use crate::json::Json;
 use crate::keys;
@@ -192,6 +193,16 @@ impl Condition {
         }
     }
 
+    /// The most steps that [`Self::holds`] takes.
+    pub(crate) fn steps(&self, context: &Context) -> u64 {
+        let (Test::Match { values, .. }, Some(entry)) = (&self.test, context.entry(&self.lookup))
+        else {
+            return LOOKUP;
+        };
+        let bytes = entry.values.iter().map(String::len).sum();
+        values.cost(context).of(entry.values.len(), bytes).saturating_add(LOOKUP)
+    }
+
     /// The keys of the context that it asks about, in lower case.
     pub(crate) fn context_keys(&self) -> Vec<String> {
         let patterns: Vec<&Pattern> = match &self.test {
@@ -290,12 +301,29 @@ impl Values {
         !any || (negated && missing)
     }
 
+    /// What [`Self::any_matches`] costs.
+    fn cost(&self, context: &Context) -> Cost {
+        let cost = |pattern: &Pattern| pattern.cost(context);
+        let parsed = |count: usize| Cost { per_text: LOOKUP + count as u64, per_byte: 1 };
+        match self {
+            Self::Text(all) => all.iter().map(cost).sum(),
+            Self::TextIgnoringCase(all) => all.iter().map(|one| cost(one) + Cost::SCAN).sum(),
+            Self::Arn(all) => {
+                all.iter().map(|arn| arn.0.iter().map(cost).sum::<Cost>() + Cost::SCAN).sum()
+            }
+            Self::Number(_, all) | Self::Date(_, all) => parsed(all.len()),
+            Self::Bool(all) => parsed(all.len()),
+            Self::Binary(all) => parsed(all.iter().map(|value| 1 + value.len() / 8).sum()),
+            Self::Ip(all) => parsed(all.len()),
+        }
+    }
+
     fn any_matches(&self, given: &str, context: &Context) -> bool {
         match self {
             Self::Text(patterns) => patterns.iter().any(|pattern| pattern.matches(given, context)),
-            Self::TextIgnoringCase(patterns) => patterns
-                .iter()
-                .any(|pattern| pattern.expand(context).is_some_and(|text| same_text(&text, given))),
+            Self::TextIgnoringCase(patterns) => {
+                patterns.iter().any(|pattern| pattern.equals_ignoring_case(given, context))
+            }
             Self::Number(order, values) => value::decimal(given)
                 .is_some_and(|given| values.iter().any(|value| order.holds(given, *value))),
             Self::Date(order, values) => value::instant(given)
@@ -310,10 +338,6 @@ impl Values {
             Self::Arn(patterns) => patterns.iter().any(|pattern| pattern.matches(given, context)),
         }
     }
-}
-
-fn same_text(one: &str, other: &str) -> bool {
-    one.chars().flat_map(char::to_lowercase).eq(other.chars().flat_map(char::to_lowercase))
 }
 
 fn each<T>(

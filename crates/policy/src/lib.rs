@@ -9,6 +9,7 @@ mod caller;
 mod condition;
 mod context;
 mod corrected;
+mod cost;
 mod decide;
 mod document;
 mod elements;
@@ -29,6 +30,7 @@ mod value;
 
 pub use caller::{Caller, NamedPrincipal};
 pub use context::Context;
+pub use cost::{MAX_DECISION_STEPS, decision_steps};
 pub use decide::{can_put_key_policy, decide, explain};
 pub use document::{
     Document, Effect, MAX_IDENTITY_POLICY_BYTES, MAX_KEY_POLICY_BYTES, MAX_TRUST_POLICY_BYTES,

@@ -4,6 +4,7 @@
 //! colon in it does not begin a new section of an ARN.
 
 use crate::context::Context;
+use crate::cost::{Cost, LOOKUP};
 use crate::error::Reason;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -98,9 +99,25 @@ impl Pattern {
         self.resolvable(context) && matches(&self.0, text, context)
     }
 
-    /// The text that it stands for, if it has no wildcards.
-    pub(crate) fn expand(&self, context: &Context) -> Option<String> {
-        self.0.iter().map(|atom| atom.literal(context)).collect()
+    /// Whether it has no wildcards and stands for this text, in any case. The variables are not
+    /// expanded into one string: many variables with a long value would fill the memory.
+    pub(crate) fn equals_ignoring_case(&self, text: &str, context: &Context) -> bool {
+        let mut rest = text.chars().flat_map(char::to_lowercase);
+        let mut follows = |literal: &str| {
+            literal.chars().flat_map(char::to_lowercase).all(|next| rest.next() == Some(next))
+        };
+        self.0.iter().all(|atom| atom.literal(context).is_some_and(&mut follows))
+            && rest.next().is_none()
+    }
+
+    /// What [`Self::matches`] costs. A run between two `*` may be tried at every byte of the text.
+    pub(crate) fn cost(&self, context: &Context) -> Cost {
+        let steps = |run: &[Atom]| run.iter().map(|atom| atom.steps(context)).sum::<u64>();
+        let mut searched = self.0.split(|atom| *atom == Atom::Any);
+        searched.next();
+        searched.next_back();
+        let per_byte = searched.map(|run| if run.len() > 1 { steps(run) } else { 1 }).max();
+        Cost { per_text: 1 + steps(&self.0), per_byte: per_byte.unwrap_or(0) }
     }
 
     /// The keys of its variables, in lower case.
@@ -176,6 +193,15 @@ fn variable(text: &str) -> Result<(&str, &str), Reason> {
 }
 
 impl Atom {
+    /// Text is compared eight bytes at a time.
+    fn steps(&self, context: &Context) -> u64 {
+        let lookup = match self {
+            Self::Variable(key, _) => LOOKUP + key.len() as u64,
+            _ => 1,
+        };
+        lookup + self.literal(context).map_or(0, str::len) as u64 / 8
+    }
+
     fn literal<'a>(&'a self, context: &'a Context) -> Option<&'a str> {
         match self {
             Self::Text(text) => Some(text),

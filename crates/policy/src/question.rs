@@ -121,6 +121,8 @@ pub enum Missing {
     Boundary,
     /// A session policy.
     Session,
+    /// A smaller request or simpler policies: see [`decision_steps`](crate::decision_steps).
+    Steps,
 }
 
 /// Why a statement or grant does not apply.

@@ -47,6 +47,7 @@ impl fmt::Display for Missing {
             Self::Identity => "no identity-based policy allows it",
             Self::Boundary => "the permissions boundary does not allow it",
             Self::Session => "no session policy allows it",
+            Self::Steps => "comparing the request with the policies takes too many steps",
         })
     }
 }

@@ -2,11 +2,39 @@
 //! can make one up, and it fits no other operation, account or arguments. Items are in order of their
 //! ids, so that one that is there throughout is listed once, whatever comes and goes.
 
+use std::io;
+
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use keystead_api::{Error, messages};
 use keystead_crypto::keyring::{Keyring, Purpose};
 use keystead_types::AccountId;
+use serde::Serialize;
+
+/// A page ends with the item that brings it to this size, measured as JSON.
+pub const PAGE_BYTES: usize = 1024 * 1024;
+
+/// The size of the items of a page so far.
+#[derive(Default)]
+pub struct PageSize(usize);
+
+impl PageSize {
+    /// Counts an item, and tells whether the page is full.
+    pub fn add(&mut self, item: &impl Serialize) -> bool {
+        serde_json::to_writer(&mut *self, item).is_err() || self.0 >= PAGE_BYTES
+    }
+}
+
+impl io::Write for PageSize {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0 += bytes.len();
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
 
 /// One page, and where the next one starts.
 pub struct Page<T> {
@@ -56,15 +84,49 @@ impl<'a> List<'a> {
         id: impl Fn(&S) -> String,
         show: impl Fn(S) -> T,
     ) -> Result<Page<T>, Error> {
+        self.page_until(limit, items, id, |item| Ok((show(item), false)))
+    }
+
+    /// The same for items that may be large: the page ends early when it has [`PAGE_BYTES`].
+    ///
+    /// # Errors
+    /// Only those of the random generator and the library.
+    pub fn sized_page<S, T: Serialize>(
+        &self,
+        limit: usize,
+        items: impl Iterator<Item = S>,
+        id: impl Fn(&S) -> String,
+        show: impl Fn(S) -> T,
+    ) -> Result<Page<T>, Error> {
+        let mut size = PageSize::default();
+        self.page_until(limit, items, id, |item| {
+            let shown = show(item);
+            let is_full = size.add(&shown);
+            Ok((shown, is_full))
+        })
+    }
+
+    /// The same, where `show` also tells whether the page is full with its item.
+    ///
+    /// # Errors
+    /// Those of `show`, the random generator and the library.
+    pub fn page_until<S, T, E: From<Error>>(
+        &self,
+        limit: usize,
+        items: impl Iterator<Item = S>,
+        id: impl Fn(&S) -> String,
+        mut show: impl FnMut(S) -> Result<(T, bool), E>,
+    ) -> Result<Page<T>, E> {
         let mut items = items.peekable();
         let mut page = Page { items: Vec::new(), next_marker: None };
         while let Some(item) = items.next() {
-            let last = page.items.len() + 1 == limit && items.peek().is_some();
-            if last {
-                page.next_marker = Some(self.marker(&id(&item))?);
-            }
-            page.items.push(show(item));
-            if page.items.len() == limit {
+            let id = id(&item);
+            let (shown, is_full) = show(item)?;
+            page.items.push(shown);
+            if is_full || page.items.len() == limit {
+                if items.peek().is_some() {
+                    page.next_marker = Some(self.marker(&id)?);
+                }
                 break;
             }
         }

@@ -4,9 +4,11 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use keystead_api::iam::{self, EntityType};
-use keystead_api::query::{Fault, encode_document};
+use keystead_api::query::{Fault, FaultCode, encode_document};
 use keystead_region::naming;
+use keystead_region::paging::PageSize;
 use keystead_state::{Group, ManagedPolicy, Permissions, Role, User, limits};
+use serde::Serialize;
 
 use super::call::Call;
 use super::entities::{self, time};
@@ -112,7 +114,30 @@ impl Last {
     }
 }
 
+/// The most bytes of inline policies that are shown for one entity. The quotas do not count white
+/// space, so a role can have more than 20 MiB of them.
+const MAX_INLINE_BYTES: usize = 4 * 1024 * 1024;
+
 impl Detail<'_> {
+    /// A page cannot end within an entity.
+    fn check_size(&self) -> Result<(), Fault> {
+        let (arn, permissions) = match self {
+            Self::User(user) => (user.arn().to_string(), &user.permissions),
+            Self::Group(group) => (group.arn().to_string(), &group.permissions),
+            Self::Role(role) => (role.arn().to_string(), &role.permissions),
+            Self::Policy(_) => return Ok(()),
+        };
+        let bytes: usize = permissions.inline.values().map(|policy| policy.text.len()).sum();
+        if bytes <= MAX_INLINE_BYTES {
+            return Ok(());
+        }
+        let text = format!(
+            "The inline policies of {arn} have {bytes} bytes, and at most {MAX_INLINE_BYTES} can \
+             be shown. Put them again with less white space."
+        );
+        Err(Fault::new(FaultCode::LimitExceeded, text))
+    }
+
     fn id(&self) -> String {
         match self {
             Self::User(user) => format!("u{}", user.name),
@@ -149,28 +174,39 @@ impl Query for iam::GetAccountAuthorizationDetailsRequest {
         };
         let all = users.map(Detail::User).chain(groups.map(Detail::Group));
         let all = all.chain(roles.map(Detail::Role)).chain(policies.map(Detail::Policy));
-        let page = listing.page(all, Detail::id, |detail| detail)?;
-        let mut output = Self::Output {
-            is_truncated: Some(page.next_marker.is_some()),
-            marker: page.next_marker,
-            policies: view
-                .aws_policies()
-                .iter()
-                .filter(is_used)
-                .map(|policy| policy_detail(call, policy))
-                .collect(),
-            ..Default::default()
-        };
-        for detail in page.items {
-            match detail {
-                Detail::User(user) => output.user_detail_list.push(user_detail(call, user)),
-                Detail::Group(group) => output.group_detail_list.push(group_detail(call, group)),
-                Detail::Role(role) => output.role_detail_list.push(role_detail(call, role)),
-                Detail::Policy(policy) => output.policies.push(policy_detail(call, policy)),
-            }
-        }
+        let aws = view.aws_policies().iter().filter(is_used);
+        let policies = aws.map(|policy| policy_detail(call, policy)).collect();
+        let mut output = Self::Output { policies, ..Default::default() };
+        let mut size = PageSize::default();
+        let page = listing.page_until(all, Detail::id, |detail| {
+            detail.check_size()?;
+            let is_full = match detail {
+                Detail::User(user) => {
+                    push(&mut output.user_detail_list, user_detail(call, user), &mut size)
+                }
+                Detail::Group(group) => {
+                    push(&mut output.group_detail_list, group_detail(call, group), &mut size)
+                }
+                Detail::Role(role) => {
+                    push(&mut output.role_detail_list, role_detail(call, role), &mut size)
+                }
+                Detail::Policy(policy) => {
+                    push(&mut output.policies, policy_detail(call, policy), &mut size)
+                }
+            };
+            Ok(((), is_full))
+        })?;
+        output.is_truncated = Some(page.next_marker.is_some());
+        output.marker = page.next_marker;
         Ok(output)
     }
+}
+
+/// Adds an item to one of the lists of a page, and tells whether the page is full.
+fn push<T: Serialize>(list: &mut Vec<T>, item: T, size: &mut PageSize) -> bool {
+    let is_full = size.add(&item);
+    list.push(item);
+    is_full
 }
 
 fn inline(permissions: &Permissions) -> Vec<iam::PolicyDetail> {

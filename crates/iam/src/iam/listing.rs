@@ -2,6 +2,7 @@
 
 use keystead_api::query::{Fault, messages};
 use keystead_region::paging::{self, List, Page};
+use serde::Serialize;
 
 use super::call::Call;
 
@@ -40,20 +41,33 @@ impl<'a> Listing<'a> {
         self.list.after(self.marker).map_err(|_| messages::invalid_marker())
     }
 
-    /// The page of items that begin after the marker.
+    /// The page of items that begin after the marker, within the size of a page.
     ///
     /// # Errors
     /// Only those of the random generator and the library.
-    pub(super) fn page<S, T>(
+    pub(super) fn page<S, T: Serialize>(
         &self,
         items: impl Iterator<Item = S>,
         id: impl Fn(&S) -> String,
         show: impl Fn(S) -> T,
     ) -> Result<Page<T>, Fault> {
-        self.list.page(self.limit, items, id, show).map_err(Fault::from)
+        self.list.sized_page(self.limit, items, id, show).map_err(Fault::from)
     }
 
-    /// The page out of a list that is short enough to be sorted every time.
+    /// The same for items that may be large. `show` also tells whether the page is full with its item.
+    ///
+    /// # Errors
+    /// Those of `show`, the random generator and the library.
+    pub(super) fn page_until<S, T>(
+        &self,
+        items: impl Iterator<Item = S>,
+        id: impl Fn(&S) -> String,
+        show: impl FnMut(S) -> Result<(T, bool), Fault>,
+    ) -> Result<Page<T>, Fault> {
+        self.list.page_until(self.limit, items, id, show)
+    }
+
+    /// The page out of a list that is short enough to be sorted every time, and whose items are small.
     ///
     /// # Errors
     /// The marker is not one of this list.
@@ -67,7 +81,7 @@ impl<'a> Listing<'a> {
         let mut items: Vec<_> = items.map(|item| (id(&item), item)).collect();
         items.sort_by(|(a, _), (b, _)| a.cmp(b));
         let rest = items.into_iter().filter(|(id, _)| after.as_ref().is_none_or(|last| id > last));
-        self.page(rest, |(id, _)| id.clone(), |(_, item)| show(item))
+        self.page_until(rest, |(id, _)| id.clone(), |(_, item)| Ok((show(item), false)))
     }
 }
 

@@ -6,18 +6,22 @@ use keystead_api::iam::{
     self, EvaluationResult, PermissionsBoundaryDecisionDetail, PolicyEvaluationDecisionType,
     PolicySourceType,
 };
-use keystead_api::query::{Fault, messages};
+use keystead_api::query::{Fault, FaultCode, messages};
 use keystead_policy::{
-    Attached, By, Caller, Context, Document, Kind, Missing, Policies, Query as Question, Rules,
-    Source, StatementRef, Verdict, condition_key, explain,
+    Attached, By, Caller, Context, Document, Kind, MAX_DECISION_STEPS, Missing, Policies,
+    Query as Question, Rules, Source, StatementRef, Verdict, condition_key, decision_steps,
+    explain,
 };
-use keystead_region::paging;
+use keystead_region::paging::{self, PageSize};
 use keystead_state::{NamedPolicy, OwnPolicies};
 use keystead_types::{AccountId, IamArn, IamResource, PrincipalArn};
 
 use super::call::Call;
 use super::listing::{Listing, paged};
 use super::{Operation, Query, operation};
+
+/// A page ends with the result that brings it to this many steps.
+const PAGE_STEPS: u64 = 10_000_000;
 
 operation!(
     SimulatePrincipalPolicy: SimulatePrincipalPolicyRequest => SimulatePrincipalPolicyResponse,
@@ -143,22 +147,13 @@ struct Simulation {
 }
 
 impl Simulation {
-    /// Judges each action on each resource, as many as a page has.
+    /// Judges each action on each resource, until the page has its size or has taken its steps.
     fn page(
         &self,
         listing: &Listing<'_>,
         actions: &[String],
         resources: &[String],
     ) -> Result<paging::Page<EvaluationResult>, Fault> {
-        let anything = ["*".to_owned()];
-        let resources = if resources.is_empty() { &anything[..] } else { resources };
-        let first = listing.after::<usize>()?.map_or(0, |last| last + 1);
-        listing.page(first..actions.len() * resources.len(), ToString::to_string, |at| {
-            self.judge(&actions[at / resources.len()], &resources[at % resources.len()])
-        })
-    }
-
-    fn judge(&self, action: &str, resource: &str) -> EvaluationResult {
         let names: Vec<_> =
             (1..=self.given.len()).map(|at| format!("PolicyInputList.{at}")).collect();
         let given = self.given.iter().zip(&names);
@@ -175,37 +170,61 @@ impl Simulation {
             boundary: boundary.or(self.own.boundary.as_ref().map(NamedPolicy::attached)),
             ..Policies::default()
         };
-        let question = Question {
-            caller: &self.caller,
-            action,
-            resource,
-            owner: self.owner,
-            context: &self.context,
-            encryption_context: &[],
-            rules: Rules::Current,
-        };
-        let (verdict, steps) = explain(&question, &policies);
-        let matched =
-            steps.iter().filter(|step| step.miss.is_none()).filter_map(|step| match step.by {
-                By::Statement(statement) => Some(shown(&statement)),
-                _ => None,
-            });
-        let asked = identity.iter().map(|policy| policy.document).chain(policies.key);
-        let missing = keys(asked).into_iter().filter(|key| self.context.values(key).is_empty());
-        EvaluationResult {
-            eval_action_name: Some(action.to_owned()),
-            eval_resource_name: Some(resource.to_owned()),
-            eval_decision: Some(decision(&verdict).into()),
-            matched_statements: matched.collect(),
-            missing_context_values: missing.collect(),
-            permissions_boundary_decision_detail: policies.boundary.map(|_| {
-                PermissionsBoundaryDecisionDetail {
-                    allowed_by_permissions_boundary: Some(!is_by_boundary(&verdict)),
-                }
-            }),
-            ..Default::default()
-        }
+        let mut missing = keys(identity.iter().map(|policy| policy.document).chain(policies.key));
+        missing.retain(|key| self.context.values(key).is_empty());
+
+        let anything = ["*".to_owned()];
+        let resources = if resources.is_empty() { &anything[..] } else { resources };
+        let first = listing.after::<usize>()?.map_or(0, |last| last + 1);
+        let (mut size, mut steps) = (PageSize::default(), 0);
+        listing.page_until(first..actions.len() * resources.len(), ToString::to_string, |at| {
+            let question = Question {
+                caller: &self.caller,
+                action: &actions[at / resources.len()],
+                resource: &resources[at % resources.len()],
+                owner: self.owner,
+                context: &self.context,
+                encryption_context: &[],
+                rules: Rules::Current,
+            };
+            steps +=
+                decision_steps(&question, &policies).ok_or_else(|| too_much_work(&question))?;
+            let result = judge(&question, &policies, &missing);
+            let is_full = size.add(&result) || steps >= PAGE_STEPS;
+            Ok((result, is_full))
+        })
     }
+}
+
+fn judge(question: &Question<'_>, policies: &Policies<'_>, missing: &[String]) -> EvaluationResult {
+    let (verdict, steps) = explain(question, policies);
+    let matched =
+        steps.iter().filter(|step| step.miss.is_none()).filter_map(|step| match step.by {
+            By::Statement(statement) => Some(shown(&statement)),
+            _ => None,
+        });
+    EvaluationResult {
+        eval_action_name: Some(question.action.to_owned()),
+        eval_resource_name: Some(question.resource.to_owned()),
+        eval_decision: Some(decision(&verdict).into()),
+        matched_statements: matched.collect(),
+        missing_context_values: missing.to_vec(),
+        permissions_boundary_decision_detail: policies.boundary.map(|_| {
+            PermissionsBoundaryDecisionDetail {
+                allowed_by_permissions_boundary: Some(!is_by_boundary(&verdict)),
+            }
+        }),
+        ..Default::default()
+    }
+}
+
+fn too_much_work(question: &Question<'_>) -> Fault {
+    let text = format!(
+        "The simulation of {} takes more than {MAX_DECISION_STEPS} steps. Use fewer or shorter \
+         policies, resource names or context values.",
+        question.action
+    );
+    Fault::new(FaultCode::InvalidInput, text)
 }
 
 fn decision(verdict: &Verdict<'_>) -> PolicyEvaluationDecisionType {

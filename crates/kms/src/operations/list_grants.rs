@@ -41,7 +41,7 @@ impl Operation for ListGrants {
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let list = list(call, input)?;
         let after: Option<GrantId> = list.after(input.marker.as_deref())?;
-        let page = list.page(
+        let page = list.sized_page(
             paging::limit(input.limit, 50, 100),
             call.view
                 .grants_on(call.key(0)?.id, after)

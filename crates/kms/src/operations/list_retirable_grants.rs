@@ -38,7 +38,7 @@ impl Operation for ListRetirableGrants {
         let retiring = grants::principal(retiring(input)?, input.retiring_principal.is_none())?;
         // A user or a role is known by its unique id; one who does not exist retires nothing.
         let id = retiring.parse().ok().and_then(|arn| call.view.unique_id(&arn));
-        let page = list.page(
+        let page = list.sized_page(
             paging::limit(input.limit, 50, 100),
             call.view
                 .grants_retirable_by(id.as_deref().unwrap_or(&retiring), after)

@@ -35,12 +35,12 @@ pub fn corrected_statements(view: &View) -> Vec<CorrectedStatement> {
     let everybody: Vec<_> = everybody(view)
         .map(|principal| (principal.to_string(), about(view, region, &principal), principal))
         .collect();
-    let (mut found, mut all) = (Found::new(), Vec::new());
+    let (mut found, mut all) = (Found::default(), Vec::new());
     for (name, known, principal) in &everybody {
         let own = view.own_policies(principal.entity_id().unwrap_or_default()).unwrap_or_default();
         for policy in own.identity.iter().chain(&own.boundary) {
             let NamedPolicy { name: of, policy } = policy;
-            add(&mut found, of, &policy.document, known, name);
+            found.add(of, &policy.document, known, name);
         }
     }
     for key in view.all_keys(None) {
@@ -51,23 +51,47 @@ pub fn corrected_statements(view: &View) -> Vec<CorrectedStatement> {
             continue;
         }
         for (name, known, _) in &everybody {
-            add(&mut found, &arn, &key.policy.document, known, name);
+            found.add(&arn, &key.policy.document, known, name);
         }
     }
     let change = NO_VALUE;
-    all.extend(found.into_iter().map(|((policy, statement, sid), principals)| {
+    all.extend(found.statements.into_iter().map(|((policy, statement, sid), affected)| {
+        let Affected { named: mut principals, others } = affected;
+        principals.extend((others > 0).then(|| format!("and {others} more")));
         CorrectedStatement { policy, statement, sid, change, principals }
     }));
     all
 }
 
-/// The principals for whom a statement is read otherwise, by its policy, number and own name.
-type Found = BTreeMap<(String, u32, Option<String>), Vec<String>>;
+/// Every key policy is read for every principal. After so many names, a statement names only its first
+/// principal and counts the others.
+const MAX_NAMES: usize = 100_000;
 
-fn add(found: &mut Found, policy: &str, document: &Document, known: &Context, principal: &str) {
-    for (place, sid) in document.read_otherwise(known) {
-        let statement = (policy.to_owned(), told::number(place), sid.map(str::to_owned));
-        found.entry(statement).or_default().push(principal.to_owned());
+/// The principals for whom a statement is read otherwise, by its policy, number and own name.
+#[derive(Default)]
+struct Found {
+    statements: BTreeMap<(String, u32, Option<String>), Affected>,
+    names: usize,
+}
+
+#[derive(Default)]
+struct Affected {
+    named: Vec<String>,
+    others: usize,
+}
+
+impl Found {
+    fn add(&mut self, policy: &str, document: &Document, known: &Context, principal: &str) {
+        for (place, sid) in document.read_otherwise(known) {
+            let statement = (policy.to_owned(), told::number(place), sid.map(str::to_owned));
+            let affected = self.statements.entry(statement).or_default();
+            if self.names < MAX_NAMES || affected.named.is_empty() {
+                affected.named.push(principal.to_owned());
+                self.names += 1;
+            } else {
+                affected.others += 1;
+            }
+        }
     }
 }
 

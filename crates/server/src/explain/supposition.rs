@@ -17,6 +17,10 @@ use super::{Explainer, NoAnswer};
 /// The part of a condition key's name that stands before a key of the encryption context.
 const ENCRYPTION_CONTEXT: &str = "kms:EncryptionContext:";
 
+/// The most values of a context, and their bytes. `who_can` copies it for every principal.
+const MAX_VALUES: usize = 1000;
+const MAX_CONTEXT_BYTES: usize = 64 * 1024;
+
 /// A request for an action on a key that nobody sent.
 pub(super) struct Supposition<'a> {
     pub(super) action: &'static Action,
@@ -44,6 +48,12 @@ impl<'a> Supposition<'a> {
             "" => None,
             id => Some(id.parse().map_err(|_| invalid(format!("{id:?} is no account id.")))?),
         };
+        let bytes: usize = asked.context.iter().map(|pair| pair.key.len() + pair.value.len()).sum();
+        if asked.context.len() > MAX_VALUES || bytes > MAX_CONTEXT_BYTES {
+            return Err(invalid(format!(
+                "The context may have at most {MAX_VALUES} values and {MAX_CONTEXT_BYTES} bytes."
+            )));
+        }
         let mut encryption_context = BTreeMap::new();
         let mut given = Vec::<(String, Vec<String>)>::new();
         for proto::ConditionValue { key, value } in &asked.context {

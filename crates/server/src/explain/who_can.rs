@@ -14,6 +14,11 @@ use super::roles::{self, principals};
 use super::supposition::Supposition;
 use super::{Explainer, NoAnswer, notes, told};
 
+/// Who may assume a role is a question for every user and role, asked for every role that is listed.
+/// It is asked for no further role after so many questions, or after so many names.
+const MAX_QUESTIONS: usize = 2_000_000;
+const MAX_NAMES: usize = 100_000;
+
 impl Explainer<'_> {
     /// Everybody who may do something to a key, and what lets them.
     ///
@@ -41,13 +46,21 @@ impl Explainer<'_> {
             let name = principal.to_string();
             able.extend(decide(&asker).map(|decision| able_one(&name, kind, decision)));
         }
+        let candidates = principals(self.view).count() + roles::all(self.view).count();
+        let (mut questions, mut names, mut left_out) = (0, 0, Vec::new());
         for role in roles::all(self.view) {
             let session = roles::session(role);
             let asker = Asker::new(&session, self.circumstances(&supposition.supposed));
             if let Some(decision) = decide(&asker).filter(|_| !self.is_suspended(&session)) {
-                let taken_by = self.takers(role);
-                let one = able_one(&role.arn().to_string(), "role", decision);
-                able.push(proto::Able { taken_by, ..one });
+                let mut one = able_one(&role.arn().to_string(), "role", decision);
+                if questions < MAX_QUESTIONS && names < MAX_NAMES {
+                    one.taken_by = self.takers(role);
+                    questions += candidates;
+                    names += one.taken_by.len();
+                } else {
+                    left_out.push(one.principal.clone());
+                }
+                able.push(one);
             }
         }
         for service in services(self.view, key) {
@@ -55,11 +68,19 @@ impl Explainer<'_> {
             let asker = Asker::outsider(Caller::service(service), self.circumstances(&supposed));
             able.extend(decide(&asker).map(|decision| able_one(service, "service", decision)));
         }
+        let mut notes = notes(supposition.action, key);
+        notes.extend(left_out.first().map(|first| {
+            format!(
+                "There are too many users and roles: for the last {} roles, from {first} on, this \
+                 list does not say who may assume them. Read their trust policies.",
+                left_out.len()
+            )
+        }));
         Ok(proto::WhoCanResponse {
             action: resource.action.to_owned(),
             key: resource.name(self.region.name()),
             able,
-            notes: notes(supposition.action, key),
+            notes,
             index: self.view.applied(),
         })
     }

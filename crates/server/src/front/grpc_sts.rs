@@ -6,6 +6,7 @@ use bytes::Bytes;
 use keystead_access::request::WireRequest;
 use keystead_api::query::{Fault, FaultCode, Format, Params};
 use keystead_api::{Error, ErrorCode, Message, Wire, messages, sts};
+use prost::encoding::{DecodeContext, decode_key, skip_field};
 use serde_json::Value;
 
 use super::Front;
@@ -13,6 +14,10 @@ use super::query::{STS, answer};
 
 /// The service.
 pub(super) const SERVICE: &str = "keystead.sts.v1.SecurityTokenService";
+
+/// The most fields of a message, as a form has at most so many parameters. A message is converted before
+/// its caller is known, and each field of a few bytes then takes several hundred.
+const MAX_FIELDS: usize = 1000;
 
 /// An operation: its name, and both conversions.
 type Operation = (&'static str, fn(&[u8]) -> Result<Params, Error>, fn(&Value) -> Option<Bytes>);
@@ -75,12 +80,25 @@ pub(super) async fn serve(
 
 /// A message as the form that says the same.
 fn form<M: Message>(body: &[u8]) -> Result<Params, Error> {
+    if has_too_many_fields(body) {
+        let text = format!("The request has more than {MAX_FIELDS} fields and list items.");
+        return Err(Error::new(ErrorCode::ValidationException, text));
+    }
     let message = M::decode(body).map_err(|_| {
         Error::new(ErrorCode::SerializationException, "The request body is not a valid message.")
     })?;
     let mut form = Params::default();
     flatten(&mut form, "", &serde_json::to_value(&message).unwrap_or_default());
     Ok(form)
+}
+
+/// Counts without decoding. The structures inside the messages of STS have no lists.
+fn has_too_many_fields(mut body: &[u8]) -> bool {
+    let mut fields = std::iter::from_fn(|| {
+        let (tag, kind) = decode_key(&mut body).ok()?;
+        skip_field(kind, tag, &mut body, DecodeContext::default()).ok()
+    });
+    fields.nth(MAX_FIELDS).is_some()
 }
 
 /// The parameters of a value: `Tags.member.1.Key` is the member `Key` of the first item of `Tags`.
