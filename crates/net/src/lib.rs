@@ -2,10 +2,13 @@
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
+pub mod body;
+pub mod budget;
 pub mod cause;
 pub mod client;
 pub mod client_certificate;
 pub mod listener;
+mod metered;
 pub mod patient;
 pub mod pem;
 pub mod proxies;

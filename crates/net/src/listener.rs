@@ -21,6 +21,9 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 pub use tonic::body::Body;
 
+use crate::body::{self, Outgoing};
+use crate::budget::{self, Budget};
+use crate::metered::Metered;
 use crate::patient::{Patient, Progress};
 use crate::proxies::{Proxies, ProxyOptions};
 use crate::tls::TlsIdentity;
@@ -40,6 +43,10 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 const LINGER: Duration = Duration::from_millis(100);
 /// Requests at a time on one HTTP/2 connection.
 const MAX_STREAMS: u32 = 128;
+/// Bytes of bodies that a client may send ahead on one HTTP/2 connection, and that an authenticated
+/// caller may.
+pub const CLIENT_WINDOW: u32 = 256 * 1024;
+const TRUSTED_WINDOW: u32 = 1024 * 1024;
 /// Bytes of headers in one request.
 const MAX_HEADER_BYTES: u32 = 16 * 1024;
 const MAX_HTTP1_BUFFER: usize = 64 * 1024;
@@ -107,8 +114,25 @@ pub struct Listener {
     listener: TcpListener,
     address: SocketAddr,
     tls: Option<TlsIdentity>,
-    max_connections: usize,
+    limits: Limits,
     proxies: Proxies,
+}
+
+/// What the connections of a listener may cost.
+#[derive(Clone, Copy)]
+struct Limits {
+    connections: usize,
+    window: u32,
+    budget: &'static Budget,
+}
+
+/// What the layers of one connection share.
+struct Shared {
+    peer: IpAddr,
+    limits: Limits,
+    progress: Arc<Progress>,
+    /// Notified when the budget evicts the connection.
+    close: Arc<Notify>,
 }
 
 impl Listener {
@@ -120,19 +144,31 @@ impl Listener {
         address: SocketAddr,
         tls: Option<TlsIdentity>,
     ) -> Result<Self, ListenerError> {
-        Self::bind_for(address, tls, MAX_CONNECTIONS).await
+        let budget = &budget::CLIENTS;
+        let limits = Limits { connections: MAX_CONNECTIONS, window: CLIENT_WINDOW, budget };
+        Self::bind_with(address, tls, limits).await
     }
 
-    /// Binds an address for so many connections at a time.
+    /// Binds an address for so many connections at a time, whose TLS handshake authenticates the
+    /// caller. They are outside the memory budget of clients.
     pub async fn bind_for(
         address: SocketAddr,
         tls: Option<TlsIdentity>,
-        max_connections: usize,
+        connections: usize,
+    ) -> Result<Self, ListenerError> {
+        let limits = Limits { connections, window: TRUSTED_WINDOW, budget: &budget::UNLIMITED };
+        Self::bind_with(address, tls, limits).await
+    }
+
+    async fn bind_with(
+        address: SocketAddr,
+        tls: Option<TlsIdentity>,
+        limits: Limits,
     ) -> Result<Self, ListenerError> {
         let failed = |cause| ListenerError::Bind { address, cause };
         let listener = TcpListener::bind(address).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
-        Ok(Self { listener, address, tls, max_connections, proxies: Proxies::default() })
+        Ok(Self { listener, address, tls, limits, proxies: Proxies::default() })
     }
 
     /// The same behind these proxies.
@@ -188,7 +224,7 @@ impl Listener {
     ) -> BoxFuture<'a, GracefulShutdown> {
         Box::pin(async move {
             let acceptor = self.tls.as_ref().map(|tls| TlsAcceptor::from(tls.server_config()));
-            let slots = Arc::new(Semaphore::new(self.max_connections));
+            let slots = Arc::new(Semaphore::new(self.limits.connections));
             let graceful = GracefulShutdown::new();
             loop {
                 let accepted = tokio::select! {
@@ -199,12 +235,22 @@ impl Listener {
                 };
                 let Some((stream, peer, slot)) = accepted else { continue };
                 let (service, acceptor) = (service.clone(), acceptor.clone());
-                let proxies = self.proxies.clone();
+                let (proxies, limits) = (self.proxies.clone(), self.limits);
                 let watcher = graceful.watcher();
                 tokio::spawn(async move {
                     let _slot = slot;
                     let Some((stream, peer)) = opened(stream, peer, &proxies).await else { return };
-                    connection(stream, peer, acceptor, service, watcher).await;
+                    let close = Arc::new(Notify::new());
+                    let progress = Arc::default();
+                    let shared = Shared { peer, limits, progress, close: close.clone() };
+                    tokio::select! {
+                        biased;
+                        () = close.notified() => {
+                            metrics::counter!("keystead_connections_evicted_total").increment(1);
+                            tracing::debug!(%peer, "closed a connection to free memory");
+                        }
+                        () = connection(stream, shared, acceptor, service, watcher) => {}
+                    }
                 });
             }
         })
@@ -254,19 +300,22 @@ async fn opened(
 
 async fn connection(
     stream: TcpStream,
-    peer: IpAddr,
+    shared: Shared,
     acceptor: Option<TlsAcceptor>,
     service: AnyService,
     watcher: Watcher,
 ) {
+    let (peer, budget) = (shared.peer, shared.limits.budget);
+    let buffer = budget.reservation(shared.close.clone());
+    let stream = Metered::new(stream, budget, buffer, shared.progress.clone());
     let Some(acceptor) = acceptor else {
-        return http(stream, peer, service(peer, None), watcher).await;
+        return http(stream, shared, service(peer, None), watcher).await;
     };
     match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake(stream, &acceptor)).await {
         Ok(Ok(None)) => {}
         Ok(Ok(Some(stream))) => {
             let answerer = service(peer, Some(stream.get_ref().1));
-            http(stream, peer, answerer, watcher).await;
+            http(stream, shared, answerer, watcher).await;
         }
         Ok(Err(error)) => tracing::debug!(%error, %peer, "TLS handshake failed"),
         Err(_) => tracing::debug!(%peer, "TLS handshake took too long"),
@@ -275,36 +324,37 @@ async fn connection(
 
 /// Accepts TLS. Plain HTTP gets an error that names the cause, and no connection.
 async fn handshake(
-    mut stream: TcpStream,
+    mut stream: Metered,
     acceptor: &TlsAcceptor,
-) -> io::Result<Option<TlsStream<TcpStream>>> {
+) -> io::Result<Option<TlsStream<Metered>>> {
     let mut first = [0];
-    if stream.peek(&mut first).await? == 1 && first[0].is_ascii_uppercase() {
+    if stream.socket().peek(&mut first).await? == 1 && first[0].is_ascii_uppercase() {
         stream.write_all(WITHOUT_TLS).await?;
         return Ok(None);
     }
     acceptor.accept(stream).await.map(Some)
 }
 
-async fn http<S>(stream: S, peer: IpAddr, answerer: Answerer, watcher: Watcher)
+async fn http<S>(stream: S, shared: Shared, answerer: Answerer, watcher: Watcher)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let progress = Arc::new(Progress::default());
+    let Shared { peer, limits, progress, close } = shared;
     let stream = Patient::new(stream, OPENING_TIMEOUT, HEADER_TIMEOUT, progress.clone());
     let closing = Arc::new(Notify::new());
     let closed = closing.clone();
-    let service = service_fn(move |request: Request<Incoming>| {
+    let service = service_fn(move |mut request: Request<Incoming>| {
         let (version, closing) = (request.version(), closing.clone());
+        let reservation = body::admit(&mut request, limits.budget.reservation(close.clone()));
+        let begun = progress.clone().begin(version);
         let answering = answerer(request);
-        let begun = progress.clone().begin();
         async move {
             let mut response = answering.await;
             drop(begun);
             if response.extensions().get::<CloseConnection>().is_some() {
                 close_after(&mut response, version, &closing);
             }
-            Ok::<_, Infallible>(response)
+            Ok::<_, Infallible>(Outgoing::charge(response, reservation))
         }
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());
@@ -320,6 +370,7 @@ where
         .http2()
         .timer(TokioTimer::new())
         .max_concurrent_streams(MAX_STREAMS)
+        .initial_connection_window_size(limits.window)
         .max_header_list_size(MAX_HEADER_BYTES)
         .keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);

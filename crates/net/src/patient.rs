@@ -7,10 +7,11 @@
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use http::Version;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
@@ -25,6 +26,7 @@ const HTTP2: &[u8] = b"PRI";
 pub(super) struct Progress {
     begun: AtomicU64,
     answered: AtomicU64,
+    is_http2: AtomicBool,
 }
 
 /// A request that is being answered.
@@ -32,16 +34,21 @@ pub(super) struct Begun(Arc<Progress>);
 
 impl Progress {
     /// Notes that the headers of a request are there.
-    pub(super) fn begin(self: Arc<Self>) -> Begun {
+    pub(super) fn begin(self: Arc<Self>, version: Version) -> Begun {
+        self.is_http2.store(version == Version::HTTP_2, Ordering::Relaxed);
         self.begun.fetch_add(1, Ordering::Relaxed);
         Begun(self)
     }
 
-    fn begun(&self) -> u64 {
+    pub(super) fn is_http2(&self) -> bool {
+        self.is_http2.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn begun(&self) -> u64 {
         self.begun.load(Ordering::Relaxed)
     }
 
-    fn is_answering(&self) -> bool {
+    pub(super) fn is_answering(&self) -> bool {
         self.begun() != self.answered.load(Ordering::Relaxed)
     }
 }

@@ -115,8 +115,22 @@ fn describe_work() {
         "Requests refused with ThrottlingException, by reason (`quota`: request quota of the \
          account; `share`: the account's share of concurrent requests; `inside`: too many \
          concurrent requests; `slow_work`: too many slow operations; `key_store`: too many calls \
-         to a custom key store) and class (`none` except for \
+         to a custom key store; `memory`: too many large requests) and class (`none` except for \
          quotas)."
+    );
+    describe_gauge!(
+        "keystead_request_memory_bytes",
+        Unit::Bytes,
+        "Memory that is reserved for the requests and responses of clients."
+    );
+    describe_gauge!(
+        "keystead_request_memory_limit_bytes",
+        Unit::Bytes,
+        "The budget for `keystead_request_memory_bytes`."
+    );
+    describe_counter!(
+        "keystead_connections_evicted_total",
+        "Connections closed because unfinished requests and unread responses held too much memory."
     );
     describe_histogram!(
         "keystead_raft_sync_seconds",

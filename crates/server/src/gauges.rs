@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use keystead_net::budget;
 use keystead_raft::{Role, Verdict};
 use keystead_region::region::RegionServer;
 use metrics::{counter, gauge};
@@ -14,6 +15,9 @@ pub(crate) fn refresh(readiness: &Readiness) {
     gauge!("keystead_build_info", "version" => build_info::VERSION, "commit" => build_info::commit()).set(1);
     let is_sealed = matches!(readiness.not_started(), NotReady::Sealed);
     gauge!("keystead_sealed").set(u8::from(is_sealed));
+    gauge!("keystead_request_memory_bytes").set(budget::CLIENTS.used() as f64);
+    gauge!("keystead_request_memory_limit_bytes").set(budget::CLIENTS.limit() as f64);
+    counter!("keystead_connections_evicted_total").increment(0);
     if let Some(folder) = readiness.audit().and_then(|audit| audit.folder()) {
         disk("audit", folder);
     }

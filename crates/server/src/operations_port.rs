@@ -14,7 +14,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use keystead_telemetry::Metrics;
 use tokio::net::TcpListener;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::{Mutex, Semaphore, watch};
 
 use crate::gauges;
 use crate::readiness::Readiness;
@@ -24,6 +24,10 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a scrape waits for fresh values before it takes the last ones.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Connections at a time, and the bytes that each may buffer. No body is read.
+const MAX_CONNECTIONS: usize = 512;
+const MAX_BUFFER: usize = 64 * 1024;
 
 /// What the operations listener tells of.
 pub struct OperationsPort {
@@ -43,13 +47,17 @@ impl OperationsPort {
     /// Serves until dropped.
     pub fn serve(self: Arc<Self>, listener: TcpListener) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            loop {
+            let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+            while let Ok(slot) = slots.clone().acquire_owned().await {
                 let Ok((stream, peer)) = listener.accept().await else {
                     tokio::time::sleep(Duration::from_millis(100)).await;
                     continue;
                 };
                 let port = self.clone();
-                tokio::spawn(port.connection(stream, peer));
+                tokio::spawn(async move {
+                    port.connection(stream, peer).await;
+                    drop(slot);
+                });
             }
         })
     }
@@ -85,6 +93,7 @@ impl OperationsPort {
         let connection = hyper::server::conn::http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(Duration::from_secs(5))
+            .max_buf_size(MAX_BUFFER)
             .serve_connection(TokioIo::new(stream), service);
         if let Err(error) = connection.await {
             tracing::debug!(%error, %peer, "an operations connection ended early");

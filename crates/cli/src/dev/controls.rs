@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::Full;
 use hyper::body::Incoming;
 use keystead_net::listener::{Answering, Body, Service};
 use keystead_server::{Front, Recent, is_from_page};
@@ -53,18 +53,17 @@ impl Service for DevNode {
 }
 
 /// An error is a mistake in the request.
-async fn control(node: Arc<DevNode>, request: Request<Incoming>) -> Result<Response<Body>> {
-    let (head, body) = request.into_parts();
-    let body = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY).collect()).await;
-    let body = body.context("the body did not arrive in time")?;
+async fn control(node: Arc<DevNode>, mut request: Request<Incoming>) -> Result<Response<Body>> {
+    let body = keystead_net::body::read(&mut request, MAX_BODY, BODY_TIMEOUT).await;
     let body = body.map_err(|error| anyhow!("read a body of at most {MAX_BODY} bytes: {error}"))?;
+    let (head, _) = request.into_parts();
     let regions = node.current();
     let route = head.uri.path().trim_start_matches(PREFIX).trim_end_matches('/');
     match (head.method, route, head.uri.query().filter(|query| !query.is_empty())) {
         (Method::GET, "calls", query) => return Ok(json(calls(&regions.calls, query)?)),
         (_, _, Some(_)) => return Err(anyhow!("only GET /_keystead/calls takes a query")),
         (Method::GET, "faults", _) => return Ok(json(faults::list(&regions.faults))),
-        (Method::POST, "faults", _) => faults::add(&regions.faults, &body.to_bytes())?,
+        (Method::POST, "faults", _) => faults::add(&regions.faults, &body)?,
         (Method::DELETE, "faults", _) => regions.faults.list().clear(),
         (Method::DELETE, "calls", _) => regions.calls.clear(),
         (Method::POST, "reset", _) => {

@@ -7,12 +7,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::Full;
 use hyper::body::Incoming;
+use keystead_net::body::{self, BodyError};
 use keystead_net::listener::{Answering, Body, Service};
 use keystead_server::sigv4;
 use keystead_xks::ErrorName::{
-    AuthenticationFailedException, InvalidUriPathException, ValidationException,
+    AuthenticationFailedException, InvalidUriPathException, ThrottlingException,
+    ValidationException,
 };
 use keystead_xks::{self as xks, ErrorResponse};
 use rustls::ServerConnection;
@@ -59,11 +61,11 @@ impl Service for Front {
 impl Front {
     async fn handle(
         &self,
-        request: Request<Incoming>,
+        mut request: Request<Incoming>,
         peer: IpAddr,
     ) -> Result<Value, ErrorResponse> {
-        let (head, body) = request.into_parts();
-        let body = read(body).await?;
+        let body = read(&mut request).await?;
+        let (head, _) = request.into_parts();
         let path = head.uri.path();
         let signed = sigv4::Request {
             method: "POST",
@@ -121,11 +123,11 @@ impl Front {
     }
 }
 
-async fn read(body: Incoming) -> Result<Bytes, ErrorResponse> {
-    match tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, xks::MAX_BODY).collect()).await {
-        Ok(Ok(body)) => Ok(body.to_bytes()),
-        _ => Err(ValidationException.because("the body is incomplete, or longer than 64 KiB")),
-    }
+async fn read(request: &mut Request<Incoming>) -> Result<Bytes, ErrorResponse> {
+    body::read(request, xks::MAX_BODY, BODY_TIMEOUT).await.map_err(|error| match error {
+        BodyError::NoMemory => ThrottlingException.into(),
+        _ => ValidationException.because("the body is incomplete, or longer than 64 KiB"),
+    })
 }
 
 /// The parser's own message is not passed on: it may quote plaintext.

@@ -39,6 +39,9 @@ const TELL_AGAIN: Duration = Duration::from_secs(60);
 const MAX_TOLD: usize = 256;
 /// Connections that wait to be served.
 const BACKLOG: usize = 16;
+/// Anybody can make a join call. So a connection has few at a time, and their messages are small.
+const JOIN_CALLS: u32 = 2;
+const JOIN_BYTES: u32 = 64 * 1024;
 
 /// A bound members' port.
 pub struct PeerListener {
@@ -231,8 +234,11 @@ async fn serve_joiners(
     host: Arc<dyn JoinHost>,
     streams: mpsc::Receiver<(Accepted<join::Binding>, Slot)>,
 ) {
-    let service = JoinServer::new(JoinService::new(secret, host));
+    let service = JoinServer::new(JoinService::new(secret, host))
+        .max_decoding_message_size(JOIN_BYTES as usize);
     let served = Server::builder()
+        .max_concurrent_streams(JOIN_CALLS)
+        .initial_connection_window_size(JOIN_BYTES)
         .timeout(HANDSHAKE_TIMEOUT)
         .add_service(service)
         .serve_with_incoming(incoming(streams));

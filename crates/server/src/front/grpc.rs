@@ -14,6 +14,8 @@ use hyper::body::Incoming;
 use keystead_access::request::{Authentication, Secured, WireRequest};
 use keystead_api::{Error, ErrorCode, Wire, messages};
 use keystead_kms::handle::{Handling, Reply};
+use keystead_net::body;
+use keystead_net::listener::CLIENT_WINDOW;
 use keystead_net::proxies::Client;
 use keystead_region::throttle::Connection;
 use keystead_types::RequestId;
@@ -24,12 +26,19 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 use tower::ServiceExt;
 
-use super::{Front, grpc_sts, health, note_state, read, refuse, serialization};
+use super::{Front, grpc_sts, health, is_grpc, note_state, refuse, serialization, unread};
 use crate::front::health::SERVICE;
 use crate::readiness::Readiness;
 
 /// The services that are not ours.
-const OTHER_SERVICES: [&str; 2] = ["/grpc.health.", "/grpc.reflection."];
+const HEALTH: &str = "/grpc.health.";
+const REFLECTION: &str = "/grpc.reflection.";
+
+/// The largest message for them: it has the name of a service, a symbol or a file.
+const MAX_NAME_MESSAGE: usize = 4096;
+
+/// What a reflection call holds if its client reads nothing: its questions, and a few descriptors.
+const REFLECTION_BYTES: usize = 2 * CLIENT_WINDOW as usize;
 
 /// The descriptors of all that is served.
 const DESCRIPTORS: [&[u8]; 6] = [
@@ -71,8 +80,20 @@ impl Services {
         Self { readiness, routes: OnceLock::new() }
     }
 
+    /// Answers a call for which [`is_standard_service`] holds.
+    pub(super) async fn serve(&self, request: http::Request<Incoming>) -> Response<Body> {
+        let is_reflection = request.uri().path().starts_with(REFLECTION);
+        let bytes = if is_reflection { REFLECTION_BYTES } else { MAX_NAME_MESSAGE };
+        if let Err(error) = body::reserve_stream(&request, bytes) {
+            return status(&unread(error), None).into_http();
+        }
+        let routes = self.routes.get_or_init(|| self.build()).clone();
+        routes.oneshot(request.map(Body::new)).await.unwrap_or_else(|never| match never {})
+    }
+
     fn build(&self) -> Routes {
-        let routes = Routes::new(health::service(self.readiness.clone()));
+        let health = health::service(self.readiness.clone());
+        let routes = Routes::new(health.max_decoding_message_size(MAX_NAME_MESSAGE));
         let reflection = || {
             let builder = tonic_reflection::server::Builder::configure();
             DESCRIPTORS.into_iter().fold(builder, |builder, descriptors| {
@@ -80,7 +101,10 @@ impl Services {
             })
         };
         match (reflection().build_v1(), reflection().build_v1alpha()) {
-            (Ok(current), Ok(older)) => routes.add_service(current).add_service(older).prepare(),
+            (Ok(current), Ok(older)) => routes
+                .add_service(current.max_decoding_message_size(MAX_NAME_MESSAGE))
+                .add_service(older.max_decoding_message_size(MAX_NAME_MESSAGE))
+                .prepare(),
             (Err(error), _) | (_, Err(error)) => {
                 tracing::error!(%error, "gRPC reflection is not available");
                 routes.prepare()
@@ -89,16 +113,19 @@ impl Services {
     }
 }
 
+/// Whether a request is a call of health or reflection, which read their own bodies.
+pub(super) fn is_standard_service(request: &http::Request<Incoming>) -> bool {
+    let path = request.uri().path();
+    is_grpc(request.headers()) && (path.starts_with(HEALTH) || path.starts_with(REFLECTION))
+}
+
 pub(super) async fn serve(
     front: &Front,
     request: http::Request<Incoming>,
+    body: Result<Bytes, Error>,
     source: Client,
     (connection, tls): (Arc<Connection>, Option<Secured>),
 ) -> Response<Body> {
-    if OTHER_SERVICES.iter().any(|service| request.uri().path().starts_with(service)) {
-        let routes = front.grpc.routes.get_or_init(|| front.grpc.build()).clone();
-        return routes.oneshot(request.map(Body::new)).await.unwrap_or_else(|never| match never {});
-    }
     // A token on a connection that others can read would be theirs, too.
     let is_secure = source.secure.unwrap_or(tls.is_some());
     let has_token = is_secure && request.headers().contains_key(header::AUTHORIZATION);
@@ -109,11 +136,8 @@ pub(super) async fn serve(
         _ if has_token || method.is_some_and(grpc_sts::is_open) => Authentication::Token,
         _ => Authentication::Missing { is_secure },
     };
-    let (parts, body) = request.into_parts();
-    let message = match refuse_compression(&parts.headers) {
-        Ok(()) => read(body).await.and_then(unframe),
-        Err(error) => Err(error),
-    };
+    let (parts, _) = request.into_parts();
+    let message = refuse_compression(&parts.headers).and(body).and_then(unframe);
     let request = match WireRequest::new(parts, message, source, (connection, tls)) {
         Ok(request) => request.with(authentication),
         Err(error) => return status(&error, None).into_http(),

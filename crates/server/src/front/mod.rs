@@ -16,13 +16,14 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
-use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
+use http_body_util::Full;
 use hyper::body::Incoming;
 use keystead_access::pipeline;
 use keystead_access::request::{Secured, WireRequest};
 use keystead_api::{Error, ErrorCode};
 use keystead_kms::handle::Reply;
 use keystead_kms::registry::Registry;
+use keystead_net::body::{self, BodyError};
 use keystead_net::listener::{Answering, CloseConnection, Service};
 use keystead_net::proxies::{Proxies, ProxyOptions};
 use keystead_region::audit::AuditTrail;
@@ -142,17 +143,23 @@ impl Service for Front {
 
     fn answer(
         self: Arc<Self>,
-        request: http::Request<Incoming>,
+        mut request: http::Request<Incoming>,
         Caller { peer, connection, tls, running }: Caller,
     ) -> Answering {
         Box::pin(async move {
             let deadline = is_grpc(request.headers()).then(|| grpc::deadline(request.headers()));
             let left = self.left.clone();
             let answering = async move {
+                // What waits for the client takes no place and no turn: the buffers of the connection
+                // would fill up meanwhile.
+                if grpc::is_standard_service(&request) && !self.is_refused_page(&request) {
+                    return Box::pin(self.grpc.serve(request)).await;
+                }
+                let body = read(&mut request).await;
                 let place = running.acquire_owned().await;
                 let answering = async move {
                     let _place = place;
-                    let answering = self.answer_now(request, peer, (connection.clone(), tls));
+                    let answering = self.answer_now(request, body, peer, (connection.clone(), tls));
                     let mut response = self.turns.answer(&connection, answering).await;
                     // A balancer sends new connections elsewhere, but does not move this one.
                     if self.regions.iter().any(|region| region.node().has_diverged()) {
@@ -174,32 +181,37 @@ impl Service for Front {
 }
 
 impl Front {
+    fn is_refused_page(&self, request: &http::Request<Incoming>) -> bool {
+        self.options.refuse_origin && browser::may_be_from_page(request.headers())
+    }
+
     async fn answer_now(
         &self,
         request: http::Request<Incoming>,
+        body: Result<Bytes, Error>,
         peer: IpAddr,
         way: (Arc<Connection>, Option<Secured>),
     ) -> Response<Body> {
         if let Some(prefix) = request.uri().path().strip_suffix(jwks::PATH) {
             return Box::pin(jwks::serve(self, request.method(), prefix)).await;
         }
-        if self.options.refuse_origin && browser::may_be_from_page(request.headers()) {
+        if self.is_refused_page(&request) {
             return plain(StatusCode::FORBIDDEN, "Requests from web pages are refused.\n");
         }
         let source = self.proxies.client(peer, request.headers());
         if is_grpc(request.headers()) {
-            return grpc::serve(self, request, source, way).await;
+            return grpc::serve(self, request, body, source, way).await;
         }
         let is_action = query::is_in_url(&request);
         if (request.method() != Method::POST && !is_action) || request.uri().path() != "/" {
             let text = "There is nothing here but POST / and GET /ACCOUNT/.well-known/jwks.json.\n";
             return plain(StatusCode::NOT_FOUND, text);
         }
-        let (parts, body) = request.into_parts();
+        let (parts, _) = request.into_parts();
         let body = if parts.headers.contains_key(header::CONTENT_ENCODING) {
             Err(serialization("Content-Encoding is not supported."))
         } else {
-            read(body).await
+            body
         };
         let request = match WireRequest::new(parts, body, source, way) {
             Ok(request) => request,
@@ -222,16 +234,22 @@ async fn refuse(front: &Front, request: &WireRequest, region: &Region, error: Er
     Reply { result, index: None, leader: None, request_id: request.request_id }
 }
 
-/// Reads a body within its limits of size and time.
-async fn read(body: Incoming) -> Result<Bytes, Error> {
-    let collected = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY).collect());
-    match collected.await {
-        Ok(Ok(body)) => Ok(body.to_bytes()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => {
-            Err(Error::new(ErrorCode::RequestEntityTooLarge, "The request is larger than 1 MiB."))
+/// Reads a body within its limits of size, time and memory.
+async fn read(request: &mut http::Request<Incoming>) -> Result<Bytes, Error> {
+    body::read(request, MAX_BODY, BODY_TIMEOUT).await.map_err(unread)
+}
+
+fn unread(error: BodyError) -> Error {
+    match error {
+        BodyError::TooLarge => {
+            Error::new(ErrorCode::RequestEntityTooLarge, "The request is larger than 1 MiB.")
         }
-        Ok(Err(_)) => Err(serialization("The request body could not be read.")),
-        Err(_) => Err(serialization("The request body did not arrive in time.")),
+        BodyError::Broken => serialization("The request body could not be read."),
+        BodyError::TimedOut => serialization("The request body did not arrive in time."),
+        BodyError::NoMemory => {
+            let text = "The node's memory for large requests is used up. Try again.";
+            Error::new(ErrorCode::ThrottlingException, text)
+        }
     }
 }
 

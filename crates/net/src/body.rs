@@ -1,0 +1,182 @@
+//! The bodies of requests and responses, held within the [budget](crate::budget).
+
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use http::{Request, Response};
+use http_body_util::BodyExt;
+use hyper::body::{Body as _, Bytes, Frame, Incoming, SizeHint};
+use tonic::body::Body;
+
+use crate::budget::{Exhausted, Reservation, UNLIMITED};
+
+/// What a request costs without its headers and body: its task, its stream and its audit record.
+const REQUEST_BYTES: usize = 8 << 10;
+/// What a header costs without its name and value.
+const HEADER_BYTES: usize = 128;
+/// What a response costs without its body.
+const RESPONSE_BYTES: usize = 2 << 10;
+
+/// Why a body was not read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum BodyError {
+    #[error("the body is too large")]
+    TooLarge,
+    #[error("the body did not arrive in time")]
+    TimedOut,
+    #[error("the body could not be read")]
+    Broken,
+    #[error("the memory for large requests is used up")]
+    NoMemory,
+}
+
+impl From<Exhausted> for BodyError {
+    fn from(_: Exhausted) -> Self {
+        Self::NoMemory
+    }
+}
+
+/// Charges a request whose headers have arrived, and attaches the reservation to it.
+pub(crate) fn admit(request: &mut Request<Incoming>, reservation: Reservation) -> Arc<Reservation> {
+    let headers = request.headers().iter();
+    let headers = headers.map(|(name, value)| HEADER_BYTES + name.as_str().len() + value.len());
+    let target = request.uri().path_and_query().map_or(0, |target| target.as_str().len());
+    reservation.set(REQUEST_BYTES + target + headers.sum::<usize>(), false);
+    let reservation = Arc::new(reservation);
+    request.extensions_mut().insert(reservation.clone());
+    reservation
+}
+
+/// A request has no reservation only if it did not come through a listener.
+fn reservation_of(request: &Request<Incoming>) -> Arc<Reservation> {
+    let attached = request.extensions().get::<Arc<Reservation>>().cloned();
+    attached.unwrap_or_else(|| Arc::new(UNLIMITED.reservation(Arc::default())))
+}
+
+/// Reserves memory for a request that is served as a stream. It counts as waiting until it ends.
+///
+/// # Errors
+/// The memory for large requests is used up.
+pub fn reserve_stream(request: &Request<Incoming>, bytes: usize) -> Result<(), BodyError> {
+    let reservation = reservation_of(request);
+    Ok(reservation.grow_to(reservation.bytes() + bytes, true)?)
+}
+
+/// Reads the whole body of a request. Its memory stays reserved until the bytes are dropped.
+///
+/// # Errors
+/// It has more than `limit` bytes, is late or broken, or does not fit into the budget.
+pub async fn read(
+    request: &mut Request<Incoming>,
+    limit: usize,
+    timeout: Duration,
+) -> Result<Bytes, BodyError> {
+    let reservation = reservation_of(request);
+    let head = reservation.bytes();
+    let reading = collect(request.body_mut(), limit, &reservation);
+    let read = tokio::time::timeout(timeout, reading).await.unwrap_or(Err(BodyError::TimedOut));
+    reservation.set(head + read.as_ref().map_or(0, Vec::capacity), false);
+    read.map(|bytes| Bytes::from_owner(Reserved { bytes, _reservation: reservation }))
+}
+
+/// Copies each frame, because a frame keeps the whole buffer of its connection alive.
+///
+/// A body that does not fit into the budget is read to its end and discarded. Otherwise a client that
+/// still sends would get a reset instead of the error.
+async fn collect(
+    body: &mut Incoming,
+    limit: usize,
+    reservation: &Reservation,
+) -> Result<Vec<u8>, BodyError> {
+    let head = reservation.bytes();
+    let declared = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+    let mut kept = if declared > limit { Err(BodyError::TooLarge) } else { Ok(Vec::new()) };
+    let mut length = 0;
+    loop {
+        let mut next = pin!(body.frame());
+        let frame = match futures::poll!(&mut next) {
+            Poll::Ready(frame) => frame,
+            Poll::Pending => {
+                if !reservation.is_waiting() {
+                    reservation.set(reservation.bytes(), true);
+                }
+                next.await
+            }
+        };
+        let Some(frame) = frame else { return kept };
+        let Ok(data) = frame.map_err(|_| BodyError::Broken)?.into_data() else { continue };
+        length += data.len();
+        if length > limit {
+            return Err(BodyError::TooLarge);
+        }
+        let Ok(bytes) = &mut kept else { continue };
+        if length > bytes.capacity() {
+            let capacity = if declared > 0 { declared } else { length.next_power_of_two() };
+            let capacity = capacity.clamp(length, limit);
+            if reservation.grow_to(head + capacity, false).is_err() {
+                kept = Err(BodyError::NoMemory);
+                reservation.set(head, false);
+                continue;
+            }
+            bytes.reserve_exact(capacity - bytes.len());
+        }
+        bytes.extend_from_slice(&data);
+    }
+}
+
+/// Bytes that keep a reservation alive.
+struct Reserved<B> {
+    bytes: B,
+    _reservation: Arc<Reservation>,
+}
+
+impl<B: AsRef<[u8]>> AsRef<[u8]> for Reserved<B> {
+    fn as_ref(&self) -> &[u8] {
+        self.bytes.as_ref()
+    }
+}
+
+/// The body of a response. It counts as waiting until its last byte is written.
+pub(crate) struct Outgoing {
+    body: Body,
+    reservation: Arc<Reservation>,
+}
+
+impl Outgoing {
+    /// Charges a response in the place of its request. A stream keeps what it reserved.
+    pub(crate) fn charge(
+        response: Response<Body>,
+        reservation: Arc<Reservation>,
+    ) -> Response<Self> {
+        if !reservation.is_waiting() {
+            let length = usize::try_from(response.body().size_hint().lower()).unwrap_or_default();
+            reservation.set(RESPONSE_BYTES + length, true);
+        }
+        response.map(|body| Self { body, reservation })
+    }
+}
+
+impl hyper::body::Body for Outgoing {
+    type Data = Bytes;
+    type Error = tonic::Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        let polled = Pin::new(&mut self.body).poll_frame(context);
+        let reserved =
+            |bytes| Bytes::from_owner(Reserved { bytes, _reservation: self.reservation.clone() });
+        polled.map(|frame| frame.map(|frame| frame.map(|frame| frame.map_data(reserved))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}

@@ -1,0 +1,252 @@
+//! One memory budget for the requests and responses of all clients, authenticated or not.
+//!
+//! Three rules keep the budget, and none of them refuses a small request:
+//!
+//! - Large requests share a quarter of it. Further ones are refused.
+//! - Whatever waits for a client shares half of it: unfinished requests, unread responses and open
+//!   streams. Beyond that, connections are closed: the largest waiter first, then the oldest.
+//! - While all of it is used, no connection is read. The other half then belongs to requests that the
+//!   node works on, and those end without the help of a client.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use tokio::sync::Notify;
+
+/// The budget of all listeners that accept connections from anybody.
+pub static CLIENTS: Budget = Budget::new(128 << 20);
+
+/// For listeners whose TLS handshake authenticates the caller. A flood of clients must not stop them.
+pub(crate) static UNLIMITED: Budget = Budget::new(usize::MAX);
+
+/// A reservation is large above this size: a body of 64 KiB with ordinary headers is small.
+const SMALL: usize = 80 << 10;
+
+/// After this time, a large waiter gives way to a new large request.
+const STALE_AFTER: Duration = Duration::from_secs(2);
+
+/// An amount of memory, and who holds it.
+pub struct Budget {
+    limit: usize,
+    /// Every read checks it, so it needs no lock.
+    is_full: AtomicBool,
+    ledger: Mutex<Ledger>,
+}
+
+struct Ledger {
+    /// Bytes of all reservations, of the large ones, and of those in `waiters`.
+    used: usize,
+    large: usize,
+    waiting: usize,
+    waiters: BTreeMap<Rank, Waiter>,
+    sequence: u64,
+}
+
+/// The order in which waiters are evicted: by the magnitude of their size, then by age.
+type Rank = (Reverse<u32>, u64);
+
+struct Waiter {
+    bytes: usize,
+    since: Instant,
+    close: Arc<Notify>,
+}
+
+impl Budget {
+    const fn new(limit: usize) -> Self {
+        let ledger =
+            Ledger { used: 0, large: 0, waiting: 0, waiters: BTreeMap::new(), sequence: 0 };
+        Self { limit, is_full: AtomicBool::new(false), ledger: Mutex::new(ledger) }
+    }
+
+    /// The size of the budget in bytes.
+    pub fn limit(&self) -> usize {
+        self.limit
+    }
+
+    /// The bytes that are reserved now.
+    pub fn used(&self) -> usize {
+        lock(&self.ledger).used
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.is_full.load(Ordering::Relaxed)
+    }
+
+    /// An empty reservation for a connection. The connection must end when `close` is notified.
+    pub(crate) fn reservation(&'static self, close: Arc<Notify>) -> Reservation {
+        Reservation { budget: self, close, held: Mutex::default() }
+    }
+}
+
+impl Ledger {
+    fn evict(&mut self, rank: Rank) {
+        if let Some(waiter) = self.waiters.remove(&rank) {
+            self.waiting -= waiter.bytes;
+            waiter.close.notify_one();
+        }
+    }
+
+    /// Evicts stale large waiters with at least this many bytes, or none if there are too few.
+    fn evict_stale(&mut self, mut needed: usize) -> bool {
+        let candidates = self.waiters.iter().take_while(|((size, _), _)| size.0 >= SMALL.ilog2());
+        let mut stale = Vec::new();
+        for (rank, waiter) in candidates {
+            if needed > 0 && waiter.bytes > SMALL && waiter.since.elapsed() >= STALE_AFTER {
+                needed = needed.saturating_sub(waiter.bytes);
+                stale.push(*rank);
+            }
+        }
+        if needed == 0 {
+            stale.into_iter().for_each(|rank| self.evict(rank));
+        }
+        needed == 0
+    }
+}
+
+/// The memory of one request and its response. It returns to the budget when this is dropped.
+pub struct Reservation {
+    budget: &'static Budget,
+    close: Arc<Notify>,
+    held: Mutex<Held>,
+}
+
+#[derive(Default)]
+struct Held {
+    bytes: usize,
+    /// Set while it waits for the client.
+    rank: Option<Rank>,
+}
+
+/// Large requests have used up their part of the budget.
+#[derive(Debug)]
+pub(crate) struct Exhausted;
+
+impl Reservation {
+    pub(crate) fn bytes(&self) -> usize {
+        lock(&self.held).bytes
+    }
+
+    pub(crate) fn is_waiting(&self) -> bool {
+        lock(&self.held).rank.is_some()
+    }
+
+    /// Sets its size, and whether it waits for the client. For memory that is already in use.
+    pub(crate) fn set(&self, bytes: usize, is_waiting: bool) {
+        let mut held = lock(&self.held);
+        self.enter(&mut held, &mut lock(&self.budget.ledger), bytes, is_waiting);
+    }
+
+    /// The same for memory that is not yet in use, and so can be refused.
+    pub(crate) fn grow_to(&self, bytes: usize, is_waiting: bool) -> Result<(), Exhausted> {
+        let mut held = lock(&self.held);
+        let mut ledger = lock(&self.budget.ledger);
+        let more = large(bytes).saturating_sub(large(held.bytes));
+        if more > 0 && ledger.large + more > self.budget.limit / 4 && !ledger.evict_stale(more) {
+            metrics::counter!("keystead_throttled_total", "reason" => "memory", "class" => "none")
+                .increment(1);
+            return Err(Exhausted);
+        }
+        self.enter(&mut held, &mut ledger, bytes, is_waiting);
+        Ok(())
+    }
+
+    fn enter(&self, held: &mut Held, ledger: &mut Ledger, bytes: usize, is_waiting: bool) {
+        // An evicted reservation is no waiter any more, but its memory counts until it is dropped.
+        if let Some(waiter) = held.rank.take().and_then(|rank| ledger.waiters.remove(&rank)) {
+            ledger.waiting -= waiter.bytes;
+        }
+        ledger.used = ledger.used - held.bytes + bytes;
+        ledger.large = ledger.large - large(held.bytes) + large(bytes);
+        held.bytes = bytes;
+        self.budget.is_full.store(ledger.used >= self.budget.limit, Ordering::Relaxed);
+        if !is_waiting {
+            return;
+        }
+        ledger.sequence += 1;
+        let rank = (Reverse(bytes.max(1).ilog2()), ledger.sequence);
+        let waiter = Waiter { bytes, since: Instant::now(), close: self.close.clone() };
+        ledger.waiters.insert(rank, waiter);
+        ledger.waiting += bytes;
+        held.rank = Some(rank);
+        while ledger.waiting > self.budget.limit / 2
+            && let Some(first) = ledger.waiters.keys().next().copied()
+        {
+            ledger.evict(first);
+        }
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.set(0, false);
+    }
+}
+
+/// What a reservation of this size takes from the part for large ones.
+fn large(bytes: usize) -> usize {
+    if bytes > SMALL { bytes } else { 0 }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    fn holding(budget: &'static Budget, bytes: usize, is_waiting: bool) -> Reservation {
+        let reservation = budget.reservation(Arc::default());
+        reservation.set(bytes, is_waiting);
+        reservation
+    }
+
+    fn is_evicted(reservation: &Reservation) -> bool {
+        reservation.close.notified().now_or_never().is_some()
+    }
+
+    #[test]
+    fn large_requests_are_refused_and_small_ones_are_not() {
+        static BUDGET: Budget = Budget::new(4 * MIB);
+        let first = holding(&BUDGET, MIB, true);
+        let second = holding(&BUDGET, 0, false);
+        assert!(second.grow_to(SMALL + 1, false).is_err());
+        assert!(second.grow_to(SMALL, false).is_ok());
+        drop(first);
+        assert!(second.grow_to(MIB, false).is_ok());
+        drop(second);
+        assert_eq!(BUDGET.used(), 0);
+    }
+
+    #[test]
+    fn a_stale_large_waiter_gives_way() {
+        static BUDGET: Budget = Budget::new(4 * MIB);
+        let stale = holding(&BUDGET, MIB, true);
+        lock(&BUDGET.ledger).waiters.values_mut().for_each(|waiter| waiter.since -= STALE_AFTER);
+        let new = holding(&BUDGET, 0, false);
+        assert!(new.grow_to(MIB, true).is_ok());
+        assert!(is_evicted(&stale) && !is_evicted(&new));
+        assert!(holding(&BUDGET, 0, false).grow_to(MIB, true).is_err());
+    }
+
+    #[test]
+    fn the_largest_waiter_is_evicted_first_and_then_the_oldest() {
+        static BUDGET: Budget = Budget::new(8000);
+        let working = holding(&BUDGET, 3000, false);
+        let [old, largest, new] = [1000, 2500, 1000].map(|bytes| holding(&BUDGET, bytes, true));
+        assert_eq!([&old, &largest, &new].map(is_evicted), [false, true, false]);
+        assert!(!BUDGET.is_full());
+        let more = [1000; 3].map(|bytes| holding(&BUDGET, bytes, true));
+        assert_eq!([&working, &old, &new].map(is_evicted), [false, true, false]);
+        assert!(BUDGET.is_full(), "evicted memory counts until it is freed");
+        drop((largest, old));
+        assert!(!BUDGET.is_full() && !more.iter().any(is_evicted));
+    }
+}

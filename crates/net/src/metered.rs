@@ -1,0 +1,140 @@
+//! Keeps the read buffers of a connection small, and charges the [budget](crate::budget) for large ones.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio::time::Sleep;
+
+use crate::budget::{Budget, Reservation};
+use crate::patient::Progress;
+
+/// Bytes that a connection reads before other tasks run. The buffer of HTTP/1.1 grows with the size of
+/// the reads, and that of HTTP/2 until the tasks of the streams take the data.
+const STEP: usize = 12 << 10;
+/// Bytes of a TLS handshake and headers that cost nothing. A TLS record of the body may come with them.
+const FREE_HEAD: usize = 24 << 10;
+/// How long a connection is not read when the budget is used up.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// A socket that is read in steps, and only while the budget has room.
+pub(crate) struct Metered {
+    stream: TcpStream,
+    budget: &'static Budget,
+    progress: Arc<Progress>,
+    /// Bytes since the task last yielded.
+    burst: usize,
+    /// Bytes since the last request began, and the number of that request.
+    head: (usize, u64),
+    /// For a buffer that long headers have enlarged. It does not shrink again.
+    buffer: Reservation,
+    pause: Option<Pin<Box<Sleep>>>,
+}
+
+impl Metered {
+    pub(crate) fn new(
+        stream: TcpStream,
+        budget: &'static Budget,
+        buffer: Reservation,
+        progress: Arc<Progress>,
+    ) -> Self {
+        Self { stream, budget, progress, burst: 0, head: (0, 0), buffer, pause: None }
+    }
+
+    pub(crate) fn socket(&mut self) -> &mut TcpStream {
+        &mut self.stream
+    }
+
+    fn poll_room(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        while self.budget.is_full() {
+            let pause = self.pause.get_or_insert_with(|| Box::pin(tokio::time::sleep(PAUSE)));
+            ready!(pause.as_mut().poll(context));
+            self.pause = None;
+        }
+        self.pause = None;
+        Poll::Ready(())
+    }
+
+    fn count(&mut self, bytes: usize) {
+        self.burst += bytes;
+        if self.progress.is_http2() {
+            // Its frames are small, and each request pays for its own headers.
+            if self.buffer.is_waiting() {
+                self.buffer.set(0, false);
+            }
+        } else if !self.progress.is_answering() {
+            let begun = self.progress.begun();
+            let head = bytes + if self.head.1 == begun { self.head.0 } else { 0 };
+            self.head = (head, begun);
+            // Buffers grow by doubling.
+            if head > FREE_HEAD && 2 * head > self.buffer.bytes() {
+                self.buffer.set(2 * head, true);
+            }
+        }
+    }
+}
+
+impl AsyncRead for Metered {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.burst >= STEP {
+            self.burst = 0;
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        ready!(self.poll_room(context));
+        let before = buffer.filled().len();
+        let stream = Pin::new(&mut self.stream);
+        let read = if buffer.remaining() <= STEP {
+            stream.poll_read(context, buffer)
+        } else {
+            let mut part = ReadBuf::new(buffer.initialize_unfilled_to(STEP));
+            let read = stream.poll_read(context, &mut part);
+            let length = part.filled().len();
+            buffer.advance(length);
+            read
+        };
+        match read {
+            Poll::Pending => self.burst = 0,
+            Poll::Ready(_) => self.count(buffer.filled().len() - before),
+        }
+        read
+    }
+}
+
+impl AsyncWrite for Metered {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
