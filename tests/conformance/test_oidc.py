@@ -356,6 +356,9 @@ def test_tokens_that_are_not_taken(world, role):
         "no token": "x" * 100,
     }.items():
         assert code_of(world, role, token) == "InvalidIdentityToken", why
+    algorithms = "RS256, RS384, RS512, PS256, ES256, ES384 and ES512"
+    with invalid(f"The token's alg is none of {algorithms}."):
+        world.assume(role, unsigned)
     with refused("ExpiredTokenException"):
         world.assume(role, issuer.token(exp=now - 1, iat=now - 600))
     assert world.assume(role, issuer.token(aud=["x", AUDIENCE]))["Audience"] == AUDIENCE

@@ -30,7 +30,7 @@ pub enum Refused {
         "The ID Token provided is not a valid JWT. (You may see this error if you sent an Access Token)"
     )]
     Malformed,
-    #[error("The token's alg is none of RS256, RS384, RS512, PS256, ES256 and ES384.")]
+    #[error("The token's alg is none of RS256, RS384, RS512, PS256, ES256, ES384 and ES512.")]
     Algorithm,
     #[error("The token has critical header parameters, of which none are known.")]
     Critical,
