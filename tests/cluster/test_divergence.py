@@ -5,6 +5,7 @@ import pathlib
 import re
 import subprocess
 import time
+import types
 
 import grpc
 import pytest
@@ -14,6 +15,8 @@ from node import eventually, harness
 from releases import FIRST, LAST
 from sealing import unformed
 from test_mixed import GUEST, USER, code, credentials, key_policy, upgrade
+from test_upgrade import INSTALLED, lose_material
+from test_upgrade import SETTINGS as PURGES_SOON
 from upgrade_runs import Load
 
 # The promise is a minute.
@@ -104,7 +107,7 @@ def test_a_member_with_one_changed_policy_stops_and_clients_see_no_failure():
             assert bad.client().decrypt(CiphertextBlob=blob)["Plaintext"] == key.encode()
 
         # The former state is kept, and a restart does not bring it back.
-        kept = pathlib.Path(re.search(r"former state is in (\S+)\. ", said)[1])
+        kept = pathlib.Path(re.search(r"former state is in (\S+)", said)[1])
         assert kept.stat().st_mode & 0o777 == 0o600
         good.done("backup", "create", good.folder / "good.backup")
         listed = good.done("backup", "compare", kept, good.folder / "good.backup")
@@ -122,8 +125,9 @@ def test_a_diverged_member_stays_out_of_service_but_keeps_the_quorum():
         bad.launch()
         await_comparison(bad, "diverged")
         eventually(lambda: gauge(good, "differing_members") == 1, WITHIN, good.last_words)
-        digests = [member["StateDigest"] for member in good.members().values()]
-        assert sorted(map(digests.count, digests)) == [1, 2, 2]
+        members = good.members().values()
+        assert [one["Name"] for one in members if not one["InMajority"]] == [bad.name]
+        assert len({one["StateDigest"] for one in members}) == 2
         leader = cluster.await_leader()
         eventually(lambda: gauge(leader, "differing_members") == 1, WITHIN, leader.last_words)
         assert "has diverged" in leader.run("cluster", "transfer-leader", bad.name).stderr
@@ -145,7 +149,7 @@ def test_a_diverged_member_stays_out_of_service_but_keeps_the_quorum():
         assert secret.decrypt(other) == "AccessDeniedException"
         assert secret.decrypt(bad) == "ServiceUnavailableException"
         assert "--from" in refused(bad)
-        assert "did not send its state" in refused(bad, "--from", good.name, "--yes")
+        assert "cannot fetch the state of" in refused(bad, "--from", good.name, "--yes")
         good.start()
         await_comparison(bad, "diverged")
         bad.done("cluster", "repair")
@@ -164,13 +168,52 @@ def test_without_a_majority_the_operator_chooses():
         assert "--from" in refused(first)
         assert "another member" in refused(first, "--from", first.name, "--yes")
         assert "no member is named" in refused(first, "--from", "nobody", "--yes")
-        assert list(first.data.glob("before-repair*")) == []
+        assert list(first.data.glob("diverged-*")) == []
 
         first.done("cluster", "repair", "--from", second.name, "--yes")
         await_comparison(third, "diverged")
         third.done("cluster", "repair")
         await_all_agree(cluster)
         assert [secret.decrypt(node) for node in cluster.nodes] == ["OK"] * 3
+
+
+def test_the_operator_chooses_the_minority():
+    with running() as cluster:
+        secret, (first, second, right) = Secret(cluster), cluster.nodes
+        # Its snapshot is then of the same log index as the state that is chosen, but differs from it.
+        for _ in range(2):
+            right.run("cluster", "repair")
+            secret.change_policy(right, USER)
+            right.launch()
+            await_comparison(right, "diverged")
+        first.done("cluster", "repair", "--from", right.name, "--yes")
+        await_comparison(second, "diverged")
+        assert secret.decrypt(right.await_serving()) == "OK"
+        second.done("cluster", "repair")
+        await_all_agree(cluster)
+        assert secret.decrypt(second) == "OK"
+
+
+def test_a_snapshot_of_the_leader_does_not_destroy_a_diverged_state():
+    with running(PURGES_SOON) as cluster:
+        secret, (good, other, bad) = Secret(cluster), cluster.nodes
+        secret.change_policy(bad, USER)
+        bad.launch()
+        await_comparison(bad, "diverged")
+        eventually(lambda: list(bad.data.glob("diverged-*.backup")), WITHIN, bad.last_words)
+        assert bad.stop() == 0
+        # As if the disk had been full at that moment.
+        [kept] = bad.data.glob("diverged-*.backup")
+        kept.unlink()
+        lose_material(types.SimpleNamespace(nodes=[good, other], describe=cluster.describe))
+        bad.launch()
+        await_comparison(bad, "agrees")
+        assert bad.metric(INSTALLED) == 1 and not bad.is_ready
+
+        assert str(kept) in bad.done("cluster", "repair")
+        await_all_agree(cluster)
+        good.done("backup", "create", good.folder / "good.backup")
+        assert USER in good.done("backup", "compare", kept, good.folder / "good.backup")
 
 
 def test_a_cluster_that_the_releases_left_diverged_is_found_after_the_upgrade():

@@ -3,9 +3,7 @@
 import subprocess
 
 import grpc
-import pytest
-from node import binary, eventually
-from releases import PACKED, unpacked
+from releases import LAST
 from sealing import unformed
 from sessions import keys_of
 
@@ -39,11 +37,10 @@ def run_rust_client(cluster, token, folder):
     return subprocess.check_output([binary().parent / "examples/grpc"], env=environment, text=True)
 
 
-@pytest.mark.parametrize("packed", PACKED[-1:], ids=lambda packed: packed.parent.name)
-def test_tokens_get_their_proof_when_all_members_know_it(packed, tmp_path):
+def test_tokens_get_their_proof_when_all_members_know_it(tmp_path):
     with unformed(size=2) as cluster:
         for node in cluster.nodes:
-            node.program = unpacked(packed)
+            node.program = LAST.program()
         first, second = cluster.form().nodes
         kms = first.client()
         key = kms.create_key()["KeyMetadata"]["KeyId"]

@@ -26,7 +26,7 @@ def assert_refused(folder):
     assert tree(folder) == before
 
 
-@pytest.mark.parametrize("below", ["", "data"])
+@pytest.mark.parametrize("below", ["", "data", "data/db"])
 def test_the_directory_of_a_released_server(tmp_path, below):
     with tarfile.open(ROOT / "tests/data/e3eb8a6.tar.gz") as archive:
         archive.extractall(tmp_path, filter="data")

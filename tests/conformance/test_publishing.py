@@ -128,6 +128,8 @@ def test_the_operator_finds_and_withdraws_a_key_from_before_the_setting(tmp_path
         assert [each["AliasName"] for each in left] == [other]
 
         assert "No alias publishes" in server.run("key", "withdraw", "--key-id", key).stdout
-        for wrong, cause in [(str(uuid.uuid4()), "no key"), (other, "not a key id or ARN")]:
+        foreign = listed[0]["KeyArn"].replace(ACCOUNT, "999999999999")
+        unknown = [(str(uuid.uuid4()), "no key"), (foreign, "no key")]
+        for wrong, cause in [*unknown, (other, "not a key id or ARN")]:
             done = server.run("key", "withdraw", "--key-id", wrong)
             assert done.returncode == 1 and cause in done.stderr

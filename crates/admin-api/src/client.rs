@@ -253,6 +253,9 @@ fn failed(status: &tonic::Status) -> AdminClientError {
     match (first_cause(status), status.code()) {
         (Some(cause), _) => AdminClientError::NoAnswer(cause),
         (None, tonic::Code::Aborted) => AdminClientError::Outdated(status.message().into()),
+        (None, tonic::Code::Unimplemented) if status.message().is_empty() => {
+            AdminClientError::Refused("its version does not have this command".into())
+        }
         (None, _) => AdminClientError::Refused(status.message().into()),
     }
 }

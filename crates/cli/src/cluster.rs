@@ -316,12 +316,22 @@ async fn status(node: &NodeArguments, shown: Output) -> Result<()> {
                 "Voter": member.voter,
                 "MatchedIndex": member.matched,
                 "Answers": member.answers,
+                "InMajority": member.in_majority,
                 "StateDigest": member.state_digest,
             })
         })
         .collect();
-    let columns =
-        ["Name", "NodeId", "Address", "Role", "Voter", "MatchedIndex", "Answers", "StateDigest"];
+    let columns = [
+        "Name",
+        "NodeId",
+        "Address",
+        "Role",
+        "Voter",
+        "MatchedIndex",
+        "Answers",
+        "InMajority",
+        "StateDigest",
+    ];
     match shown {
         Output::Table => {
             let not_ready = client.status().await?.not_ready;

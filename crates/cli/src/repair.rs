@@ -35,7 +35,10 @@ pub async fn run(RepairArguments { node, from, yes }: RepairArguments) -> Result
     let (source, index) = (printed(&done.source), done.index);
     line(&format!("This node has the state of {source} since log index {index}."))?;
     if let Some(backup) = &done.backup {
-        line(&format!("Its former state is in {backup}. Delete that when everything works."))?;
+        line(&format!("Its former state is in {backup}"))?;
+        line(
+            "That file may have the only copy of a key: run `keystead backup compare` before you delete it.",
+        )?;
     }
     if !done.serves {
         line("That state differs from the majority's, so the node serves no requests.")?;

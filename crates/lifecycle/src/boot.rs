@@ -22,6 +22,8 @@ use keystead_types::{
     UnixMillis,
 };
 
+use crate::diverged::DivergedStates;
+
 /// Where a Region keeps its data.
 #[derive(Debug, Clone)]
 pub enum Place {
@@ -233,6 +235,9 @@ async fn start(
     options.clock = Arc::new(ServerClock);
     (options.member, options.transport, options.reads) = (member, transport, reads);
     options.disk = disk;
+    if let Place::Folder(folder) = place {
+        options.archive = Some(Arc::new(DivergedStates::new(folder.clone(), keyring.clone())));
+    }
     #[cfg(feature = "test-clock")]
     pretend(&mut options);
     let node = Node::start(options).await?;

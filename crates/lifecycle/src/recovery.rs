@@ -32,7 +32,7 @@ use rustix::io::Errno;
 
 use crate::backup::{Backup, BackupError};
 use crate::boot::{DATABASE, SNAPSHOTS};
-use crate::repair;
+use crate::diverged;
 
 /// Where the new store is made, and where it leaves the one in whose place it comes.
 const FORMER: &str = "before-recovery";
@@ -234,7 +234,8 @@ pub fn former_data(folder: &Path) -> io::Result<Vec<PathBuf>> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         let name = entry.file_name();
-        if [FORMER, repair::KEPT].iter().any(|start| name.to_string_lossy().starts_with(start)) {
+        if [FORMER, diverged::PREFIX].iter().any(|start| name.to_string_lossy().starts_with(start))
+        {
             found.push(entry.path());
         }
     }

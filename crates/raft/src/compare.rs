@@ -6,15 +6,20 @@
 //! A member that differs from the majority serves no request and gives up leadership. It still stores the
 //! log and votes, because its log is sound: the cluster survives the loss of another member meanwhile.
 
+use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future;
 use keystead_state::StateDigest;
 use keystead_types::NodeId;
+use openraft::async_runtime::WatchReceiver;
 use tokio::time::{sleep, timeout};
 
-use crate::divergence::{Comparison, Verdict};
+use crate::blocking::run_blocking;
+use crate::divergence::{Comparison, Mark, Verdict};
 use crate::node_core::Core;
 use crate::seams::Link;
 
@@ -35,8 +40,8 @@ impl Core {
 
     /// Compares the states until the node stops.
     pub(crate) async fn compare_states_forever(&self) {
-        if let Some(index) = self.divergence.diverged_at() {
-            log_divergence(index);
+        if let Some(mark) = self.divergence.mark() {
+            log_divergence(mark.index);
         }
         self.published.at_least(0).await;
         loop {
@@ -59,7 +64,13 @@ impl Core {
         });
         let (index, members) = (comparison.index, self.names(comparison.differing()));
         match verdict {
-            Verdict::Diverged if !self.divergence.has_diverged() => self.stop_serving(index).await,
+            Verdict::Diverged if !self.divergence.has_diverged() => {
+                self.stop_serving(Mark { index, digest: comparison.own }).await;
+            }
+            Verdict::Agrees if self.divergence.is_chosen.load(Ordering::Relaxed) => {
+                tracing::info!(index, "the majority has taken the state of this node");
+                self.set_mark(None).await;
+            }
             Verdict::NoMajority if is_news => tracing::error!(
                 index,
                 members,
@@ -74,7 +85,7 @@ impl Core {
         comparison
     }
 
-    async fn collect_digests(&self) -> Comparison {
+    pub(crate) async fn collect_digests(&self) -> Comparison {
         let (view, membership) = (self.published.view(), self.membership());
         let (index, own) = (view.applied(), view.digest());
         drop(view);
@@ -93,12 +104,35 @@ impl Core {
         Comparison::new(index, own, digests, membership.membership().get_joint_config())
     }
 
-    async fn stop_serving(&self, index: u64) {
-        log_divergence(index);
-        if let Err(error) = self.divergence.mark(Some(index)).await {
-            self.health.fail("recording that the state has diverged", error);
-        }
+    async fn stop_serving(&self, mark: Mark) {
+        log_divergence(mark.index);
+        self.set_mark(Some(mark)).await;
         self.hand_over_to_fit_member().await;
+        // The next entries may overwrite the records that differ.
+        if let Err(error) = self.keep_state().await {
+            tracing::warn!(%error, "cannot keep a copy of the diverged state");
+        }
+    }
+
+    async fn set_mark(&self, mark: Option<Mark>) {
+        if let Err(error) = self.divergence.set_mark(mark).await {
+            self.health.fail("recording whether the state has diverged", error);
+        }
+    }
+
+    /// Writes the state to the archive: once for each time that the node diverges. The node may have the
+    /// only copy of a key that it acknowledged, so this comes before anything replaces its state.
+    pub(crate) async fn keep_state(&self) -> io::Result<Option<PathBuf>> {
+        let Some(archive) = self.archive.clone() else { return Ok(None) };
+        if self.disk.is_full(self.clock.monotonic()) {
+            return Err(io::Error::other("the disk of this node is full"));
+        }
+        let (view, term) =
+            (self.published.view(), self.servers.borrow_watched().vote.leader_id.term);
+        let present = Mark { index: view.applied(), digest: view.digest() };
+        let Mark { index, digest } = self.divergence.mark().unwrap_or(present);
+        let name = format!("{index}-{:.8}", digest.to_string());
+        run_blocking(true, move || archive.keep(&name, &view, term).map(Some)).await
     }
 
     /// The names of members, separated by commas.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwapOption;
 use keystead_state::StateDigest;
@@ -12,10 +12,8 @@ use keystead_types::NodeId;
 use crate::blocking::run_blocking;
 use crate::seams::{Batch, Column, Store};
 
-/// In the column `raft_meta`: the log index at which the state was found to differ from the majority's.
+/// In the column `raft_meta`: the [`Mark`], as its index and its digest.
 const KEY: [u8; 1] = [0x09];
-/// Stands for no index.
-const NEVER: u64 = u64::MAX;
 
 /// The result of a comparison, for the node that made it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,9 +82,33 @@ impl Comparison {
         }
     }
 
+    /// Whether this node agrees with the majority, and that member does not.
+    pub(crate) fn outvotes(&self, member: NodeId) -> bool {
+        self.verdict() == Verdict::Agrees && self.differing().any(|id| id == member)
+    }
+
     /// The members whose state differs from that of this node.
     pub fn differing(&self) -> impl Iterator<Item = NodeId> {
         self.digests.iter().filter(|(_, digest)| *digest != self.own).map(|(id, _)| *id)
+    }
+}
+
+/// Where the state of this node was found to differ from the majority's.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Mark {
+    pub(crate) index: u64,
+    pub(crate) digest: StateDigest,
+}
+
+impl Mark {
+    fn encode(self) -> Vec<u8> {
+        [&self.index.to_be_bytes()[..], &self.digest.to_bytes()].concat()
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let (index, digest) = bytes.split_first_chunk()?;
+        let digest = StateDigest::from_bytes(digest.try_into().ok()?);
+        Some(Self { index: u64::from_be_bytes(*index), digest })
     }
 }
 
@@ -94,48 +116,51 @@ impl Comparison {
 /// removes it.
 pub(crate) struct Divergence {
     store: Arc<dyn Store>,
-    diverged_at: AtomicU64,
+    mark: ArcSwapOption<Mark>,
     pub(crate) last: ArcSwapOption<Comparison>,
-    /// Held during a comparison or a repair, so that no verdict is about a state that was replaced.
+    /// Whether an operator has repaired another member from this one since it was marked.
+    pub(crate) is_chosen: AtomicBool,
+    /// Held during a comparison or a replacement, so that no verdict is about a state that is gone.
     pub(crate) turn: tokio::sync::Mutex<()>,
+    /// Held during a repair.
+    pub(crate) repairing: tokio::sync::Mutex<()>,
 }
 
 impl Divergence {
     pub(crate) fn load(store: Arc<dyn Store>) -> io::Result<Self> {
-        let damaged = |_| io::Error::new(io::ErrorKind::InvalidData, "a stored index is damaged");
+        let damaged = || io::Error::new(io::ErrorKind::InvalidData, "a stored digest is damaged");
         let stored = store.get(Column::RaftMeta, &KEY)?;
-        let stored = stored.map(|bytes| bytes.try_into().map_err(damaged)).transpose()?;
-        let diverged_at = AtomicU64::new(stored.map_or(NEVER, u64::from_be_bytes));
+        let mark = stored.map(|bytes| Mark::decode(&bytes).ok_or_else(damaged)).transpose()?;
         Ok(Self {
             store,
-            diverged_at,
+            mark: ArcSwapOption::from_pointee(mark),
             last: ArcSwapOption::empty(),
+            is_chosen: AtomicBool::new(false),
             turn: tokio::sync::Mutex::new(()),
+            repairing: tokio::sync::Mutex::new(()),
         })
     }
 
-    /// The log index at which the node found that it differs from the majority.
-    pub(crate) fn diverged_at(&self) -> Option<u64> {
-        Some(self.diverged_at.load(Ordering::Acquire)).filter(|index| *index != NEVER)
+    pub(crate) fn mark(&self) -> Option<Mark> {
+        self.mark.load().as_deref().copied()
     }
 
     pub(crate) fn has_diverged(&self) -> bool {
-        self.diverged_at().is_some()
+        self.mark.load().is_some()
     }
 
     /// Whether this node agreed with the majority at the last comparison, and that member did not.
     pub(crate) fn is_outvoted(&self, member: NodeId) -> bool {
-        self.last.load().as_deref().is_some_and(|last| {
-            last.verdict() == Verdict::Agrees && last.differing().any(|id| id == member)
-        })
+        self.last.load().as_deref().is_some_and(|last| last.outvotes(member))
     }
 
     /// Sets or removes the mark: at once in memory, then on the disk.
-    pub(crate) async fn mark(&self, diverged_at: Option<u64>) -> io::Result<()> {
-        self.diverged_at.store(diverged_at.unwrap_or(NEVER), Ordering::Release);
+    pub(crate) async fn set_mark(&self, mark: Option<Mark>) -> io::Result<()> {
+        self.is_chosen.store(false, Ordering::Relaxed);
+        self.mark.store(mark.map(Arc::new));
         let (mut batch, store) = (Batch::default(), Arc::clone(&self.store));
-        match diverged_at {
-            Some(index) => batch.put(Column::RaftMeta, KEY, index.to_be_bytes()),
+        match mark {
+            Some(mark) => batch.put(Column::RaftMeta, KEY, mark.encode()),
             None => batch.delete(Column::RaftMeta, KEY),
         }
         run_blocking(store.blocks(), move || store.write(batch).and_then(|()| store.sync())).await

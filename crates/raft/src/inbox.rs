@@ -115,13 +115,16 @@ impl Inbox {
     /// A whole snapshot, to be installed.
     ///
     /// # Errors
-    /// The node has stopped.
+    /// The node has stopped, or cannot keep its diverged state.
     pub async fn snapshot(
         &self,
         vote: Vote,
         snapshot: PeerSnapshot,
     ) -> Answer<SnapshotResponse<TypeConfig>> {
         self.0.doubt.check()?;
+        if self.0.divergence.has_diverged() {
+            self.0.keep_state().await?;
+        }
         let installed = self.0.raft.install_full_snapshot(vote, snapshot).await;
         installed.map_err(|error| NoAnswer(error.to_string()))
     }

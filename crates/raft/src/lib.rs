@@ -69,7 +69,7 @@ pub use machine::{SnapshotStore, at_rest};
 pub use member::Member;
 pub use node::{InitialiseError, Node, StartError};
 pub use options::{NodeOptions, Reads, Timings};
-pub use repair::{FetchedState, RepairError, Repaired};
+pub use repair::{RepairError, Repaired};
 pub use requests::{
     AckReport, Change, ChangeError, Condition, NextRoot, NotLeading, ProposeError, Standing,
     Unavailable,

@@ -142,6 +142,9 @@ impl Core {
             Standing::Learner if !self.has_caught_up(id) => {
                 return refused(format!("node {id} has not caught up with the log yet"));
             }
+            Standing::Learner if self.has_diverged(id).await => {
+                return refused(format!("node {id} has diverged: repair it before it gets a vote"));
+            }
             Standing::Learner => {}
         }
         let name = membership.membership().get_node(&id.0).map(|member| member.name.clone());
@@ -207,6 +210,14 @@ impl Core {
         id == self.node_id.0 || answered.flatten().is_some_and(|at| at.elapsed() < ALIVE)
     }
 
+    /// Whether a member differed from the majority at the last comparison, and still does.
+    async fn has_diverged(&self, id: NodeId) -> bool {
+        if !self.divergence.is_outvoted(id) {
+            return false;
+        }
+        self.collect_digests().await.outvotes(id)
+    }
+
     /// Whether a member has nearly all of the log.
     fn has_caught_up(&self, id: NodeId) -> bool {
         let last = self.raft.metrics().borrow_watched().last_log_index.unwrap_or_default();
@@ -232,7 +243,7 @@ impl Core {
             Some(id) if others().any(|voter| voter == id) && !self.is_alive(id.0) => {
                 return refused(format!("node {id} does not answer and cannot lead"));
             }
-            Some(id) if self.divergence.is_outvoted(id) => {
+            Some(id) if self.has_diverged(id).await => {
                 return refused(format!("node {id} has diverged and cannot lead"));
             }
             Some(id) if others().any(|voter| voter == id) => id,

@@ -148,6 +148,7 @@ impl Node {
                 departed,
                 divergence,
                 replacer,
+                archive: options.archive,
                 health,
                 clock,
                 entropy: options.entropy,

@@ -26,7 +26,7 @@ use crate::peer::Realm;
 use crate::peers::Peers;
 use crate::requests::Unavailable;
 use crate::rounds::Waiting;
-use crate::seams::{Clock, Entropy};
+use crate::seams::{Archive, Clock, Entropy};
 use crate::time::ReplicatedTime;
 use crate::types::{StoredMembership, TypeConfig};
 
@@ -47,6 +47,7 @@ pub(crate) struct Core {
     pub(crate) departed: Arc<Departed>,
     pub(crate) divergence: Arc<Divergence>,
     pub(crate) replacer: Replacer,
+    pub(crate) archive: Option<Arc<dyn Archive>>,
     pub(crate) health: Health,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,

@@ -12,7 +12,9 @@ use crate::disk::DiskGuard;
 use crate::format::Format;
 use crate::machine::SnapshotStore;
 use crate::member::Member;
-use crate::seams::{Clock, Entropy, NoPeers, Store, SystemClock, SystemEntropy, Transport};
+use crate::seams::{
+    Archive, Clock, Entropy, NoPeers, Store, SystemClock, SystemEntropy, Transport,
+};
 
 /// Everything that a node is given.
 #[derive(Debug)]
@@ -23,6 +25,8 @@ pub struct NodeOptions {
     pub store: Arc<dyn Store>,
     /// Where it keeps its snapshot.
     pub snapshots: SnapshotStore,
+    /// Where it keeps a state that has diverged.
+    pub archive: Option<Arc<dyn Archive>>,
     /// The keys that its log and state are sealed with.
     pub keyring: Arc<Keyring>,
     /// How it reaches other nodes.
@@ -57,6 +61,7 @@ impl NodeOptions {
             format,
             store,
             snapshots,
+            archive: None,
             keyring,
             transport: Arc::new(NoPeers),
             member: Member::default(),

@@ -4,11 +4,13 @@
 //! applied differently, and this program would then only repeat its own result.
 
 use std::io;
+use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use keystead_types::NodeId;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::divergence::Verdict;
 use crate::node::Node;
@@ -19,7 +21,6 @@ use crate::seams::{Link, NoAnswer, PeerSnapshot};
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long a member may take to apply the entries that the other one has applied.
 const CATCH_UP: Duration = Duration::from_secs(30);
-const POLL: Duration = Duration::from_millis(100);
 
 /// Why a node was not repaired.
 #[derive(Debug, thiserror::Error)]
@@ -39,10 +40,14 @@ pub enum RepairError {
     /// The disk has no room for a snapshot.
     #[error("the disk of this node is full")]
     DiskFull,
-    /// The source sent no snapshot.
-    #[error(
-        "{member} did not send its state; it must run and have version 0.3.0 or later: {cause}"
-    )]
+    /// Another repair has not ended.
+    #[error("a repair of this node is already running")]
+    Running,
+    /// The present state could not be kept.
+    #[error("cannot keep a copy of the present state: {0}; nothing was changed")]
+    Keep(io::Error),
+    /// No snapshot arrived.
+    #[error("cannot fetch the state of {member}: {cause}")]
     NoSnapshot {
         /// The name of the source.
         member: String,
@@ -57,13 +62,6 @@ pub enum RepairError {
     Storage(#[from] io::Error),
 }
 
-/// The state of another member, at a log index that this node has applied.
-#[derive(Debug)]
-pub struct FetchedState {
-    source: String,
-    snapshot: PeerSnapshot,
-}
-
 /// A finished repair.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Repaired {
@@ -71,6 +69,8 @@ pub struct Repaired {
     pub source: String,
     /// The log index at which the state was replaced.
     pub index: u64,
+    /// The file with its former state, if it has an archive.
+    pub kept: Option<PathBuf>,
 }
 
 impl Node {
@@ -79,26 +79,12 @@ impl Node {
         self.core.divergence.has_diverged()
     }
 
-    /// The first step of a repair: gets the state of `source`, or of a member of the majority.
-    ///
-    /// # Errors
-    /// See [`RepairError`].
-    pub fn fetch_state(
-        &self,
-        source: Option<NodeId>,
-    ) -> BoxFuture<'_, Result<FetchedState, RepairError>> {
-        Box::pin(self.core.fetch_state(source))
-    }
-
-    /// The second step: replaces the state of this node, which then serves again.
+    /// Replaces the state of this node by that of `source`, or of the majority. The node then serves again.
     ///
     /// # Errors
     /// See [`RepairError`]. The state is then unchanged, unless the disk failed and the node stops.
-    pub fn replace_state(
-        &self,
-        state: FetchedState,
-    ) -> BoxFuture<'_, Result<Repaired, RepairError>> {
-        Box::pin(self.core.replace_state(state))
+    pub fn repair(&self, source: Option<NodeId>) -> BoxFuture<'_, Result<Repaired, RepairError>> {
+        Box::pin(self.core.repair(source))
     }
 }
 
@@ -114,37 +100,42 @@ impl Core {
         source.map(|(id, _)| *id).ok_or(RepairError::NoMajority)
     }
 
-    async fn fetch_state(&self, source: Option<NodeId>) -> Result<FetchedState, RepairError> {
+    async fn repair(&self, source: Option<NodeId>) -> Result<Repaired, RepairError> {
+        let _repairing = self.divergence.repairing.try_lock().map_err(|_| RepairError::Running)?;
         if self.disk.is_full(self.clock.monotonic()) {
             return Err(RepairError::DiskFull);
         }
-        let id = match source {
-            Some(id) => id,
+        let source = match source {
+            Some(source) => source,
             None => self.member_of_majority().await?,
         };
-        let membership = self.membership();
-        let member = membership.membership().get_node(&id.0).filter(|_| id != self.node_id);
-        let peer = self.peers.get(id, member.ok_or(RepairError::NoSource)?, Link::Snapshot);
-        let source = self.names([id].into_iter());
-        let applied = self.published.applied().unwrap_or_default();
-        let fetched = peer.fetch_snapshot(applied, self.snapshots.incoming()?, SNAPSHOT_TIMEOUT);
-        let failed = |cause| RepairError::NoSnapshot { member: source.clone(), cause };
-        let snapshot = fetched.await.map_err(failed)?;
-        let covered = snapshot.meta.last_log_id.map_or(0, |log_id| log_id.index);
-        let reached = timeout(CATCH_UP, self.published.at_least(covered)).await;
-        reached.map(|_| FetchedState { source, snapshot }).map_err(|_| RepairError::Lagging)
-    }
+        let snapshot = self.fetch_snapshot(source).await?;
 
-    async fn replace_state(&self, state: FetchedState) -> Result<Repaired, RepairError> {
-        let FetchedState { source, snapshot } = state;
         let _turn = self.divergence.turn.lock().await;
+        let kept = self.keep_state().await.map_err(RepairError::Keep)?;
         let index = self.replacer.replace(snapshot).await?;
-        self.divergence.mark(None).await?;
+        self.divergence.set_mark(None).await?;
+        let source = self.names([source].into_iter());
         tracing::info!(index, source, "replaced the state by that of another member");
         // openraft purges the log only up to a snapshot that it has asked for.
         let _ = self.raft.trigger().snapshot().await;
         self.compare_states().await;
-        Ok(Repaired { source, index })
+        Ok(Repaired { source, index, kept })
+    }
+
+    /// The state of a member, at a log index that this node has applied.
+    async fn fetch_snapshot(&self, id: NodeId) -> Result<PeerSnapshot, RepairError> {
+        let membership = self.membership();
+        let member = membership.membership().get_node(&id.0).filter(|_| id != self.node_id);
+        let peer = self.peers.get(id, member.ok_or(RepairError::NoSource)?, Link::Snapshot);
+        let applied = self.published.applied().unwrap_or_default();
+        let fetched = peer.fetch_snapshot(applied, self.snapshots.incoming()?, SNAPSHOT_TIMEOUT);
+        let failed =
+            |cause| RepairError::NoSnapshot { member: self.names([id].into_iter()), cause };
+        let snapshot = fetched.await.map_err(failed)?;
+        let covered = snapshot.meta.last_log_id.map_or(0, |log_id| log_id.index);
+        let reached = timeout(CATCH_UP, self.published.at_least(covered)).await;
+        reached.map(|_| snapshot).map_err(|_| RepairError::Lagging)
     }
 
     /// A snapshot of the present state that includes this log index, for a member that repairs itself.
@@ -153,21 +144,13 @@ impl Core {
         at_least: u64,
     ) -> Result<PeerSnapshot, NoAnswer> {
         let reached = timeout(CATCH_UP, self.published.at_least(at_least)).await;
-        let applied = reached.map_err(|_| NoAnswer("it lags behind".to_owned()))?.applied();
-        loop {
-            let covers = |snapshot: &PeerSnapshot| {
-                snapshot.meta.last_log_id.is_some_and(|log_id| log_id.index >= applied)
-            };
-            if let Some(snapshot) = self.snapshots.current().filter(covers) {
-                return Ok(snapshot);
-            }
-            // A snapshot that cannot be written would stop this node.
-            if self.disk.is_full(self.clock.monotonic()) {
-                return Err(NoAnswer("its disk is full".to_owned()));
-            }
-            let triggered = self.raft.trigger().snapshot().await;
-            triggered.map_err(|error| NoAnswer(error.to_string()))?;
-            sleep(POLL).await;
+        drop(reached.map_err(|_| NoAnswer("it lags behind".to_owned()))?);
+        if self.disk.is_full(self.clock.monotonic()) {
+            return Err(NoAnswer("its disk is full".to_owned()));
         }
+        if self.divergence.has_diverged() {
+            self.divergence.is_chosen.store(true, Ordering::Relaxed);
+        }
+        Ok(self.replacer.export().await?)
     }
 }

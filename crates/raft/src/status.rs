@@ -98,7 +98,7 @@ impl Node {
             purged: metrics.purged.map(|log_id| log_id.index),
             failure: core.health.failure().map(|reason| reason.to_string()),
             disk_full: core.disk.is_full(core.clock.monotonic()),
-            diverged_at: core.divergence.diverged_at(),
+            diverged_at: core.divergence.mark().map(|mark| mark.index),
             comparison: core.divergence.last.load().as_deref().cloned(),
             members,
         }

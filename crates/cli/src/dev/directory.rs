@@ -15,7 +15,7 @@ pub const SEAL: &str = "seal.key";
 /// Only a server has these beside its database: the lock of its admin socket, and its certificates.
 const OF_SERVER: [&str; 2] = ["admin.lock", "peer"];
 
-/// Refuses a directory that is a server's data directory, or the volume around one.
+/// Refuses a server's data directory, a directory in it, and the volume around it.
 pub fn refuse_server(folder: &Path, regions: &[Region]) -> Result<()> {
     let Some(found) = server_in(folder, regions) else { return Ok(()) };
     bail!(
@@ -28,6 +28,11 @@ pub fn refuse_server(folder: &Path, regions: &[Region]) -> Result<()> {
 fn server_in(folder: &Path, regions: &[Region]) -> Option<PathBuf> {
     if has_database(folder) {
         return Some(folder.to_owned());
+    }
+    let absolute = folder.canonicalize().or_else(|_| std::path::absolute(folder)).ok()?;
+    let is_of_server = |path: &&Path| has_database(path) && !is_development(path);
+    if let Some(above) = absolute.ancestors().skip(1).find(is_of_server) {
+        return Some(above.to_owned());
     }
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let nodes = entries.map(|entry| entry.path()).filter(|path| has_database(path));

@@ -42,7 +42,7 @@ use crate::types::{
 pub(crate) use published::Published;
 pub(crate) use replace::Replacer;
 pub use snapshot::SnapshotStore;
-pub(crate) use snapshot::{Header, check_bytes};
+pub(crate) use snapshot::check_bytes;
 
 /// How many entries go into one batch at most.
 const MAX_BATCH_ENTRIES: usize = 4096;
@@ -352,20 +352,6 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         let snapshots = Arc::clone(&self.snapshots);
         let (meta, _in_use) = (self.position.meta(), self.in_use.take());
         let blocks = snapshots.blocks();
-        run_blocking(blocks, move || write_snapshot(&snapshots, meta, &view, &codec)).await
+        run_blocking(blocks, move || snapshot::write(&snapshots, meta, &view, &codec)).await
     }
-}
-
-/// Writes a View as the current snapshot.
-fn write_snapshot(
-    snapshots: &SnapshotStore,
-    meta: SnapshotMeta,
-    view: &View,
-    codec: &Codec,
-) -> io::Result<Snapshot<SnapshotData>> {
-    let sealed_roots = view.sealed_roots().to_vec();
-    // The region may be at the next root key by now.
-    let codec = codec.under(&sealed_roots);
-    let header = Header { cluster_id: codec.cluster_id(), meta, sealed_roots };
-    snapshot::write(snapshots, header, view, &codec)
 }

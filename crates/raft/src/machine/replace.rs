@@ -6,7 +6,7 @@
 //!
 //! The log, the vote and the applied index stay as they are, so consensus notices nothing.
 
-use std::io;
+use std::io::{self, BufWriter};
 use std::sync::Arc;
 
 use keystead_state::View;
@@ -14,7 +14,7 @@ use openraft::EntryPayload;
 use tokio::sync::RwLock;
 
 use super::install::Installation;
-use super::{Published, SnapshotStore, apply_command, rows, snapshot, write_snapshot};
+use super::{Published, SnapshotStore, apply_command, rows, snapshot};
 use crate::blocking::run_blocking;
 use crate::codec::Codec;
 use crate::health::Health;
@@ -52,6 +52,26 @@ impl Replacer {
         .await
     }
 
+    /// A snapshot of the present state in a file without a name. The current snapshot would not do: even at
+    /// the same log index, it may be from before the state diverged.
+    ///
+    /// # Errors
+    /// It cannot be written.
+    pub(crate) async fn export(&self) -> io::Result<PeerSnapshot> {
+        let exclusive = self.in_use.write().await;
+        let (view, meta) = (self.published.view(), rows::position(&*self.store)?.meta());
+        drop(exclusive);
+        let (codec, incoming) = (self.codec.clone(), self.snapshots.incoming()?);
+        run_blocking(self.snapshots.blocks(), move || {
+            let header = snapshot::Header::new(codec.cluster_id(), meta, &view);
+            let mut output = BufWriter::new(incoming);
+            snapshot::write_to(&mut output, &header, &view, &codec)?;
+            let written = output.into_inner().map_err(io::IntoInnerError::into_error)?;
+            Ok(PeerSnapshot { meta: header.meta, snapshot: written.into_data()? })
+        })
+        .await
+    }
+
     fn store_view(self, mut view: View) -> io::Result<u64> {
         let Self { store, codec, health, snapshots, published, .. } = self;
         health.check()?;
@@ -70,7 +90,7 @@ impl Replacer {
             return Err(io::Error::other("this node's log no longer reaches back to the snapshot"));
         }
         let meta = position.meta();
-        write_snapshot(&snapshots, meta.clone(), &view, &codec)?;
+        snapshot::write(&snapshots, meta.clone(), &view, &codec)?;
         let installation = Installation { store, codec, health: health.clone(), snapshots, meta };
         health.run("replacing the state", || installation.replace(&view))?;
         published.replace(view, position.applied);

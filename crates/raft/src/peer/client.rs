@@ -25,7 +25,7 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::proto::answer::Told;
 use super::proto::peer_client::PeerClient;
@@ -312,7 +312,12 @@ impl Peer for GrpcPeer {
         let mut client = self.client()?;
         let request = self.request(proto::FetchSnapshotRequest { at_least });
         let fetching = async move {
-            let mut parts = client.fetch_snapshot(request).await?.into_inner();
+            let answer =
+                client.fetch_snapshot(request).await.map_err(|status| match status.code() {
+                    Code::Unimplemented => Status::unimplemented("its version is older than 0.3.0"),
+                    _ => status,
+                });
+            let mut parts = answer?.into_inner();
             let (_, meta) = snapshot_stream::read_begin(&mut parts).await?;
             let snapshot = snapshot_stream::receive(parts, incoming).await?;
             Ok(Response::new(PeerSnapshot { meta, snapshot }))

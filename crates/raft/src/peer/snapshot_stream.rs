@@ -77,7 +77,8 @@ pub(super) async fn receive(
     mut parts: Streaming<proto::SnapshotPart>,
     mut incoming: Incoming,
 ) -> Result<SnapshotData, Status> {
-    let failed = |error: io::Error| Status::internal(error.to_string());
+    let failed =
+        |error: io::Error| Status::internal(format!("the receiver cannot store it: {error}"));
     while let Some(part) = parts.message().await? {
         let Some(proto::snapshot_part::Part::Data(data)) = part.part else {
             return Err(invalid(convert::malformed("a snapshot begins twice")));

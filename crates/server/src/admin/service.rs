@@ -218,9 +218,13 @@ impl Admin for AdminService {
         self.note(&request, "Members")?;
         let region = self.region(&request.get_ref().region)?;
         let status = region.node().status();
+        let majority = status.comparison.as_ref().and_then(|last| last.majority);
         let digests = status.comparison.map(|last| last.digests).unwrap_or_default();
         let digest = |id| digests.iter().find(|(member, _)| *member == id);
         let members = status.members.into_iter().map(|known| proto::Member {
+            in_majority: digest(known.id)
+                .zip(majority)
+                .map(|((_, own), majority)| *own == majority),
             state_digest: digest(known.id).map(|(_, digest)| digest.to_string()),
             leader: status.leader == Some(known.id),
             self_: status.node_id == known.id,

@@ -7,7 +7,7 @@ use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use keystead_state::proto::{DeleteAlias, Reason, command};
-use keystead_types::AccountId;
+use keystead_types::{AccountId, KeyArn};
 use tonic::Status;
 
 use super::break_glass::key_id;
@@ -21,7 +21,12 @@ pub(super) async fn run(
     record: impl FnOnce(AccountId, Parameters) -> Result<(), Status>,
 ) -> Result<WithdrawKeyResponse, Status> {
     let id = key_id(key)?;
-    let account = view.key(&id).ok_or_else(|| Status::not_found(format!("no key {key}")))?.account;
+    let is_named = |account| {
+        let arn = key.parse::<KeyArn>().ok();
+        arn.is_none_or(|arn| arn.account == account && arn.region == *region.name())
+    };
+    let account = view.key(&id).map(|found| found.account).filter(|account| is_named(*account));
+    let account = account.ok_or_else(|| Status::not_found(format!("no key {key}")))?;
     let names = view.aliases_to(id).filter(|name| published::publishes(name));
     let aliases: Vec<String> = names.map(ToString::to_string).collect();
     let parameters = Parameters::new().text("keyId", &Some(id.to_string()));

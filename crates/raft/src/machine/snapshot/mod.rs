@@ -85,6 +85,11 @@ impl Wire for Header {
 }
 
 impl Header {
+    /// The header of a snapshot of this View.
+    pub(super) fn new(cluster_id: ClusterId, meta: SnapshotMeta, view: &View) -> Self {
+        Self { cluster_id, meta, sealed_roots: view.sealed_roots().to_vec() }
+    }
+
     fn check(&self, cluster: ClusterId) -> io::Result<()> {
         if self.cluster_id == cluster {
             return Ok(());
@@ -99,13 +104,27 @@ impl Header {
 /// The place could not be written; the snapshot before it stays the current one.
 pub(super) fn write(
     snapshots: &SnapshotStore,
-    header: Header,
+    meta: SnapshotMeta,
     view: &View,
     codec: &Codec,
 ) -> io::Result<Snapshot<SnapshotData>> {
+    let header = Header::new(codec.cluster_id(), meta, view);
     crash_point(failpoint::SNAPSHOT_BEFORE_WRITE);
     let mut draft = snapshots.draft()?;
-    let mut writer = Chained::new(&mut draft);
+    write_to(&mut draft, &header, view, codec)?;
+    snapshots.finish(draft, header.meta)
+}
+
+/// Writes the bytes of a snapshot.
+pub(super) fn write_to(
+    output: impl Write,
+    header: &Header,
+    view: &View,
+    codec: &Codec,
+) -> io::Result<()> {
+    // The region may be at the next root key by now.
+    let codec = codec.under(&header.sealed_roots);
+    let mut writer = Chained::new(output);
     writer.write_part(&MAGIC)?;
     let encoded = header.encode();
     writer.write_part(&[&length(&encoded)?.to_be_bytes()[..], &encoded].concat())?;
@@ -120,9 +139,7 @@ pub(super) fn write(
 
     let end = [&0u32.to_be_bytes()[..], &count.to_be_bytes(), &plain.0].concat();
     writer.write_part(&end)?;
-    let digest = writer.digest;
-    draft.write_all(&digest.0)?;
-    snapshots.finish(draft, header.meta)
+    writer.inner.write_all(&writer.digest.0)
 }
 
 /// The seals of the root key that sealed a snapshot, as its header has them.

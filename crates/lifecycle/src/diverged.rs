@@ -1,0 +1,56 @@
+//! Keeps a state that has diverged as a backup in the data directory.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use keystead_crypto::keyring::Keyring;
+use keystead_raft::seams::Archive;
+use keystead_state::View;
+
+use crate::backup;
+
+/// The names of these backups begin with it.
+pub(crate) const PREFIX: &str = "diverged-";
+
+/// The data directory, as the place of such backups.
+#[derive(Debug)]
+pub(crate) struct DivergedStates {
+    /// Locked while a backup is written.
+    folder: Mutex<PathBuf>,
+    keyring: Arc<Keyring>,
+}
+
+impl DivergedStates {
+    pub(crate) fn new(folder: PathBuf, keyring: Arc<Keyring>) -> Self {
+        Self { folder: Mutex::new(folder), keyring }
+    }
+}
+
+impl Archive for DivergedStates {
+    fn keep(&self, name: &str, view: &View, term: u64) -> io::Result<PathBuf> {
+        let folder = self.folder.lock().unwrap_or_else(PoisonError::into_inner);
+        let path = folder.join(format!("{PREFIX}{name}.backup"));
+        if path.exists() {
+            return Ok(path);
+        }
+        let draft = path.with_added_extension("part");
+        let write = || {
+            let mut options = File::options();
+            let file = options.write(true).create(true).truncate(true).mode(0o600).open(&draft)?;
+            backup::write(view, term, &self.keyring, &file)?;
+            file.sync_all()?;
+            fs::rename(&draft, &path)?;
+            File::open(&*folder)?.sync_all()
+        };
+        if let Err(error) = write() {
+            // Its name says that it is incomplete, if it cannot be removed.
+            let _ = fs::remove_file(&draft);
+            return Err(io::Error::new(error.kind(), format!("{}: {error}", path.display())));
+        }
+        tracing::info!(path = %path.display(), "kept a copy of the diverged state");
+        Ok(path)
+    }
+}

@@ -1,0 +1,16 @@
+//! Where a state is kept that is about to be replaced.
+
+use std::path::PathBuf;
+use std::{fmt, io};
+
+use keystead_state::View;
+
+/// Keeps states of a node that differ from those of other members.
+pub trait Archive: Send + Sync + fmt::Debug + 'static {
+    /// Writes a state durably under a name, unless that name exists, and returns its file. `term` is
+    /// Raft's. It blocks.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    fn keep(&self, name: &str, view: &View, term: u64) -> io::Result<PathBuf>;
+}
