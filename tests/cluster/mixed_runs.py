@@ -114,8 +114,22 @@ class Run:
         assert node.metric(INSTALLED) == 0, "it got a snapshot, and did not apply the log"
         self.compare()
 
+    def replicate_a_key(self):
+        """A short history may have made no replica, and then there is nothing to take over."""
+        kms = self.cluster.nodes[0].client()
+        key = kms.create_key(MultiRegion=True)["KeyMetadata"]["KeyId"]
+        kms.replicate_key(KeyId=key, ReplicaRegion=OTHER_REGION)
+        there = self.peer.nodes[0].client(region=OTHER_REGION)
+
+        def arrived():
+            pages = there.get_paginator("list_keys").paginate()
+            return key in pages.search("Keys[].KeyId")
+
+        eventually(arrived, PATIENCE_SECONDS, lambda: "the peer has no replica")
+
     def lose_and_regain_the_peer(self, count):
         """The peer takes over all primary keys while the cluster goes on changing them."""
+        self.replicate_a_key()
         self.peer.stop()
         self.history.send(count)
         self.cluster.stop()

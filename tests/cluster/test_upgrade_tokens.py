@@ -3,6 +3,7 @@
 import subprocess
 
 import grpc
+from node import binary, eventually
 from releases import LAST
 from sealing import unformed
 from sessions import keys_of
