@@ -13,8 +13,8 @@ use tokio::time::Sleep;
 use crate::budget::{Budget, Reservation};
 use crate::patient::Progress;
 
-/// Bytes that a connection reads before other tasks run. The buffer of HTTP/1.1 grows with the size of
-/// the reads, and that of HTTP/2 until the tasks of the streams take the data.
+/// Bytes that a connection reads before other tasks run. HTTP/2 buffers them until the tasks of its
+/// streams take them.
 const STEP: usize = 12 << 10;
 /// Bytes of a TLS handshake and headers that cost nothing. A TLS record of the body may come with them.
 const FREE_HEAD: usize = 24 << 10;
@@ -91,16 +91,7 @@ impl AsyncRead for Metered {
         }
         ready!(self.poll_room(context));
         let before = buffer.filled().len();
-        let stream = Pin::new(&mut self.stream);
-        let read = if buffer.remaining() <= STEP {
-            stream.poll_read(context, buffer)
-        } else {
-            let mut part = ReadBuf::new(buffer.initialize_unfilled_to(STEP));
-            let read = stream.poll_read(context, &mut part);
-            let length = part.filled().len();
-            buffer.advance(length);
-            read
-        };
+        let read = Pin::new(&mut self.stream).poll_read(context, buffer);
         match read {
             Poll::Pending => self.burst = 0,
             Poll::Ready(_) => self.count(buffer.filled().len() - before),

@@ -21,6 +21,9 @@ const PREFACE: usize = 24;
 /// How that preface begins, and no request of HTTP/1.1.
 const HTTP2: &[u8] = b"PRI";
 
+/// The most bytes of one read. hyper doubles the buffer of a connection whenever a read fills it.
+const MAX_READ: usize = 8 * 1024;
+
 /// How many requests of a connection have begun, and how many were answered.
 #[derive(Default)]
 pub(super) struct Progress {
@@ -125,7 +128,16 @@ impl<S: AsyncRead + Unpin> AsyncRead for Patient<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
-        let read = Pin::new(&mut self.stream).poll_read(context, buffer);
+        let stream = Pin::new(&mut self.stream);
+        let read = if buffer.remaining() <= MAX_READ {
+            stream.poll_read(context, buffer)
+        } else {
+            let mut part = ReadBuf::new(buffer.initialize_unfilled_to(MAX_READ));
+            let read = stream.poll_read(context, &mut part);
+            let length = part.filled().len();
+            buffer.advance(length);
+            read
+        };
         if read.is_pending() {
             ready!(self.poll_deadline(context));
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));

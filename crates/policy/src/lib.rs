@@ -24,13 +24,13 @@ mod question;
 mod rename;
 mod retire;
 mod rules;
+mod steps;
 mod told;
 mod trust;
 mod value;
 
 pub use caller::{Caller, NamedPrincipal};
 pub use context::Context;
-pub use cost::{MAX_DECISION_STEPS, decision_steps};
 pub use decide::{can_put_key_policy, decide, explain};
 pub use document::{
     Document, Effect, MAX_IDENTITY_POLICY_BYTES, MAX_KEY_POLICY_BYTES, MAX_TRUST_POLICY_BYTES,
@@ -45,6 +45,7 @@ pub use question::{
 pub use rename::rename_principals;
 pub use retire::may_retire;
 pub use rules::Rules;
+pub use steps::{MAX_DECISION_STEPS, decision_steps};
 
 use keystead_types::{AccountId, PARTITION};
 

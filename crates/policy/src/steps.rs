@@ -1,0 +1,72 @@
+//! An upper bound for the work of a decision, known before it is made.
+//!
+//! A decision compares every pattern with every value, so its work is the product of the sizes of the
+//! policies and the request. A step is about one comparison of a character or a word.
+
+use crate::context::Context;
+use crate::cost::{Cost, LOOKUP};
+use crate::document::Statement;
+use crate::elements::Patterns;
+use crate::question::{Grant, Policies, Query};
+
+/// The most steps that one decision may take.
+pub const MAX_DECISION_STEPS: u64 = 100_000_000;
+
+/// The steps of a decision, or `None` if it could take more than [`MAX_DECISION_STEPS`].
+pub fn decision_steps(query: &Query<'_>, policies: &Policies<'_>) -> Option<u64> {
+    let mut meter = Meter(0);
+    let action = query.action.to_ascii_lowercase();
+    let attached = policies.identity.iter().chain(&policies.boundary).chain(policies.session);
+    for document in attached.map(|attached| attached.document).chain(policies.key) {
+        for statement in &document.statements {
+            meter.statement(statement, &action, query)?;
+        }
+    }
+    for grant in policies.grants {
+        meter.grant(grant, query.encryption_context)?;
+    }
+    Some(meter.0)
+}
+
+/// The steps so far. Counting stops at the limit, so that it is bounded as well.
+struct Meter(u64);
+
+impl Meter {
+    fn count(&mut self, steps: u64) -> Option<()> {
+        self.0 = self.0.saturating_add(steps);
+        (self.0 <= MAX_DECISION_STEPS).then_some(())
+    }
+
+    fn patterns(&mut self, all: &Patterns, text: &str, context: &Context) -> Option<()> {
+        let cost: Cost = all.patterns.iter().map(|pattern| pattern.cost(context)).sum();
+        self.count(cost.of(1, text.len()))
+    }
+
+    /// A statement about other actions costs only its actions.
+    fn statement(&mut self, statement: &Statement, action: &str, query: &Query<'_>) -> Option<()> {
+        self.count(LOOKUP)?;
+        let (Some(actions), Some(resources)) = (&statement.actions, &statement.resources) else {
+            return Some(());
+        };
+        self.patterns(actions, action, query.context)?;
+        if !actions.apply(action, query.context, query.rules) {
+            return Some(());
+        }
+        let principals = statement.principals.as_ref();
+        self.count(principals.map_or(0, |principals| principals.named.len() as u64))?;
+        self.patterns(resources, query.resource, query.context)?;
+        let mut conditions = statement.conditions.iter();
+        conditions.try_for_each(|condition| self.count(condition.steps(query.context)))
+    }
+
+    /// Keys are compared only where the values are equal.
+    fn grant(&mut self, grant: &Grant<'_>, given: &[(&str, &str)]) -> Option<()> {
+        let wanted = [grant.encryption_context_equals, grant.encryption_context_subset];
+        for (key, value) in wanted.into_iter().flatten().flatten() {
+            let same = given.iter().filter(|(_, other)| other == value);
+            let keys: usize = same.map(|(other, _)| key.len() + other.len()).sum();
+            self.count((given.len() + keys) as u64)?;
+        }
+        Some(())
+    }
+}
