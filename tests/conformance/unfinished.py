@@ -41,8 +41,12 @@ class Crowd:
         resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
         self.thread.start()
         deadline = time.monotonic() + SECONDS
-        while self.settled < self.count and time.monotonic() < deadline:
-            time.sleep(0.05)
+        try:
+            while self.settled < self.count and time.monotonic() < deadline:
+                time.sleep(0.05)
+        except KeyboardInterrupt:
+            self.__exit__()
+            raise
         return self
 
     def __exit__(self, *error):
