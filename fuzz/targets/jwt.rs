@@ -38,7 +38,7 @@ fuzz_target!(|data: &[u8]| {
     let [keys, header, payload] = [(); 3].map(|()| lines.next().unwrap_or_default());
     let keys = key_set(keys);
     assert!(keys.len() <= 100);
-    assert!(verify(&String::from_utf8_lossy(data), &keys).is_none(), "nobody signed it");
+    assert!(verify(&String::from_utf8_lossy(data), &keys).is_none(), "it has no valid signature");
 
     let signed = [header, payload].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
     if Token::read(&format!("{signed}.")).is_err() {

@@ -1,4 +1,4 @@
-//! Keeps secrets out of errors and logs when somebody has pasted one in the place of a file name.
+//! Keeps secrets out of errors and logs when a user has pasted one in the place of a file name.
 
 use std::io::{self, Write};
 use std::path::Path;

@@ -106,7 +106,7 @@ impl<'a> List<'a> {
         })
     }
 
-    /// The same, where `show` also tells whether the page is full with its item.
+    /// Makes a page, which ends early when `show` returns that its item has filled it.
     ///
     /// # Errors
     /// Those of `show`, the random generator and the library.

@@ -75,7 +75,7 @@ pub struct About {
     pub sealed_roots: Vec<SealedRoot>,
 }
 
-/// A backup whose header has been read. Nobody vouches for it before the rest has been.
+/// A backup whose header has been read. The header is not verified until the rest is read.
 pub struct Backup<R> {
     about: About,
     binding: [u8; 32],

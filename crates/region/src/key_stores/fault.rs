@@ -38,7 +38,7 @@ pub enum Fault {
     Hsm(#[from] Failure),
     #[error("Your account has tried three wrong passwords on this HSM within an hour.")]
     TooManyPins,
-    #[error("The HSM has counted a wrong password; try again after somebody has logged in to it.")]
+    #[error("The HSM has counted a wrong password; try again after a successful login to it.")]
     PinsCounted,
     #[error("Too many requests are waiting for this custom key store.")]
     Busy,

@@ -34,7 +34,7 @@ pub(super) async fn run(
     for name in &aliases {
         let delete = DeleteAlias { account: account.number(), name: name.clone() };
         match region.carry_out(command::Operation::DeleteAlias(delete)).await {
-            // Somebody else may have deleted it meanwhile.
+            // Another caller may have deleted it meanwhile.
             Ok(()) | Err(RegionError::Rejected(Reason::AliasNotFound)) => {}
             Err(error) => return Err(refused(error)),
         }
