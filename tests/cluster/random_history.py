@@ -16,6 +16,8 @@ from random_requests import Generator, Seen
 THREADS = 4
 FORM = "application/x-www-form-urlencoded"
 ENDED = {"InvalidClientTokenId", "UnrecognizedClientException"}
+# The right answer to UpdatePrimaryRegion while a history has stopped the peer.
+PEER_IS_DOWN = "does not answer. Nothing has changed"
 VERSIONS = {"iam": "2010-05-08", "sts": "2011-06-15"}
 
 
@@ -106,7 +108,7 @@ class History:
             elif code in ENDED:
                 with contextlib.suppress(ValueError):
                     self.callers.remove(caller)
-            elif "Internal" in code:
+            elif "Internal" in code and PEER_IS_DOWN not in reply.get("message", ""):
                 self.findings.append(f"{node.name} failed at {about}: {reply}")
             if self.peer.running and "mrk-" in str(members.get("KeyId")) and dice.random() < 0.3:
                 self._send_to_peer(operation, members)
