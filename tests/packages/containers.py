@@ -131,3 +131,8 @@ def first_encryption_by_image():
 
 def stop_image():
     bash("docker ps --quiet --filter publish=9470 | xargs --no-run-if-empty docker stop")
+
+
+def as_released(configuration):
+    """A configuration that we ship, without the section that the releases do not know."""
+    return re.sub(r"\[security\]\n(.+\n)+", "", configuration)

@@ -6,6 +6,7 @@ import shutil
 import pytest
 from containers import (
     PATIENCE_SECONDS,
+    as_released,
     await_voters,
     bash,
     file_of,
@@ -79,6 +80,8 @@ def test_it_has_what_pods_and_seals_need():
 def test_compose_with_a_loss_and_an_upgrade(old, tmp_path, request):
     folder = tmp_path / "deploy/compose"
     shutil.copytree(ROOT / "deploy/compose", folder, ignore=shutil.ignore_patterns("secrets"))
+    configuration = folder / "keystead.toml"
+    configuration.write_text(as_released(configuration.read_text()))
 
     def follow(commands, cwd=folder):
         # Debian has Compose 1, and there is no terminal.

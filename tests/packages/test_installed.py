@@ -3,7 +3,7 @@
 import contextlib
 
 import pytest
-from containers import FORMS, VENV, Machine, await_voters, first_encryption, run
+from containers import FORMS, VENV, Machine, as_released, await_voters, first_encryption, run
 from pages import blocks
 
 SERVICE = blocks("docs/packages.md")
@@ -45,7 +45,7 @@ def set_up(machine, form, seeds):
         machine.run(f"ln -sf {VENV}/bin/keystead /usr/local/bin/")
     if form in ("tar.gz", "whl"):
         machine.run(*SERVICE["From the archive"])
-    text = machine.run(f"cat {CONFIGURATION}").replace("# peers", "peers")
+    text = as_released(machine.run(f"cat {CONFIGURATION}")).replace("# peers", "peers")
     text += f'[cluster]\nadvertise = "{machine.address}:9471"\nseeds = {seeds}\n'
     machine.write(CONFIGURATION, text + 'join_secret = "/etc/keystead/join.secret"\n')
 
