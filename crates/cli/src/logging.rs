@@ -9,7 +9,8 @@ use tracing_subscriber::EnvFilter;
 use crate::redact;
 
 /// What is logged by default. When a node stops, the library's front reports that its inside is gone.
-const FILTER: &str = "info,openraft=error,openraft::raft::raft_inner=off";
+const FILTER: &str =
+    "info,openraft=error,openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
 
 /// Guards the thread that writes the log of a node. Dropping it waits for the last lines.
 static WRITER: Mutex<Option<WorkerGuard>> = Mutex::new(None);
