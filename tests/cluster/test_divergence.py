@@ -180,7 +180,7 @@ def test_without_a_majority_the_operator_chooses():
 def test_the_operator_chooses_the_minority():
     with running() as cluster:
         secret, (first, second, right) = Secret(cluster), cluster.nodes
-        # Its snapshot is then of the same log index as the state that is chosen, but differs from it.
+        # Its snapshot then has the log index of the chosen state, but differs from it.
         for _ in range(2):
             right.run("cluster", "repair")
             secret.change_policy(right, USER)
