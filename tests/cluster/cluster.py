@@ -29,6 +29,8 @@ SETTLE_SECONDS = 60
 STOP_SECONDS = 30
 # How much of a node's log a failure shows.
 LAST_LINES = 40
+# Unlike a client's request, a change of the members or the leader does not wait for an election.
+TRY_AGAIN = re.compile("(no leader with a quorum|membership change is in progress); try again")
 GONE = (urllib3.exceptions.HTTPError, OSError)
 
 
@@ -142,9 +144,32 @@ class Member(Server):
 
     def done(self, *arguments):
         """What a subcommand prints that must end well."""
-        done = self.run(*arguments)
+        done = self.answer(*arguments)
         assert done.returncode == 0, done.stderr
         return done.stdout
+
+    def answer(self, *arguments):
+        """Runs a subcommand, and again while it asks for that: a busy machine has elections."""
+        runs = []
+
+        def is_answered():
+            runs.append(self.run(*arguments))
+            return not TRY_AGAIN.search(runs[-1].stderr)
+
+        eventually(is_answered, SETTLE_SECONDS, lambda: runs[-1].stderr + self.cluster.describe())
+        return runs[-1]
+
+    def lead(self):
+        """Becomes the leader by the word of all that run, whatever elections come between."""
+        said = []
+
+        def is_leader():
+            if self.cluster.leader is self:
+                return True
+            said.append(self.run("cluster", "transfer-leader", self.name).stderr)
+            return False
+
+        eventually(is_leader, SETTLE_SECONDS, lambda: said[-1] + self.cluster.describe())
 
     def status(self):
         """What it says of itself."""
@@ -328,7 +353,7 @@ class Cluster:
 
     @property
     def followers(self):
-        leader = self.leader
+        leader = self.await_leader()
         return [node for node in self.running if node is not leader]
 
     def others(self, node):
@@ -343,8 +368,14 @@ class Cluster:
         return "\n\n".join(node.last_words() for node in self.nodes)
 
     def await_leader(self):
-        eventually(lambda: self.leader is not None, SETTLE_SECONDS, self.describe)
-        return self.leader
+        seen = []
+
+        def is_agreed():
+            seen.append(self.leader)
+            return seen[-1] is not None
+
+        eventually(is_agreed, SETTLE_SECONDS, self.describe)
+        return seen[-1]
 
     def caller(self, account, authority=None):
         """A certificate of an account's root, by the authority of that account or another's."""

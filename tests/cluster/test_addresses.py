@@ -27,7 +27,7 @@ def opens(node, blob):
 @pytest.mark.parametrize("moved", [3, 2])
 def test_members_get_new_addresses(moved):
     with running() as cluster:
-        written = blob(cluster.leader)
+        written = blob(cluster.await_leader())
         cluster.stop()
         for node, port in zip(cluster.nodes[:moved], ports.take(moved), strict=False):
             node.ports["peers"] = port
@@ -38,7 +38,7 @@ def test_members_get_new_addresses(moved):
             assert opens(node, written)
 
         def known():
-            return {member["Address"] for member in cluster.leader.members().values()}
+            return {member["Address"] for member in cluster.await_leader().members().values()}
 
         eventually(
             lambda: known() == {node.peers for node in cluster.nodes}, PATIENCE_SECONDS, known
@@ -70,7 +70,7 @@ def test_one_name_for_all_members(named):
             node.program = named
             node.own["listen"] = {"peers": f"127.0.0.{host}:{port}"}
         cluster.form()
-        written = blob(cluster.leader)
+        written = blob(cluster.await_leader())
         assert all(opens(node, written) for node in cluster.nodes)
 
 

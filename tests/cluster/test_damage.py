@@ -2,7 +2,7 @@
 
 import random
 
-from cluster import SETTLE_SECONDS, running
+from cluster import running
 from node import START_SECONDS, eventually
 from writers import check_opens, writing
 
@@ -57,19 +57,6 @@ def comes_back(node):
     return False
 
 
-def leads(cluster, node):
-    """Makes a node the leader."""
-    cluster.settle()
-
-    def is_leader():
-        if cluster.leader is not node:
-            node.run("cluster", "transfer-leader", node.name)
-            return False
-        return True
-
-    eventually(is_leader, SETTLE_SECONDS, cluster.describe)
-
-
 def damaged(cluster, dice, rounds):
     """Damages one member after the other and lets it lead, while others write. Gives how many
     refused to start, and how many keys there are."""
@@ -81,7 +68,8 @@ def damaged(cluster, dice, rounds):
             what = damage(node, dice)
             started = comes_back(node)
             print(f"{number}: {node.name}: {what}: {started = }", flush=True)
-        leads(cluster, node)
+        cluster.settle()
+        node.lead()
         refused += not started
         written += batch
         # Those of just now, and some that it had or was given.
@@ -101,7 +89,7 @@ def test_a_member_with_damaged_files_loses_nothing():
 def test_a_cut_log_is_found_out_though_nobody_else_knows():
     """What the leader and one member acknowledged, the third does not know."""
     with running() as cluster:
-        leader, (ignorant, witness) = cluster.leader, cluster.followers
+        leader, (ignorant, witness) = cluster.await_leader(), cluster.followers
         ignorant.pause()
         key = leader.client().create_key()["KeyMetadata"]["KeyId"]
         for node in (leader, witness):

@@ -91,8 +91,7 @@ def test_full(cluster, role, left):
     ]
     assert newest == str(MUTATIONS - 1)
     assert node.process is process and node.is_running
-    node.done("cluster", "transfer-leader", node.name)
-    assert cluster.await_leader() is node
+    node.lead()
 
 
 def test_a_leader_dies_while_all_disks_are_full(cluster):
@@ -114,7 +113,7 @@ def test_a_leader_dies_while_all_disks_are_full(cluster):
             return others[0].client().decrypt(CiphertextBlob=blob)["Plaintext"] == b"x"
 
         eventually(lambda: succeeds(served), PATIENCE_SECONDS, cluster.last_words)
-        successor = cluster.leader
+        successor = cluster.await_leader()
         for _ in range(20):
             assert served() and successor.leads, "the leadership goes round"
             time.sleep(0.1)

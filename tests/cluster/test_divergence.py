@@ -84,7 +84,7 @@ def test_a_member_with_one_changed_policy_stops_and_clients_see_no_failure():
         bad.start()
         await_comparison(bad, "no_majority")
         assert secret.decrypt(bad) == "OK"
-        bad.done("cluster", "transfer-leader", bad.name)
+        bad.lead()
 
         with Balancer([good, bad]) as balancer, Load(cluster, balancer.port) as load:
             eventually(lambda: load.calls.total() > 50, WITHIN, lambda: load.calls)
@@ -130,7 +130,7 @@ def test_a_diverged_member_stays_out_of_service_but_keeps_the_quorum():
         assert len({one["StateDigest"] for one in members}) == 2
         leader = cluster.await_leader()
         eventually(lambda: gauge(leader, "differing_members") == 1, WITHIN, leader.last_words)
-        assert "has diverged" in leader.run("cluster", "transfer-leader", bad.name).stderr
+        assert "has diverged" in leader.answer("cluster", "transfer-leader", bad.name).stderr
         assert bad.run("backup", "create", bad.folder / "refused").returncode == 1
         bad.done("backup", "create", "--local", bad.folder / "local")
         with bad.channel() as channel, pytest.raises(grpc.RpcError) as raised:

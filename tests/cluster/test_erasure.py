@@ -77,7 +77,7 @@ def test_everybody_learns_when_every_node_has_erased(cluster, kms):
 
 
 def test_a_node_that_is_away_erases_when_it_is_back(cluster):
-    away, *others = cluster.followers[::-1] + [cluster.leader]
+    away, *others = cluster.followers[::-1] + [cluster.await_leader()]
     kms = others[0].client()
     key = imported_key(kms)
     assert away.stop() == 0, away.output()

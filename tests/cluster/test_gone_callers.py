@@ -30,7 +30,7 @@ def test_calls_that_nobody_waited_for(generated):  # noqa: F811
     service = importlib.import_module(f"{PACKAGE}.service_pb2_grpc")
     request = message("CreateKeyRequest")()
     with running(size=1) as cluster:
-        node = cluster.leader
+        node = cluster.await_leader()
         before, given_up = keys(node), 0
         with node.channel() as channel:
             create = service.KeyManagementServiceStub(channel).CreateKey

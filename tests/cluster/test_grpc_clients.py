@@ -16,7 +16,7 @@ CALLERS = 2
 def test_no_call_fails(generated):  # noqa: F811
     service = importlib.import_module(f"{PACKAGE}.service_pb2_grpc")
     with running() as cluster:
-        key = cluster.leader.client().create_key()["KeyMetadata"]["KeyId"]
+        key = cluster.await_leader().client().create_key()["KeyMetadata"]["KeyId"]
         request = message("EncryptRequest")(key_id=key, plaintext=b"x")
         addresses = ",".join(f"127.0.0.1:{node.ports['clients']}" for node in cluster.nodes)
         options = [
@@ -51,7 +51,7 @@ def test_no_call_fails(generated):  # noqa: F811
                 ready(sealed)
                 restarted.restart()
                 ready(restarted)
-                leader = cluster.leader
+                leader = cluster.await_leader()
                 leader.kill()
                 leader.start()
                 ready(leader)

@@ -20,7 +20,7 @@ def backends(tmp_path):
 
 def test_a_new_leader_connects_and_all_nodes_disconnect_at_once(backends):
     with running(backends.settings) as cluster:
-        leader = cluster.leader
+        leader = cluster.await_leader()
         store, answer = Store(cluster.others(leader)[0].client()), threading.Event()
         backends.proxy.faults[store.name] = lambda request, reply, last: answer.wait() and reply
         store.kms.connect_custom_key_store(**store.named)

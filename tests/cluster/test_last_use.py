@@ -52,7 +52,7 @@ def test_a_node_that_stops_tells_what_it_knows():
     # None of them tells anything for a minute unless it stops.
     with running() as cluster:
         key = cluster.nodes[0].client().create_key()["KeyMetadata"]["KeyId"]
-        for node in (cluster.followers[0], cluster.leader):
+        for node in (cluster.followers[0], cluster.await_leader()):
             node.client().encrypt(KeyId=key, Plaintext=b"x")
             here = last(node, key)
             others = cluster.others(node)

@@ -47,8 +47,7 @@ def test_without_a_quorum_nothing_is_changed(cluster):
 
 
 def test_an_orderly_stop_logs_no_error(cluster):
-    eventually(lambda: cluster.leader, PATIENCE_SECONDS, cluster.describe)
-    for node in [cluster.leader, *cluster.followers]:
+    for node in [cluster.await_leader(), *cluster.followers]:
         assert node.stop() == 0
     for node in cluster.nodes:
         assert not lines(node, '"level":"ERROR"')

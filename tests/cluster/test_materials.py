@@ -165,8 +165,7 @@ def test_nothing_is_lost_of_any_material(cluster, shift):
     cluster.await_leader().done("cluster", "remove", gone.name)
     assert gone.stop() == 0
     keys.check(new, known)
-    new.done("cluster", "transfer-leader", new.name)
-    assert cluster.await_leader() is new
+    new.lead()
     for node in cluster.running:
         keys.check(node, known)
     note("a new member, which leads; all open on each")

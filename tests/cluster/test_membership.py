@@ -36,7 +36,7 @@ def serves(node, key):
 def refusal(node, *command):
     """Why a command on the membership is refused; nothing has changed by it."""
     before = node.members()
-    done = node.run("cluster", *command)
+    done = node.answer("cluster", *command)
     assert done.returncode == 1
     assert node.members() == before or before.keys() == node.members().keys()
     return done.stderr
@@ -60,7 +60,7 @@ class TestEmptiedDisk:
         assert serves(follower, key)
 
     def test_of_the_former_leader(self, cluster, key):
-        leader = cluster.leader
+        leader = cluster.await_leader()
         old = leader.node_id
         leader.kill()
         leader.empty()
@@ -121,13 +121,13 @@ class TestByHand:
             # Any node may be asked, and the name will do.
             cluster.nodes[0].done("cluster", "transfer-leader", target.name)
             assert cluster.await_leader() is target
-        before = cluster.leader
+        before = cluster.await_leader()
         before.done("cluster", "transfer-leader")
         assert cluster.await_leader() is not before
 
     def test_who_was_removed_stays_away(self, cluster, key):
         gone = cluster.followers[0]
-        cluster.leader.done("cluster", "remove", gone.name)
+        cluster.await_leader().done("cluster", "remove", gone.name)
         left = cluster.others(gone)
         assert gone.name not in {each["Name"] for each in left[0].members().values()}
 
@@ -149,7 +149,7 @@ class TestByHand:
         assert members(cluster)[gone.name]["Voter"] and serves(gone, key)
 
     def test_what_makes_no_sense_is_refused(self, cluster):
-        leader, follower = cluster.leader, cluster.followers[0]
+        leader, follower = cluster.await_leader(), cluster.followers[0]
         assert "no member is named" in refusal(follower, "remove", "nobody")
         assert "no member is named" in refusal(follower, "promote", "nobody")
         assert "transfer the leadership first" in refusal(follower, "remove", leader.name)

@@ -33,7 +33,7 @@ def cluster():
 
 
 def test_while_the_cluster_serves(cluster, tmp_path):
-    node, away = cluster.leader, cluster.followers[0]
+    node, away = cluster.await_leader(), cluster.followers[0]
     before = authority(node)
     stolen = shutil.copytree(away.data / "peer", tmp_path / "stolen")
     with writing(node) as written:
@@ -71,5 +71,7 @@ def test_a_new_member_joins_afterwards(cluster):
     newcomer = cluster.add(len(cluster.nodes) + 1).configure()
     newcomer.start()
     eventually(
-        lambda: newcomer.node_id in cluster.leader.members(), PATIENCE_SECONDS, cluster.describe
+        lambda: newcomer.node_id in cluster.await_leader().members(),
+        PATIENCE_SECONDS,
+        cluster.describe,
     )

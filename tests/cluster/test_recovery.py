@@ -222,7 +222,7 @@ class Recovered:
     """A cluster that lost two of three disks under load, and went on with the third one."""
 
     def __init__(self, cluster):
-        leader, self.survivor = cluster.leader, cluster.followers[0]
+        leader, self.survivor = cluster.await_leader(), cluster.followers[0]
         self.cluster, (self.emptied, self.stolen) = cluster, cluster.others(self.survivor)
         with writing(leader) as written:
             self.emptied.kill()

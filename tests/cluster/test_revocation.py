@@ -132,7 +132,7 @@ def count(cluster):
 
 def test_replies_say_where_they_stand(cluster, key):
     """Index and leader hint, over AWS JSON."""
-    leader = cluster.leader.name
+    leader = cluster.await_leader().name
     indexes = []
     for node in [*cluster.nodes, *cluster.nodes]:
         reply = node.call("DescribeKey", {"KeyId": key})

@@ -64,7 +64,7 @@ def test_a_follower(cluster):
 
 def test_the_leader_of_then_when_it_is_away(cluster):
     """What it knew, the others know."""
-    leader, follower = cluster.leader, cluster.followers[0]
+    leader, follower = cluster.await_leader(), cluster.followers[0]
     copy = copied(follower)
     follower.start()
     kms = leader.client()

@@ -46,7 +46,7 @@ class Callers:
             written.append((0, key, kms.encrypt(KeyId=key, Plaintext=key)["CiphertextBlob"]))
 
         for leader in self.nodes:
-            lead(leader)
+            leader.lead()
             for kms in self.clients:
                 keys.append(kms.create_key()["KeyMetadata"]["KeyId"])
                 encrypt(kms, keys[-1])
@@ -107,12 +107,6 @@ def keys_digest(node):
     return json.loads(node.done("backup", "verify", file, "--output", "json"))["KeysDigest"]
 
 
-def lead(node):
-    if not node.leads:
-        node.done("cluster", "transfer-leader", node.name)
-    eventually(lambda: node.cluster.leader is node, PATIENCE_SECONDS, node.cluster.describe)
-
-
 def lose_material(cluster):
     """Returns when no log has the beginning any more."""
     kms = cluster.nodes[0].client()
@@ -150,10 +144,10 @@ def test_node_by_node(release):
         callers.served(third, lambda: replace(first, None))
         callers.work()
         # A new program learns all from an old one, and the other way round.
-        lead(third)
+        third.lead()
         replace(second, None, empty=True)
         callers.work()
-        lead(first)
+        first.lead()
         replace(third, released, empty=True)
         callers.work()
         # There is a way back for as long as the last node is not upgraded.
