@@ -20,10 +20,16 @@ pytestmark = pytest.mark.matrix
 # The policy of a key has no say in who lists its aliases.
 ASKED = [row for name, row in ROWS.items() if name != "ListAliases"]
 TOUCHES = [(row.operation, touch) for row in ASKED for touch in row.touches]
-each_touch = pytest.mark.parametrize(
-    "operation, touch",
-    [pytest.param(name, touch, id=f"{name}-{touch.role}") for name, touch in TOUCHES],
-)
+
+
+def each_of(touches):
+    return pytest.mark.parametrize(
+        "operation, touch",
+        [pytest.param(name, touch, id=f"{name}-{touch.role}") for name, touch in touches],
+    )
+
+
+each_touch = each_of(TOUCHES)
 
 
 @pytest.fixture(scope="module")
@@ -62,8 +68,8 @@ def everything_about(key):
     return [key.owner.ok(operation, body) for operation in reads]
 
 
-@each_touch
 class TestStranger:
+    @each_touch
     @pytest.mark.parametrize("state", WAYS)
     def test_an_existing_key(self, wire, own, stranger, operation, touch, state):
         if not reachable(touch, state):
@@ -77,19 +83,20 @@ class TestStranger:
             assert (answer.code, answer.message) == told(touch, body)
         assert everything_about(key) == before
 
+    @each_touch
     def test_an_absent_key(self, wire, own, stranger, operation, touch):
         for key in names(own.absent_key(touch.kind), touch):
             body = touch.body(stranger, key)
             answer = wire.call(stranger, operation, body)
             assert (answer.code, answer.message) == told(touch, body)
 
+    @each_of((name, touch) for name, touch in TOUCHES if touch.member)
     def test_a_bare_name_is_one_of_the_own_account(self, wire, own, stranger, operation, touch):
         """The key's id and the alias's name without their account lead nowhere."""
-        if touch.member:
-            key = own.key(touch.kind)
-            answer = wire.call(stranger, operation, touch.body(stranger, key))
-            said = no_such_key(key.id, OTHER_ACCOUNT)
-            assert (answer.code, answer.message) == ("NotFoundException", said)
+        key = own.key(touch.kind)
+        answer = wire.call(stranger, operation, touch.body(stranger, key))
+        said = no_such_key(key.id, OTHER_ACCOUNT)
+        assert (answer.code, answer.message) == ("NotFoundException", said)
         if touch.aliases:
             alias = key.alias()
             answer = wire.call(stranger, operation, touch.body(stranger, key.named(alias)))

@@ -101,12 +101,14 @@ class TestOperations:
         assert (event["eventName"], event["errorCode"]) == (operation, WOULD_WORK[0])
         assert event["resources"][0]["ARN"] == key.arn
 
-    def test_a_required_member_is_missing(self, wire, own, operation):
-        for member in OPERATIONS[operation]["required"]:
-            body, _ = ROWS[operation].input(own)
-            del body[member]
-            refusal = "ValidationException", missing(lower_camel(member))
-            assert said(wire.call(own, operation, body | DRY)) == refusal
+
+@pytest.mark.parametrize("operation", [name for name in DRY_RUN if OPERATIONS[name]["required"]])
+def test_a_required_member_is_missing(wire, own, operation):
+    for member in OPERATIONS[operation]["required"]:
+        body, _ = ROWS[operation].input(own)
+        del body[member]
+        refusal = "ValidationException", missing(lower_camel(member))
+        assert said(wire.call(own, operation, body | DRY)) == refusal
 
 
 @each_touch

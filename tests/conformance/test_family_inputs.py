@@ -40,6 +40,10 @@ each_curve = pytest.mark.parametrize("spec", AGREED_SECRETS)
 each_kem = pytest.mark.parametrize("spec", ENCAPSULATIONS)
 
 
+def each_signer_with(holds):
+    return pytest.mark.parametrize("spec, algorithm", [pair for pair in SIGNERS if holds(*pair)])
+
+
 def damaged(data):
     """The same with a bit changed at either end and in the middle, and shorter and longer."""
     for at in (0, len(data) // 2, len(data) - 1):
@@ -62,7 +66,6 @@ def prepared(algorithm, message_type, text, public_key=None):
     return hashlib.new(f"sha{8 * MESSAGES[algorithm][message_type]}", text).digest()
 
 
-@each_signer
 class TestSignatures:
     @pytest.fixture
     def key(self, keys, spec):
@@ -76,6 +79,7 @@ class TestSignatures:
         signer = {"MessageType": message_type, "SigningAlgorithm": algorithm}
         return key | signer | {"Message": message}
 
+    @each_signer
     def test_the_message_type_may_change(self, call, key, algorithm):
         public_key = call.ok("GetPublicKey", **key)["PublicKey"]
         forms = [
@@ -89,6 +93,7 @@ class TestSignatures:
                 reply = call.ok("Verify", **named, **other, Signature=signature)
                 assert reply["SignatureValid"] is True
 
+    @each_signer
     def test_raw_is_the_default(self, call, key, algorithm):
         named = key | {"SigningAlgorithm": algorithm, "Message": TEXT}
         if "RAW" not in MESSAGES[algorithm]:
@@ -99,32 +104,38 @@ class TestSignatures:
         call.ok("Verify", **named, MessageType="RAW", Signature=signature)
         call.ok("Verify", **named, Signature=signature)
 
+    @each_signer
     def test_length(self, call, signer, spec):
         shortest, longest = SIGNATURES[spec]
         assert shortest <= len(call.ok("Sign", **signer)["Signature"]) <= longest
 
+    @each_signer_with(lambda spec, algorithm: "RAW" in MESSAGES[algorithm])
     def test_the_longest_message(self, call, key, algorithm):
-        if "RAW" in MESSAGES[algorithm]:
-            named = key | {"SigningAlgorithm": algorithm, "Message": b"x" * 4096}
-            call.ok("Verify", **named, Signature=call.ok("Sign", **named)["Signature"])
+        named = key | {"SigningAlgorithm": algorithm, "Message": b"x" * 4096}
+        signature = call.ok("Sign", **named)["Signature"]
+        assert call.ok("Verify", **named, Signature=signature)["SignatureValid"] is True
 
+    @each_signer
     def test_a_damaged_signature(self, call, signer):
         signature = call.ok("Sign", **signer)["Signature"]
         for other in damaged(signature):
             call.refused(BAD_SIGNATURE, "", "Verify", **signer, Signature=other)
         call.refused(BAD_SIGNATURE, "", "Verify", **signer, Signature=b"x" * 6144)
 
+    @each_signer
     def test_another_message(self, call, signer):
         signature = call.ok("Sign", **signer)["Signature"]
         for other in list(damaged(signer["Message"]))[:3]:
             body = signer | {"Message": other, "Signature": signature}
             call.refused(BAD_SIGNATURE, "", "Verify", **body)
 
+    @each_signer
     def test_another_key(self, call, keys, signer, spec):
         signature = call.ok("Sign", **signer)["Signature"]
         body = signer | {"KeyId": keys(spec, "SIGN_VERIFY", 2).id, "Signature": signature}
         call.refused(BAD_SIGNATURE, "", "Verify", **body)
 
+    @each_signer_with(lambda spec, algorithm: len(ALGORITHMS[spec, "SIGN_VERIFY"]) > 1)
     def test_another_algorithm(self, call, key, signer, spec):
         signature = call.ok("Sign", **signer)["Signature"]
         for other in ALGORITHMS[spec, "SIGN_VERIFY"]:
@@ -134,6 +145,7 @@ class TestSignatures:
                 body = {"SigningAlgorithm": other, "MessageType": kind, "Message": message}
                 call.refused(BAD_SIGNATURE, "", "Verify", **key, **body, Signature=signature)
 
+    @each_signer_with(lambda spec, algorithm: any(MESSAGES[algorithm].values()))
     def test_a_digest_of_another_length(self, call, key, algorithm):
         for kind, length in MESSAGES[algorithm].items():
             for wrong in {1, 20, 28, 32, 48, 64, length - 1, length + 1, 4096} - {length}:

@@ -9,7 +9,7 @@ from families import enumeration
 from node import OTHER_ACCOUNT
 from people import iam_of, new_user, unique_name
 from policies import FOREIGN_ROOT, allow, deny, policy, statement, text_of
-from test_authorisation import TOUCHES, each_touch, names, told
+from test_authorisation import TOUCHES, each_of, each_touch, names, told
 from walk_rows import ROWS
 from walk_rows_stores import ALL_ROWS
 from walk_wires import generated, wire
@@ -49,6 +49,7 @@ POSSIBLE = {
 }
 NOT_SIGNED = ("MissingAuthenticationTokenException", "Missing Authentication Token")
 each_row = pytest.mark.parametrize("row", ROWS.values(), ids=lambda row: row.operation)
+each_grantable = each_of((name, touch) for name, touch in TOUCHES if touch.action in GRANTABLE)
 
 
 @pytest.fixture(scope="module")
@@ -113,9 +114,8 @@ class TestEveryOperation:
         assert (reply.status, (reply.code, reply.message)) == (400, NOT_SIGNED)
 
     def test_a_bad_signature(self, wire, own, row):
-        if wire.has_secrets:
-            body, _ = valid(row, own)
-            assert wire.call(own, row.operation, body, secret="wrong").code == wire.WRONG_SECRET
+        body, _ = valid(row, own)
+        assert wire.call(own, row.operation, body, secret="wrong").code == wire.WRONG_SECRET
 
     def test_a_user_who_may_do_nothing(self, people, node, own, row):
         user = new_user(node)
@@ -296,16 +296,16 @@ class TestEveryKey:
         answer = case.call(people)
         assert answer.code == "OK", answer.message
 
-    def test_a_grant_allows_it_but_a_policy_denies_it(self, people, node, case):
-        if case.touch.action not in GRANTABLE:
-            return
-        user = new_user(node, *case.elsewhere, deny(case.touch.action, case.key.arn))
-        case.user = user
-        grant = case.grant(case.touch.action.removeprefix("kms:"))
-        if case.touch.action == "kms:RetireGrant":
-            case.body["GrantId"] = grant
-        case.prepare()
-        assert said(case.call(people)) == refusal(case.explicit_denial(user))
+
+@each_grantable
+def test_a_grant_allows_it_but_a_policy_denies_it(people, node, case):
+    user = new_user(node, *case.elsewhere, deny(case.touch.action, case.key.arn))
+    case.user = user
+    grant = case.grant(case.touch.action.removeprefix("kms:"))
+    if case.touch.action == "kms:RetireGrant":
+        case.body["GrantId"] = grant
+    case.prepare()
+    assert said(case.call(people)) == refusal(case.explicit_denial(user))
 
 
 @each_touch

@@ -24,9 +24,9 @@ from session_cells import (
 from test_authorisation import TOUCHES, each_touch
 from test_permission_matrix import (
     APART_FROM_KEY_POLICIES,
-    GRANTABLE,
     Case,
     bypassing,
+    each_grantable,
     each_row,
     first_denial,
     refusal,
@@ -211,11 +211,11 @@ class TestEveryKey:
         case.put_policy(statement(), statement(**allowed))
         case.check(wire, may and case.touch.action not in APART_FROM_KEY_POLICIES)
 
-    @pytest.mark.parametrize("name", GRANTED)
-    def test_a_grant_names(self, wire, callers, case, name):
-        if case.touch.action not in GRANTABLE:
-            return
-        cell, whom, may = GRANTED[name]
-        case.begin(callers, cell, whom)
-        case.grant_to_named()
-        case.check(wire, may)
+
+@each_grantable
+@pytest.mark.parametrize("name", GRANTED)
+def test_a_grant_names(wire, callers, case, name):
+    cell, whom, may = GRANTED[name]
+    case.begin(callers, cell, whom)
+    case.grant_to_named()
+    case.check(wire, may)

@@ -137,10 +137,8 @@ class TestImport:
         use(kms, key, spec, material)
         import_material(kms, key, material)
 
-    @pytest.mark.parametrize("spec", enumeration("KeySpec"))
+    @pytest.mark.parametrize("spec", [spec for spec in enumeration("KeySpec") if spec not in SPECS])
     def test_what_cannot_be_imported(self, kms, spec):
-        if spec in SPECS:
-            return
         usages = {"ML_KEM": "ENCAPSULATE_DECAPSULATE"}
         usage = usages.get(spec.rpartition("_")[0], "SIGN_VERIFY")
         with refused("UnsupportedOperationException"):
