@@ -110,9 +110,11 @@ def test_a_key_that_never_was(cluster, key, text):
     assert done.returncode != 0 and text in done.stderr
 
 
-@pytest.mark.skipif(not CLEAR, reason="the program seals what it stores")
 class TestBytes:
     """Byte by byte, in everything that the nodes have on their disks."""
+
+    # Nothing can be found where the program seals what it stores.
+    __test__ = bool(CLEAR)
 
     @pytest.fixture
     def cluster(self):

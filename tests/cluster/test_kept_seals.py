@@ -162,10 +162,11 @@ def test_it_opens_the_node_alone(node, keeper):
         assert f"{keeper.kind}-" in node.logged("the node is unsealed")["seal"]
 
 
+@pytest.mark.parametrize("keeper", [Token], ids=[Token.kind], indirect=True)
 def test_a_key_that_people_create(keeper):
     """By the command in the manual."""
-    if keeper.kind != "pkcs11" or not shutil.which("pkcs11-tool"):
-        pytest.skip("there is no such command")
+    if not shutil.which("pkcs11-tool"):
+        pytest.skip("pkcs11-tool is not installed")
     command = "--login --keygen --key-type AES:32 --sensitive --label by-hand"
     token = ["--module", MODULE, "--token-label", LABEL, "--pin", PIN]
     subprocess.run(

@@ -11,9 +11,10 @@ from expect import (
     no_such_key,
 )
 from node import ACCOUNT, OTHER_ACCOUNT
+from test_states import cases
 from walk_rows import ROWS
 from walk_wires import generated, wire
-from walk_world import WAYS, Account, key_of, reachable
+from walk_world import Account, key_of
 
 pytestmark = pytest.mark.matrix
 
@@ -69,11 +70,8 @@ def everything_about(key):
 
 
 class TestStranger:
-    @each_touch
-    @pytest.mark.parametrize("state", WAYS)
+    @pytest.mark.parametrize("operation, touch, state", list(cases(TOUCHES)))
     def test_an_existing_key(self, wire, own, stranger, operation, touch, state):
-        if not reachable(touch, state):
-            pytest.skip("no material can be imported into such a key")
         key = key_of(own, touch, state)
         bodies = [touch.body(stranger, named) for named in names(key, touch)]
         key.become(state)

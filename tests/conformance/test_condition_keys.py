@@ -194,8 +194,6 @@ class Asker:
         self.wire, self.own, self.action, self.more = wire, own, action, more
 
     def may(self, condition):
-        if not self.wire.has_secrets:
-            pytest.skip("certificates here are of accounts")
         others = {"Effect": "Allow", "NotAction": self.action, "Resource": "*"}
         user = new_user(self.own.node, others, allow(self.action, Condition=condition))
         body, _ = ROWS[self.operation].input(self.own)

@@ -8,7 +8,7 @@ from expect import denied_ciphertext, denied_elsewhere, missing
 from families import ALGORITHMS
 from node import OTHER_ACCOUNT
 from shapes import OPERATIONS, lower_camel
-from test_states import check
+from test_states import cases, check
 from test_walk import audit_line
 from walk import ANSWERS, States
 from walk_rows import ROWS
@@ -17,11 +17,9 @@ from walk_world import (
     MAC,
     SIGNING,
     SYMMETRIC,
-    WAYS,
     Account,
     encoded,
     key_of,
-    reachable,
 )
 
 pytestmark = pytest.mark.matrix
@@ -111,12 +109,9 @@ def test_a_required_member_is_missing(wire, own, operation):
         assert said(wire.call(own, operation, body | DRY)) == refusal
 
 
-@each_touch
 class TestKeys:
-    @pytest.mark.parametrize("state", WAYS)
+    @pytest.mark.parametrize("operation, touch, state", list(cases(TOUCHES)))
     def test_a_state(self, wire, own, operation, touch, state):
-        if not reachable(touch, state):
-            pytest.skip("no material can be imported into such a key")
         key = key_of(own, touch, state)
         body = touch.body(own, key)
         key.become(state)
@@ -126,6 +121,7 @@ class TestKeys:
         else:
             check(answer, touch, state, key, body)
 
+    @each_touch
     def test_a_stranger(self, wire, own, stranger, operation, touch):
         key = own.key(touch.kind)
         body = touch.body(stranger, key.named(key.arn))

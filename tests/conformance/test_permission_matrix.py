@@ -64,9 +64,8 @@ def stranger(node):
 
 @pytest.fixture
 def people(wire):
-    if wire.has_secrets:
-        return wire
-    return pytest.skip("certificates here are of accounts")
+    assert wire.has_secrets, "certificates here are of accounts"
+    return wire
 
 
 def said(answer):

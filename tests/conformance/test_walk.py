@@ -171,6 +171,9 @@ def audit_line(node, request_id):
     return event
 
 
+NO_SECRET = pytest.mark.dev("over gRPC: a certificate has no secret that could be wrong")
+
+
 @pytest.mark.parametrize("operation", ROWS)
 class TestAudit:
     def test_a_success(self, node, wire, own, operation):
@@ -191,9 +194,8 @@ class TestAudit:
         assert (event["requestParameters"] or {}).keys() == row.audit.parameters
         assert (event["responseElements"] or {}).keys() == row.audit.response
 
+    @pytest.mark.parametrize("wire", ["json", pytest.param("grpc", marks=NO_SECRET)], indirect=True)
     def test_a_refusal(self, node, wire, own, operation):
-        if not wire.has_secrets:
-            pytest.skip("a certificate has no secret that could be wrong")
         body, _ = ROWS[operation].input(own)
         answer = wire.call(own, operation, body, secret="wrong")
         assert answer.code == wire.WRONG_SECRET
