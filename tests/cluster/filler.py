@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import time
 
 import grpc
 from node import ACCOUNT
@@ -11,6 +12,9 @@ from walk_wires import members
 
 CHANNELS = 4
 CALL_SECONDS = 30
+PATIENCE_SECONDS = 60
+# How a node says that a request had no effect, so that any request may be sent again.
+NO_EFFECT = ("The request was not carried out: ", "Nothing was changed: ")
 # Requests under way at a time where each is another one.
 AT_ONCE = 64
 # A pool of its own for each: channels to the same address share a connection otherwise.
@@ -28,7 +32,7 @@ async def _fill(node, operation, messages, entries):
 
     async def work(method, message):
         for _ in left:
-            await method(message, timeout=CALL_SECONDS)
+            await _call(method, message, is_repeatable=True)
 
     async with _methods(node, operation) as methods:
         callers = [work(methods[n % CHANNELS], message) for n, message in enumerate(messages)]
@@ -55,11 +59,25 @@ async def _answers(node, operation, messages):
 
     async def work(method):
         for place, each in left:
-            found[place] = await method(each, timeout=CALL_SECONDS)
+            found[place] = await _call(method, each)
 
     async with _methods(node, operation) as methods:
         await asyncio.gather(*(work(methods[n % CHANNELS]) for n in range(AT_ONCE)))
     return found
+
+
+async def _call(method, message, is_repeatable=False):
+    """Calls again while the node is unavailable, as it is in a busy machine's long elections."""
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while True:
+        try:
+            return await method(message, timeout=CALL_SECONDS)
+        except grpc.aio.AioRpcError as error:
+            is_safe = is_repeatable or error.details().startswith(NO_EFFECT)
+            may_repeat = is_safe and error.code() == grpc.StatusCode.UNAVAILABLE
+            if not may_repeat or time.monotonic() > deadline:
+                raise
+        await asyncio.sleep(0.1)
 
 
 @contextlib.asynccontextmanager

@@ -15,24 +15,30 @@ WRITERS, ENOUGH = 4, 100
 def writing(node, pause=0):
     """Callers that make keys and encrypt, each until a call fails or the block ends. Gives what was
     acknowledged: the log index, the key, and a ciphertext that holds the key's id. Each waits for `pause`
-    seconds before the next key."""
-    written, over = [], threading.Event()
+    seconds before the next key. Before the block begins, they outlast an election."""
+    written, begun, over = [], threading.Event(), threading.Event()
 
     def work():
         kms = node.client()
-        with contextlib.suppress(BotoCoreError, ClientError):
-            while not over.is_set():
+        while not over.is_set():
+            is_early = not begun.is_set()
+            try:
                 made = kms.create_key()
                 key = made["KeyMetadata"]["KeyId"]
                 blob = kms.encrypt(KeyId=key, Plaintext=key)["CiphertextBlob"]
                 index = int(made["ResponseMetadata"]["HTTPHeaders"]["x-keystead-index"])
                 written.append((index, key, blob))
-                over.wait(pause)
+            except (BotoCoreError, ClientError) as error:
+                print(f"a caller of {node.folder.name} failed: {error}")
+                if not (is_early and isinstance(error, kms.exceptions.KMSInternalException)):
+                    return
+            over.wait(pause)
 
     with concurrent.futures.ThreadPoolExecutor(WRITERS) as threads:
         callers = [threads.submit(work) for _ in range(WRITERS)]
         try:
             await_more(written)
+            begun.set()
             yield written
         finally:
             over.set()
@@ -41,9 +47,10 @@ def writing(node, pause=0):
 
 
 def await_more(written):
-    """Returns when several more calls were acknowledged."""
+    """Returns when several more calls were acknowledged, however slowly one follows the other."""
     goal = len(written) + ENOUGH
-    eventually(lambda: len(written) >= goal, PATIENCE_SECONDS, lambda: f"{len(written)} of {goal}")
+    while (seen := len(written)) < goal:
+        eventually(lambda: len(written) > seen, PATIENCE_SECONDS, lambda: f"{seen} of {goal}")
 
 
 def check_opens(node, written):
