@@ -40,7 +40,11 @@ PUBLIC = ["pkey", "-pubout", "-inform", "DER", "-in", "made"]
 def keystead(node, tmp_path):
     """Imports material, which becomes a file; what the program said, in which no part of it is."""
 
-    def run(key, material, *options, mode=0o600, by_input=False):
+    def run(key, material, *options, mode=0o600, by_input=False, wrapping="RSA_2048"):
+        # A node makes RSA keys with what time others leave: on a busy machine, one of the default
+        # size can take longer than the program waits.
+        if wrapping:
+            options = (*options, "--wrapping-key-spec", wrapping)
         file = tmp_path / "material.key"
         file.write_bytes(material)
         file.chmod(mode)
@@ -94,9 +98,15 @@ def test_pem_and_ber(kms, keystead, tmp_path, spec):
 @pytest.mark.parametrize("algorithm", OAEP + WITH_AES)
 def test_every_way_of_wrapping(kms, keystead, tmp_path, algorithm, wrapping):
     key, material = new_external_key(kms, "HMAC_384"), make_material("HMAC_384", tmp_path)
-    how = ("--wrapping-algorithm", algorithm, "--wrapping-key-spec", wrapping)
-    imports(keystead(key["KeyId"], material, *how), key)
+    how = ("--wrapping-algorithm", algorithm)
+    imports(keystead(key["KeyId"], material, *how, wrapping=wrapping), key)
     use(kms, key, "HMAC_384", material)
+
+
+def test_the_default_way_of_wrapping(kms, keystead, tmp_path):
+    key, material = new_external_key(kms), make_material("SYMMETRIC_DEFAULT", tmp_path)
+    imports(keystead(key["KeyId"], material, wrapping=None), key)
+    use(kms, key, "SYMMETRIC_DEFAULT", material)
 
 
 @pytest.mark.parametrize("spec", ["SYMMETRIC_DEFAULT", "ECC_NIST_P256"])
@@ -227,9 +237,7 @@ def test_what_does_not_fit_into_oaep(kms, keystead, tmp_path):
     """Loose BER makes a short key long."""
     material = make_material("ECC_NIST_P384", tmp_path)
     key, loose = new_external_key(kms, "ECC_NIST_P384"), pkcs8_in_ber(material)
-    done = keystead(
-        key["KeyId"], loose, "--wrapping-algorithm", OAEP[1], "--wrapping-key-spec", "RSA_2048"
-    )
+    done = keystead(key["KeyId"], loose, "--wrapping-algorithm", OAEP[1], wrapping="RSA_2048")
     assert done.returncode == FAILED
     assert "--wrapping-algorithm RSA_AES_KEY_WRAP_SHA_256" in done.stderr
     assert state(kms, key) == "PendingImport"
