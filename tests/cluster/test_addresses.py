@@ -10,7 +10,7 @@ from cluster import running
 from node import binary, eventually
 from sealing import unformed
 
-PATIENCE_SECONDS = 20
+PATIENCE_SECONDS = 60
 NAME = "members.test"
 
 

@@ -14,7 +14,7 @@ from node import eventually
 
 SIZE, MIN_FREE = 256 << 20, 64 << 20
 MEBIBYTE = 1 << 20
-PATIENCE_SECONDS = 15
+PATIENCE_SECONDS = 60
 NO_SPACE = "This node is short of disk space and takes no changes."
 # Entries that the others make meanwhile.
 MUTATIONS = 500

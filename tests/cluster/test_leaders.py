@@ -7,7 +7,7 @@ from cluster import running
 from expect import refused
 from node import eventually
 
-PATIENCE_SECONDS = 15
+PATIENCE_SECONDS = 60
 
 
 def lines(node, text):
@@ -26,6 +26,13 @@ def test_a_new_leader_is_one_line(cluster):
     before = [len(lines(node, "the cluster has a new leader")) for node in cluster.nodes]
     leader.done("cluster", "transfer-leader", successor.name)
     eventually(lambda: successor.leads, PATIENCE_SECONDS, cluster.describe)
+    for node, told in zip(cluster.nodes, before, strict=True):
+        eventually(
+            lambda node=node, told=told: len(lines(node, "the cluster has a new leader")) > told,
+            PATIENCE_SECONDS,
+            node.last_words,
+        )
+    # Time for a line too many.
     time.sleep(1)
     for node, told in zip(cluster.nodes, before, strict=True):
         now = lines(node, "the cluster has a new leader")

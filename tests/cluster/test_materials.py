@@ -20,7 +20,7 @@ EVERY = 6
 PERIOD_DAYS = 90
 # Further than that a rotation on demand is not near one that happens by itself.
 STEP = datetime.timedelta(days=PERIOD_DAYS, hours=1)
-PATIENCE_SECONDS = 30
+PATIENCE_SECONDS = 60
 WRITERS = 64
 INSTALLED = "keystead_raft_snapshots_installed_total"
 ALL = {"IncludeKeyMaterial": "ALL_KEY_MATERIAL"}

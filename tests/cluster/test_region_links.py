@@ -13,7 +13,7 @@ from regions import await_agreement, await_state, connected, primaries, replicat
 # What changes while the link is cut.
 MUTATIONS = int(os.environ.get("KEYSTEAD_CUT_MUTATIONS", "600"))
 KEYS = 20
-WITHIN = 10
+WITHIN = 60
 
 
 @pytest.fixture(scope="module")

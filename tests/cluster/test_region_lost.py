@@ -21,7 +21,7 @@ from regions import (
     status,
 )
 
-WITHIN = 10
+SOON, WITHIN = 10, 60
 # As the manual says.
 CATCHING_UP_SECONDS = 30
 
@@ -188,8 +188,8 @@ def test_a_region_from_a_backup_waits_for_its_peers_for_a_stated_time(both, link
         link.cut()
     node.start()
     with refused("KMSInternalException", status=500):
-        eventually(lambda: not blob_of(here, key), WITHIN, lambda: "it uses the key at once")
-    eventually(lambda: blob_of_or_none(here, key), CATCHING_UP_SECONDS + WITHIN, lambda: "no use")
+        eventually(lambda: not blob_of(here, key), SOON, lambda: "it uses the key at once")
+    eventually(lambda: blob_of_or_none(here, key), CATCHING_UP_SECONDS + SOON, lambda: "no use")
     links.heal()
     await_agreement([here, there], [key])
 

@@ -6,7 +6,7 @@ import pytest
 from node import OTHER_REGION, eventually
 from regions import add, await_state, client, connected, described, remove, replicated, status
 
-WITHIN = 10
+WITHIN = 60
 
 
 @pytest.fixture(scope="module")

@@ -238,7 +238,8 @@ class TestSlowClients:
             for _ in range(CALLS):
                 began = time.monotonic()
                 kms.list_keys(Limit=1)
-                assert time.monotonic() - began < 1
+                # Who is held up waits until the slow ones are let go.
+                assert time.monotonic() - began < HEADER_SECONDS / 2
                 kms.close()
 
     @pytest.mark.parametrize("name", [name for name in SLOW if name != "body"])

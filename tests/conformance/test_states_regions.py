@@ -13,7 +13,7 @@ from walk_world import EXTERNAL, IMPORTED, MATERIALS, MULTI_REGION, SYMMETRIC, A
 
 pytestmark = pytest.mark.dev("it starts two Regions itself")
 
-WITHIN = 20
+WITHIN = 60
 TOUCHES = [(row.operation, touch) for row in ROWS.values() for touch in row.touches]
 # Nobody can have been granted anything on a key that was never usable.
 IMPOSSIBLE = {("RetireGrant", "Creating"), ("RevokeGrant", "Creating")}

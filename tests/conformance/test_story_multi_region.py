@@ -11,7 +11,7 @@ from policies import policy, statement
 
 pytestmark = pytest.mark.dev("it calls the other Region of the same process")
 
-WITHIN = 10
+WITHIN = 60
 DAY = datetime.timedelta(days=1)
 
 

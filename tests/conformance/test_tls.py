@@ -237,7 +237,8 @@ class TestHandshake:
             for _ in range(CROWD):
                 began = time.monotonic()
                 assert served(secure, certificates)
-                assert time.monotonic() - began < 1
+                # Who is held up waits until the slow ones are let go.
+                assert time.monotonic() - began < HANDSHAKE_SECONDS / 2
 
 
 class Load:

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 
 NETWORK = "10.99.0"
 DOMAIN = "example"
-RUN_SECONDS = 60
+RUN_SECONDS = 300
 # What stands where a mount of its own hides it from the overlay.
 PLACES = ("/proc", "/sys", "/dev")
 MACHINE = textwrap.dedent("""

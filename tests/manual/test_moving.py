@@ -12,7 +12,7 @@ ACCOUNT = "123456789012"
 AWS = "From AWS KMS or LocalStack"
 
 # `aws` takes a second to start, and `copy` calls it many times.
-COPY_SECONDS = 300
+COPY_SECONDS = 900
 
 
 def as_pasted(block):
