@@ -1,16 +1,37 @@
-"""Three nodes, made in each of the ways of docs/installation.md."""
+"""Clusters, made in each of the ways of docs/installation.md."""
 
 import json
 
 import pytest
+from conftest import PROGRAM
 from machine import eventually
+from pages import ROOT
 
 PAGE = "docs/installation.md"
+
+
+@pytest.fixture
+def checkout(machines):
+    """A machine with the program built, in the project's folder."""
+    [machine] = machines("laptop")
+    machine.environment = {
+        "CARGO_TARGET_DIR": str(PROGRAM.parents[1]),
+        "KEYSTEAD_BIN": str(PROGRAM),
+    }
+    machine.folder = str(ROOT)
+    return machine
 
 
 def voters(machine):
     members = json.loads(machine.run("keystead cluster status --output json"))["Members"]
     return sum(member["Voter"] for member in members)
+
+
+@pytest.mark.runs(PAGE, "A single node")
+def test_a_single_node(configured, text):
+    [machine] = configured("kms-0")
+    machine.write("/etc/keystead/keystead.toml", text(PAGE, "A single node", "toml")[0])
+    machine.follow(*text(PAGE, "A single node"))
 
 
 @pytest.mark.runs(PAGE, "By hand")
@@ -54,3 +75,10 @@ def test_no_first_node(configured, text):
     for machine, node in zip(machines, nodes, strict=True):
         machine.await_ready(node)
     assert "AWS_ACCESS_KEY_ID" in machines[1].run(account)
+
+
+@pytest.mark.runs(PAGE, "Try three nodes on one machine")
+def test_three_nodes_on_one_machine(checkout, text):
+    start, lose_one = text(PAGE, "Try three nodes on one machine")
+    checkout.run(start)
+    assert "hello\n" in checkout.run(lose_one)

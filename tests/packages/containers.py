@@ -1,4 +1,4 @@
-"""The packages, the README's commands for them, and containers to run them in."""
+"""The packages, the manual's commands for them, and containers to run them in."""
 
 import contextlib
 import json
@@ -41,8 +41,9 @@ def file_of(form, folder=PACKAGES):
 
 
 def install_command(form):
-    """From the table of the README. The clean root is Debian, whose packages rpm does not know."""
-    rows = re.findall(r"^\|.*?\| `(.*)` \|$", (ROOT / "README.md").read_text(), re.MULTILINE)
+    """From the table of the manual. The clean root is Debian, whose packages rpm does not know."""
+    page = (ROOT / "docs/packages.md").read_text()
+    rows = re.findall(r"^\|.*?\| `(.*)` \|$", page, re.MULTILINE)
     [command] = [row for row in rows if f".{form}" in row]
     return command.replace("sudo rpm ", "sudo rpm --nodeps ")
 
