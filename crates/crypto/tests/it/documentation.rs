@@ -19,7 +19,7 @@ fn the_document_has_the_table() {
 }
 
 #[test]
-#[ignore = "writes a file"]
+#[ignore = "writes files"]
 fn write_table() {
     let (before, _, after) = parts();
     fs::write(DOCUMENT, [&before, BEGIN, &table(), END, &after].concat()).unwrap();

@@ -110,7 +110,7 @@ fn without_a_key_policy_the_own_account_decides() {
 
 /// `cargo test -p keystead-policy --test language -- --ignored --nocapture`
 #[test]
-#[ignore = "measures"]
+#[ignore = "a measurement"]
 fn time_per_decision() {
     let statements: Vec<_> = (0..10)
         .map(|i| {

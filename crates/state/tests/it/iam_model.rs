@@ -246,6 +246,9 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 proptest! {
+    // `scripts/long properties` runs more.
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     #[test]
     fn iam_is_what_the_model_says(steps in steps()) {
         let mut replica = Replica::initialised();

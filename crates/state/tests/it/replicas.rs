@@ -52,6 +52,9 @@ enum Planned<'a> {
 }
 
 proptest! {
+    // `scripts/long properties` runs more.
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     #[test]
     fn a_replica_that_restarts_agrees_with_one_that_does_not(
         history in history(),
