@@ -3,7 +3,7 @@
 import pytest
 from cluster import running
 
-pytest_plugins = ["share"]
+pytest_plugins = ["needs", "share"]
 
 # The files that take longest, in this order: begun last, they would keep everybody waiting.
 LONG = ["upgrade", "root", "services", "materials", "damage", "backups", "revocation"]

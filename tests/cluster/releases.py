@@ -8,18 +8,15 @@ import pathlib
 import tempfile
 
 import pytest
-from node import ROOT
 
 # That of the program under test.
 CLUSTER_VERSION = 10
-# Beside the checkout.
-FOLDER = ROOT.parent / "shared" / "releases"
 CACHE = pathlib.Path(os.environ.get("KEYSTEAD_CACHE", "~/.cache/keystead")).expanduser()
 
 
 @dataclasses.dataclass(frozen=True)
 class Release:
-    """`file` is in FOLDER/COMMIT; `sha256` is that of the unpacked program."""
+    """`file` is in KEYSTEAD_RELEASES/COMMIT; `sha256` is that of the unpacked program."""
 
     version: str
     commit: str
@@ -31,11 +28,19 @@ class Release:
         return self.version
 
     def program(self):
-        """Its path; it is unpacked once for all runs. Skips the test if the release is missing."""
-        packed = FOLDER / self.commit / self.file
+        """Its path: in the folder KEYSTEAD_RELEASES, or else as scripts/build-release made it.
+        Skips the test if there is neither."""
+        if folder := os.environ.get("KEYSTEAD_RELEASES"):
+            return self.unpack(pathlib.Path(folder) / self.commit / self.file)
+        built = CACHE / "releases" / self.commit / "built/keystead"
+        if not built.exists():
+            pytest.skip(f"release {self} is missing; `scripts/build-release {self}` builds it")
+        return built
+
+    def unpack(self, packed):
+        """It is unpacked once for all runs."""
+        assert packed.exists(), f"KEYSTEAD_RELEASES lacks release {self}: there is no {packed}"
         program = CACHE / "releases" / self.commit / "keystead"
-        if not packed.exists():
-            pytest.skip(f"release {self} is not in {packed}")
         if not program.exists():
             unpacked = lzma.decompress(packed.read_bytes())
             assert hashlib.sha256(unpacked).hexdigest() == self.sha256, f"{packed} is not {self}"
@@ -49,7 +54,8 @@ class Release:
         return program
 
 
-# The oldest first. The program of 0.2.0 says that it is 0.1.0.
+# The oldest first; scripts/build-release reads these lines.
+# The program of 0.2.0 says that it is 0.1.0.
 RELEASES = [
     Release(
         version="0.1.0",

@@ -1,6 +1,5 @@
 """Members find each other: by one name for all of them, and after all got new addresses."""
 
-import os
 import secrets
 import subprocess
 
@@ -24,6 +23,7 @@ def opens(node, blob):
     return node.client().decrypt(CiphertextBlob=blob)["Plaintext"] == b"x"
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("moved", [3, 2])
 def test_members_get_new_addresses(moved):
     with running() as cluster:
@@ -57,11 +57,12 @@ def named(tmp_path):
     )
     program.chmod(0o755)
     done = subprocess.run([program, "--version"], capture_output=True, check=False)
-    if os.geteuid() != 0 or done.returncode != 0:
-        pytest.skip("only root has names of its own")
+    if done.returncode != 0:
+        pytest.skip("this machine does not let root mount (unshare --mount)")
     return program
 
 
+@pytest.mark.root
 def test_one_name_for_all_members(named):
     [port] = ports.take(1)
     with unformed({"cluster": {"seeds": [f"{NAME}:{port}"]}}) as cluster:

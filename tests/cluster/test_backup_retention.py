@@ -149,6 +149,7 @@ def test_a_file_with_the_same_name_is_neither_replaced_nor_taken_for_the_copy(pl
         assert list(found.values()) == [released.backup]
 
 
+@pytest.mark.slow
 def test_a_bucket_that_cannot_be_read(places, released):
     """Only a header would tell whose backup the one of a release is."""
     places.storage.readable = False
@@ -160,6 +161,7 @@ def test_a_bucket_that_cannot_be_read(places, released):
     assert sorted(set(copied(node)))[0] not in found and found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("successor", ["new", "restored"])
 def test_the_backups_of_a_lost_cluster_stay(places, tmp_path, successor):
     settings = places.settings(keep=1)
@@ -182,6 +184,7 @@ def test_the_backups_of_a_lost_cluster_stay(places, tmp_path, successor):
         assert found and first not in found, place
 
 
+@pytest.mark.slow
 def test_members_that_share_a_place_keep_their_backups_of_the_same_second(places):
     with running(environment=CREDENTIALS) as cluster:
         cluster.stop()

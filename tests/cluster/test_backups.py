@@ -51,6 +51,7 @@ def test_are_restored_on_trial_and_the_old_ones_go(node, folder):
     eventually(lambda: 0 < node.metric(metric) < PATIENCE_SECONDS, PATIENCE_SECONDS, node.output)
 
 
+@pytest.mark.slow
 def test_they_may_have_what_was_lost_since(node, folder):
     def status():
         return json.loads(node.done("key", "erasure-status", "--key-id", key, "--output", "json"))
@@ -68,6 +69,7 @@ def test_they_may_have_what_was_lost_since(node, folder):
     assert status()["Copies"] == []
 
 
+@pytest.mark.slow
 def test_a_wrong_clock_does_not_end_them(node, folder):
     newest = max(folder.glob("*.backup"))
     _, region = newest.name.split("Z-")
@@ -77,6 +79,7 @@ def test_a_wrong_clock_does_not_end_them(node, folder):
     eventually(lambda: node.output().count(MADE) > made + 1, PATIENCE_SECONDS, node.output)
 
 
+@pytest.mark.slow
 def test_one_that_no_seal_opens_is_an_alarm(node, folder):
     failures = "keystead_backup_failures_total"
     with away(seal_file(node)):

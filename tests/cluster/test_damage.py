@@ -1,5 +1,6 @@
 """A region loses nothing that it acknowledged when the files of a stopped member are damaged."""
 
+import os
 import random
 
 from cluster import running
@@ -83,7 +84,7 @@ def damaged(cluster, dice, rounds):
 
 def test_a_member_with_damaged_files_loses_nothing():
     with running() as cluster:
-        damaged(cluster, random.Random(), ROUNDS)
+        damaged(cluster, random.Random(os.environ.get("KEYSTEAD_SEED")), ROUNDS)
 
 
 def test_a_cut_log_is_found_out_though_nobody_else_knows():

@@ -19,7 +19,7 @@ NO_SPACE = "This node is short of disk space and takes no changes."
 # Entries that the others make meanwhile.
 MUTATIONS = 500
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root makes file systems")
+pytestmark = pytest.mark.root
 
 
 @pytest.fixture(scope="module")

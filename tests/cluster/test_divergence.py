@@ -177,6 +177,7 @@ def test_without_a_majority_the_operator_chooses():
         assert [secret.decrypt(node) for node in cluster.nodes] == ["OK"] * 3
 
 
+@pytest.mark.slow
 def test_the_operator_chooses_the_minority():
     with running() as cluster:
         secret, (first, second, right) = Secret(cluster), cluster.nodes
@@ -194,6 +195,7 @@ def test_the_operator_chooses_the_minority():
         assert secret.decrypt(second) == "OK"
 
 
+@pytest.mark.slow
 def test_a_snapshot_of_the_leader_does_not_destroy_a_diverged_state():
     with running(PURGES_SOON) as cluster:
         secret, (good, other, bad) = Secret(cluster), cluster.nodes
@@ -216,6 +218,7 @@ def test_a_snapshot_of_the_leader_does_not_destroy_a_diverged_state():
         assert USER in good.done("backup", "compare", kept, good.folder / "good.backup")
 
 
+@pytest.mark.release
 def test_a_cluster_that_the_releases_left_diverged_is_found_after_the_upgrade():
     with unformed() as cluster:
         for node in cluster.nodes:

@@ -191,6 +191,7 @@ def test_it_is_not_needed_while_the_node_runs(node, keeper):
         assert node.is_ready
 
 
+@pytest.mark.matrix
 def test_it_is_waited_for(node, keeper):
     """Also where people have no seal."""
     with away(seal_file(node)):
@@ -199,6 +200,7 @@ def test_it_is_waited_for(node, keeper):
         node.await_serving()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("how", ["away", "wrong_secret", "wrong_key"])
 def test_people_open_the_node_without_it(node, keeper, passphrase, how):
     with away(seal_file(node)), getattr(keeper, how)(node) as why:
@@ -208,6 +210,7 @@ def test_people_open_the_node_without_it(node, keeper, passphrase, how):
     node.restart()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("lost", [False, True], ids=["there", "lost"])
 def test_a_backup_is_restored(node, keeper, passphrase, tmp_path, lost):
     """By the keeper alone; or by people where it is lost and the new cluster's configuration still has it."""

@@ -48,6 +48,7 @@ def test_the_later_of_two_uses_stays(cluster, key):
     assert last(first, key)["Operation"] == "GenerateDataKey"
 
 
+@pytest.mark.slow
 def test_a_node_that_stops_tells_what_it_knows():
     # None of them tells anything for a minute unless it stops.
     with running() as cluster:

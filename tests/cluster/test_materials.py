@@ -130,6 +130,7 @@ def make_snapshots(cluster, keys):
     )
 
 
+@pytest.mark.slow
 def test_nothing_is_lost_of_any_material(cluster, shift):
     began = time.monotonic()
 

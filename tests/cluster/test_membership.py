@@ -59,6 +59,7 @@ class TestEmptiedDisk:
         assert changed == {follower.name}
         assert serves(follower, key)
 
+    @pytest.mark.slow
     def test_of_the_former_leader(self, cluster, key):
         leader = cluster.await_leader()
         old = leader.node_id
@@ -81,6 +82,7 @@ class TestEmptiedDisk:
 
 
 class TestByHand:
+    @pytest.mark.slow
     def test_a_learner_gets_a_vote(self, cluster, key):
         learner = cluster.add(4, {"cluster": {"learner": True}})
         learner.configure()
@@ -92,6 +94,7 @@ class TestByHand:
         assert members(cluster)[learner.name]["Voter"]
         assert serves(learner, key)
 
+    @pytest.mark.slow
     def test_an_admission(self, cluster, key, tmp_path):
         file = tmp_path / "admission.json"
         file.write_text(cluster.nodes[1].done("cluster", "issue-node-cert"))
@@ -109,6 +112,7 @@ class TestByHand:
         node.start()
         assert members(cluster)[node.name]["Voter"] and serves(node, key)
 
+    @pytest.mark.slow
     def test_a_member_that_does_not_lead_passes_a_new_one_on(self, cluster, key):
         seeds = [cluster.followers[0].peers]
         node = cluster.add(4, {"cluster": {"seeds": seeds}})
@@ -175,6 +179,7 @@ class TestAccounts:
         assert cluster.nodes[2].client(account=OTHER_ACCOUNT).list_keys()["Keys"] == []
 
 
+@pytest.mark.slow
 def test_who_missed_a_removal_does_not_wait_for_who_was_removed(cluster, key):
     """One of three disks is lost, and of the two nodes left one still takes four for members."""
     behind = cluster.followers[0]

@@ -9,6 +9,8 @@ from node import ACCOUNT, eventually
 from releases import CLUSTER_VERSION, FIRST, RELEASES
 from sealing import unformed
 
+pytestmark = pytest.mark.release
+
 ROOT = f"arn:aws:iam::{ACCOUNT}:root"
 USER = f"arn:aws:iam::{ACCOUNT}:user/alice"
 GUEST = f"arn:aws:sts::{ACCOUNT}:federated-user/guest"
@@ -47,6 +49,7 @@ def upgrade(node, program=None, empty=False):
     node.cluster.settle()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("release", RELEASES, ids=str)
 def test_a_random_history(release):
     replies = run(release, seed=1, requests=1_200).with_release

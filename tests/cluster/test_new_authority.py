@@ -32,6 +32,7 @@ def cluster():
         yield cluster
 
 
+@pytest.mark.slow
 def test_while_the_cluster_serves(cluster, tmp_path):
     node, away = cluster.await_leader(), cluster.followers[0]
     before = authority(node)

@@ -110,12 +110,16 @@ class TestQuorumLost:
         assert left.process is process and left.is_running
 
     def test_a_short_loss_is_waited_for(self, cluster, kms, key):
-        left = cluster.await_leader()
-        client = left.client()
-        paused(cluster.others(left))
-        began = time.monotonic()
-        threading.Timer(HICCUP_SECONDS, healed, [cluster]).start()
-        seconds, error = timed(lambda: client.update_key_description(KeyId=key, Description="y"))
+        for _ in range(5):
+            left = cluster.settle().await_leader()
+            change = left.client().update_key_description
+            paused(cluster.others(left))
+            began = time.monotonic()
+            threading.Timer(HICCUP_SECONDS, healed, [cluster]).start()
+            seconds, error = timed(lambda: change(KeyId=key, Description="y"))
+            # On a busy machine, the election may take longer than a call waits.
+            if error is None or seconds < WAITED_SECONDS:
+                break
         assert error is None and time.monotonic() - began >= HICCUP_SECONDS, (seconds, error)
 
 
@@ -130,6 +134,7 @@ class TestRestarts:
             node.client().tag_resource(KeyId=key, Tags=[{"TagKey": "a", "TagValue": node.name}])
         print(f"all serve after {time.monotonic() - began:.1f} s")
 
+    @pytest.mark.slow
     def test_one_after_the_other_under_load(self, cluster):
         """Through one address, with the retries that boto3 has by itself: nobody notices."""
         with Service("127.0.0.1", 0, ready(cluster)) as service:

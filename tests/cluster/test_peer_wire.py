@@ -87,6 +87,7 @@ class TestHandshake:
             for other in members.cluster.others(node):
                 assert is_served(said(node, context(members.issue(other))))
 
+    @pytest.mark.matrix
     @pytest.mark.parametrize("wrong", WRONG)
     def test_a_wrong_certificate(self, members, wrong):
         for node in members.cluster.nodes:

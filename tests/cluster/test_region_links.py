@@ -62,6 +62,7 @@ def check_blobs(clients, keys):
             assert other.decrypt(CiphertextBlob=blob)["Plaintext"] == key.encode()
 
 
+@pytest.mark.slow
 def test_a_long_cut(both, links, clients):
     here, there = clients
     keys = [replicated(here, there, OTHER_REGION) for _ in range(KEYS)]
@@ -83,6 +84,7 @@ def test_a_long_cut(both, links, clients):
     eventually(lambda: status(both.here)["Waiting"] == 0, WITHIN, lambda: status(both.here))
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "how",
     [

@@ -174,6 +174,7 @@ def test_a_region_that_is_connected_again_is_used_whatever_the_link_does(both, l
     await_agreement([here, there], [key])
 
 
+@pytest.mark.slow
 def test_a_region_from_a_backup_waits_for_its_peers_for_a_stated_time(both, links, tmp_path):
     here, there = both.clients()
     key, node = replicated(here, there, OTHER_REGION), both.here.nodes[0]

@@ -193,7 +193,10 @@ ADDED_TABLES = {
     """
 }
 
-pytestmark = pytest.mark.parametrize("release", RELEASES, ids=str)
+pytestmark = [
+    pytest.mark.release,
+    pytest.mark.parametrize("release", RELEASES, ids=str),
+]
 
 
 def until(release, added):

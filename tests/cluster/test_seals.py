@@ -358,7 +358,7 @@ def test_a_sealed_node_stays_so_until_it_is_let_open(cluster):
     node.restart()
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root reads the memory of others")
+@pytest.mark.root
 def test_a_sealed_process_has_forgotten_all_keys(alone):
     kms, material = alone.client(), make_material("SYMMETRIC_DEFAULT")
     key = new_external_key(kms)

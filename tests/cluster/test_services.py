@@ -39,6 +39,7 @@ def is_taken(service, call):
         return False
 
 
+@pytest.mark.slow
 def test_a_call_counts_once_in_a_cluster(s3, user):
     ways = s3 * COPIES
     with concurrent.futures.ThreadPoolExecutor(len(ways)) as threads:

@@ -27,7 +27,10 @@ NOW_TAKEN = [ALLOWED | {"Condition": {"StringEqualsIfExists": {"aws:ResourceTag/
 SETTINGS = {"keys": {"erase_within": "4s"}}
 INSTALLED = "keystead_raft_snapshots_installed_total"
 
-pytestmark = pytest.mark.parametrize("release", RELEASES, ids=str)
+pytestmark = [
+    pytest.mark.release,
+    pytest.mark.parametrize("release", RELEASES, ids=str),
+]
 
 
 class Callers:
@@ -131,6 +134,7 @@ def replace(node, program, empty=False):
     assert not empty or node.metric(INSTALLED) >= 1
 
 
+@pytest.mark.matrix
 def test_node_by_node(release):
     released = release.program()
     with unformed(SETTINGS) as cluster:

@@ -3,10 +3,13 @@
 import subprocess
 
 import grpc
+import pytest
 from node import binary, eventually
 from releases import LAST
 from sealing import unformed
 from sessions import keys_of
+
+pytestmark = pytest.mark.release
 
 PATIENCE_SECONDS = 60
 VARIABLES = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")

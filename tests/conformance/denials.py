@@ -3,6 +3,7 @@ neither is allowed."""
 
 import base64
 import itertools
+import os
 import random
 import secrets
 import uuid
@@ -88,7 +89,7 @@ class Subject:
     def pairs(self, by_arn):
         """Something that exists and something that does not, for ever, in every way to ask."""
         ways = list(itertools.product(self.keys, self._names(by_arn), self.variants))
-        random.shuffle(ways)
+        random.Random(os.environ.get("KEYSTEAD_SEED")).shuffle(ways)
         for (key, body, alias), name, more in itertools.cycle(ways):
             asked = body | more
             yield self._asked(asked, key, alias, name), self._absent(asked, key, alias, name)

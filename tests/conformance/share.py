@@ -1,27 +1,50 @@
-"""Shares of tables of tests: `--share K/N` takes the K-th of N shares of the tests marked `matrix`,
-and all others as ever. Of each file a share has every function, and every value of a parameter that
-N cells or more have."""
+"""Shares of the tests: `--share K/N` takes the K-th of N shares of the tests marked `matrix` or
+`slow`, and all others. The N shares together have every test.
 
+Of each file's tables (`matrix`) a share has every function, and every value of a parameter that N
+cells or more have. Of the slow tests it has every N-th."""
+
+import argparse
 import collections
 import random
+import re
+
+import pytest
+
+
+def share(text):
+    found = re.fullmatch(r"(\d+)/(\d+)", text)
+    if not found or not 1 <= int(found[1]) <= int(found[2]):
+        raise argparse.ArgumentTypeError(f"{text!r} is not K/N with K from 1 to N")
+    return int(found[1]), int(found[2])
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", "matrix: a cell of a table, of which a run takes a share")
+    config.addinivalue_line("markers", "slow: one of the slow tests, of which a run takes a share")
 
 
 def pytest_addoption(parser):
     parser.addoption(
         "--share",
+        type=share,
         default="1/1",
         metavar="K/N",
-        help="of the tests marked `matrix`, take the K-th of N shares",
+        help="of the tests marked `matrix` or `slow`, take the K-th of N shares",
     )
 
 
+# After `-m` and `-k`, so that the shares of what they choose are even.
+@pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
-    number, of = map(int, config.getoption("share").split("/"))
+    number, of = config.getoption("share")
     tables = {}
     for item in items:
-        if item.get_closest_marker("matrix"):
+        if item.get_closest_marker("matrix") and not item.get_closest_marker("slow"):
             tables.setdefault(item.module, []).append(item)
     left_out = {cell for cells in tables.values() for cell in rest(cells, number, of)}
+    slow = [item for item in items if item.get_closest_marker("slow")]
+    left_out |= {item for place, item in enumerate(slow, 1) if (place - number) % of}
     config.hook.pytest_deselected(items=[item for item in items if item in left_out])
     items[:] = [item for item in items if item not in left_out]
 
@@ -47,4 +70,6 @@ def values(cell):
 
 
 def pytest_terminal_summary(terminalreporter, config):
-    terminalreporter.write_line(f"of the tables of tests: --share {config.getoption('share')}")
+    number, of = config.getoption("share")
+    if of > 1:
+        terminalreporter.write_line(f"of the tables and the slow tests: --share {number}/{of}")

@@ -7,6 +7,8 @@ import uuid
 
 import pytest
 
+pytestmark = pytest.mark.ansible
+
 PLAYBOOKS = pathlib.Path(__file__).parent / "ansible"
 
 

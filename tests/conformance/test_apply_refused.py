@@ -61,6 +61,7 @@ MISTAKES = {
 
 
 class TestRefusing:
+    @pytest.mark.matrix
     @pytest.mark.parametrize("mistake", MISTAKES)
     @pytest.mark.parametrize("exists", [False, True], ids=["new", "there"])
     def test_a_mistake_changes_nothing(self, operator, mistake, exists):

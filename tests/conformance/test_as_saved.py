@@ -130,7 +130,7 @@ class TestMachines:
             kept = pathlib.Path(f"/proc/{server.process.pid}/coredump_filter").read_text()
         assert int(kept, 16) == 0
 
-    @pytest.mark.skipif(os.geteuid() != 0, reason="only root checks for others")
+    @pytest.mark.root
     def test_root_checks_what_the_service_reads(self):
         with service_folder() as folder:
             server = Server(folder).initialise()
@@ -145,7 +145,7 @@ class TestMachines:
             text, status = check(server)
             assert status == 1 and "Permission denied" in text, text
 
-    @pytest.mark.skipif(os.geteuid() != 0, reason="only root gives folders away")
+    @pytest.mark.root
     def test_a_volume_that_the_service_uses_by_its_group(self):
         """As Kubernetes mounts each for `fsGroup`."""
         with service_folder() as folder:

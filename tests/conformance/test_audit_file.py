@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import os
 import signal
 import subprocess
 
@@ -54,7 +53,7 @@ def small_disk(folder):
         subprocess.run(["umount", folder], check=True)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root makes file systems")
+@pytest.mark.root
 def test_a_full_disk(tmp_path):
     """What cannot be written is not answered. With space again, each has its line."""
     disk = tmp_path / "disk"

@@ -63,6 +63,7 @@ def test_a_key_and_its_uses(aws, tmp_path):
     assert reply["KeyState"] == "PendingDeletion"
 
 
+@pytest.mark.slow
 def test_listings_are_paged_by_the_command(aws):
     for _ in range(3):
         aws("kms", "create-key")
@@ -71,6 +72,7 @@ def test_listings_are_paged_by_the_command(aws):
     assert len({entry["KeyId"] for entry in listed}) == len(listed)
 
 
+@pytest.mark.slow
 def test_tags(aws):
     key = aws("kms", "create-key", "--tags", "TagKey=a,TagValue=1")["KeyMetadata"]["KeyId"]
     aws("kms", "tag-resource", "--key-id", key, "--tags", "TagKey=b,TagValue=2")
@@ -80,6 +82,7 @@ def test_tags(aws):
     ]
 
 
+@pytest.mark.slow
 def test_data_keys_and_random(aws):
     key = aws("kms", "create-key")["KeyMetadata"]["KeyId"]
     made = aws("kms", "generate-data-key", "--key-id", key, "--key-spec", "AES_256")

@@ -3,6 +3,7 @@
 import base64
 import json
 
+import pytest
 from expect import refused
 from node import ACCOUNT
 from people import unique_name
@@ -12,6 +13,7 @@ from test_cli_permissions import Shell
 from test_query_in_url import get
 
 
+@pytest.mark.slow
 def test_a_role_from_its_making_to_its_end(node):
     root, name = Shell(node), unique_name("role")
     about = ("--role-name", name)

@@ -103,6 +103,7 @@ def test_every_way_of_wrapping(kms, keystead, tmp_path, algorithm, wrapping):
     use(kms, key, "HMAC_384", material)
 
 
+@pytest.mark.slow
 def test_the_default_way_of_wrapping(kms, keystead, tmp_path):
     key, material = new_external_key(kms), make_material("SYMMETRIC_DEFAULT", tmp_path)
     imports(keystead(key["KeyId"], material, wrapping=None), key)

@@ -79,6 +79,7 @@ def plain(tmp_path):
     return f"fileb://{file}"
 
 
+@pytest.mark.slow
 def test_an_administrator_and_a_clerk(admin, key, plain, tmp_path):
     condition = {"StringEquals": {"kms:EncryptionContext:department": "finance"}}
     clerk = admin.user(admin.policy(allow("kms:Encrypt", key["Arn"], Condition=condition)))
@@ -101,6 +102,7 @@ def test_an_administrator_and_a_clerk(admin, key, plain, tmp_path):
     assert "(AccessDenied)" in clerk.refused("iam", "list-users")
 
 
+@pytest.mark.slow
 def test_a_grant(admin, key, plain):
     reader, retiring = admin.user(), admin.user()
     constraint = '{"EncryptionContextSubset":{"department":"finance"}}'
@@ -121,6 +123,7 @@ def test_a_grant(admin, key, plain):
     assert "(NotFoundException)" in admin.refused(*retire)
 
 
+@pytest.mark.slow
 def test_a_key_policy_and_a_group(admin, root, key):
     user, group = admin.user(), unique_name("group")
     describe = ("kms", "describe-key", "--key-id", key["KeyId"])

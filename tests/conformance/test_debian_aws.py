@@ -14,6 +14,7 @@ COMMENT, COMMAND = "# Older tools: ", " kms list-keys"
 pytestmark = [
     pytest.mark.dev("it calls by the line that keystead dev prints"),
     pytest.mark.skipif(not AWS.exists(), reason=f"there is no {AWS}; install awscli"),
+    pytest.mark.sdk,
 ]
 
 

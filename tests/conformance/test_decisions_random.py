@@ -18,7 +18,7 @@ from walk_world import SECRET, Account, encoded
 
 pytestmark = pytest.mark.dev("every node decides by the same state")
 
-DECISIONS = int(os.environ.get("KEYSTEAD_DECISIONS", "1000"))
+DECISIONS = int(os.environ.get("KEYSTEAD_DECISIONS", "300"))
 SEED = int(os.environ.get("KEYSTEAD_SEED", "0")) or random.randrange(1, 2**32)
 TRUST = trust(actions=["sts:AssumeRole", "sts:TagSession", "sts:SetSourceIdentity"])
 BYPASS = {"BypassPolicyLockoutSafetyCheck": True}

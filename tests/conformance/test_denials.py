@@ -48,6 +48,7 @@ def shown(reply, asked):
     return VARYING.sub(rb"\1", reply.head), body
 
 
+@pytest.mark.matrix
 @each_touch
 def test_existing_and_absent(own, operation, touch):
     subject = Subject(own, operation, touch)
@@ -167,6 +168,7 @@ TIMED = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("operation, role, name", TIMED)
 class TestTime:
     """Welch's t of interleaved samples, without the slowest tenth of each, which is where the

@@ -1,12 +1,10 @@
 """`keystead dev` refuses the data directory of a server, and keeps its own."""
 
-import lzma
 import tarfile
 
 import pytest
 from node import REGION, ROOT, Node, Server
-
-RELEASES = sorted((ROOT.parent / "shared/releases").glob("*/keystead*.xz"))
+from releases import RELEASES
 
 pytestmark = pytest.mark.dev("it is about the directories of `keystead dev`")
 
@@ -46,11 +44,10 @@ def test_a_server_in_a_directory_with_the_name_of_its_region(tmp_path):
     assert_refused(own.parent)
 
 
-@pytest.mark.parametrize("packed", RELEASES, ids=lambda packed: packed.parent.name)
-def test_the_directory_of_a_released_development_node(tmp_path, packed, monkeypatch):
-    node, program = Node(["--data-dir", tmp_path]), tmp_path / "keystead"
-    program.write_bytes(lzma.decompress(packed.read_bytes()))
-    program.chmod(0o755)
+@pytest.mark.release
+@pytest.mark.parametrize("release", RELEASES, ids=str)
+def test_the_directory_of_a_released_development_node(tmp_path, release, monkeypatch):
+    node, program = Node(["--data-dir", tmp_path]), release.program()
     with monkeypatch.context() as patch:
         patch.setenv("KEYSTEAD_BIN", str(program))
         key = node.start().client().create_key()["KeyMetadata"]

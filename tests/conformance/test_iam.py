@@ -444,6 +444,7 @@ def test_a_user_with_access_keys_stays(iam, user):
     iam.delete_user(UserName=user)
 
 
+@pytest.mark.slow
 def test_the_command_line(node):
     environment = node.shell(AWS_DEFAULT_OUTPUT="json")
     name, group = fresh("cli"), fresh("cli-group")

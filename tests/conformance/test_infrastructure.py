@@ -12,6 +12,8 @@ from collections import Counter
 import pytest
 from node import binary
 
+pytestmark = pytest.mark.sdk
+
 RUN = pathlib.Path(__file__).parent / "terraform/run"
 PROVIDER = "registry.terraform.io/hashicorp/aws/*/*/terraform-provider-aws*"
 # What the provider asks about before it makes something, or because a user may have it.
@@ -26,6 +28,7 @@ def plugins():
     return None
 
 
+@pytest.mark.slow
 @pytest.mark.dev("the provider's run has a node of its own")
 def test_from_making_to_destroying(tmp_path):
     mirror = plugins()

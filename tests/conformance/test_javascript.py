@@ -7,6 +7,8 @@ import subprocess
 
 import pytest
 
+pytestmark = pytest.mark.sdk
+
 HERE = pathlib.Path(__file__).parent
 
 

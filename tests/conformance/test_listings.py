@@ -169,6 +169,7 @@ def test_names_of_aliases(kms, keys, mark):
     kms.create_alias(AliasName=f"alias/AWS{mark}", TargetKeyId=keys[1])
 
 
+@pytest.mark.slow
 def test_two_thousand_keys_are_listed_once_each():
     """The small version of `scripts/long listings`."""
     command = [harness(), "listings", "--binary", binary(), "--keys", "2000"]

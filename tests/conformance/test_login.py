@@ -186,6 +186,7 @@ def test_a_later_sign_in_replaces_its_profile_alone(world, tmp_path):
     assert file.read_text().startswith(others) and not asked, "before anybody signs in"
 
 
+@pytest.mark.slow
 def test_an_issuer_that_is_asked_too_often_is_asked_less_often(world, tmp_path):
     asked = world.answers("slow_down", world.signed_in())
     assert world.login(tmp_path).returncode == 0

@@ -14,6 +14,8 @@ from services import S3, object_store, register
 from sessions import assume, keys_of, new_role
 from test_services import VIA_S3
 
+pytestmark = pytest.mark.sdk
+
 BUCKET, SSE = "bucket", {"ServerSideEncryption": "aws:kms"}
 
 

@@ -679,6 +679,7 @@ def test_the_command_line_gives_credentials_to_other_tools(world, role, tmp_path
     assert done.stderr == "keystead: InvalidIdentityToken: Incorrect token audience\n"
 
 
+@pytest.mark.sdk
 def test_the_sdk_for_javascript_by_its_environment_alone(world, role, tmp_path):
     packages = os.environ.get("KEYSTEAD_JS")
     if packages is None:
@@ -690,6 +691,7 @@ def test_the_sdk_for_javascript_by_its_environment_alone(world, role, tmp_path):
     assert (done.returncode, done.stdout) == (0, "done\n"), done.stderr
 
 
+@pytest.mark.sdk
 def test_the_sdk_for_rust_by_its_environment_alone(world, role):
     story = os.environ.get("KEYSTEAD_RUST_STORY")
     if story is None:

@@ -58,6 +58,7 @@ def test_a_connection_may_be_idle(node):
         assert connection.call("ListKeys", {}).code == "OK"
 
 
+@pytest.mark.slow
 @BARE
 def test_headers_that_do_not_end(node):
     """Who begins a request and does not go on is not waited for, the first time or later."""

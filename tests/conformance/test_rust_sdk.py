@@ -6,6 +6,8 @@ import subprocess
 
 import pytest
 
+pytestmark = pytest.mark.sdk
+
 
 @pytest.mark.dev("it is built without TLS")
 def test_story(node):

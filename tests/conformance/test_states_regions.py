@@ -145,6 +145,7 @@ def test_pending_replica_deletion(here, there):
     check(cells)
 
 
+@pytest.mark.slow
 def test_creating(here, there, both, links):
     """The replica cannot say that it is there."""
     for link in links.to(both.here):
@@ -167,6 +168,7 @@ def test_creating(here, there, both, links):
     cells[0][3].await_state("Enabled")
 
 
+@pytest.mark.slow
 def test_updating(here, there, both, links):
     """The new primary cannot say that it is one; the old one, which asked, is asked once more."""
     keys = []

@@ -246,6 +246,7 @@ def test_sessions_that_die_and_a_token_that_is_removed(server, kms, tokens, tmp_
     await_outcome(kms, blob, f"{UNUSABLE}: The HSM does not have the key")
 
 
+@pytest.mark.slow
 def test_a_token_that_hangs_holds_up_no_other_key(server, kms, tokens):
     blob, third = encrypt(kms, new_store(kms).connect().key()), new_store(kms, TWIN)
     hanging = workers(server)

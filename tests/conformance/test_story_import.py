@@ -299,6 +299,7 @@ class TestExpiry:
         with pending(key):
             kms.encrypt(KeyId=key["KeyId"], Plaintext=SECRET)
 
+    @pytest.mark.slow
     def test_many_keys_expire(self, clock_node, clock):
         """More than one command takes away."""
         kms = clock_node.client()

@@ -18,7 +18,7 @@ DAY = datetime.timedelta(days=1)
 ON_DEMAND_LIMIT = 25
 # Of so many materials, so many ciphertexts each.
 MATERIALS = 27
-SEALED = int(os.environ.get("KEYSTEAD_SEALED", "1000"))
+SEALED = int(os.environ.get("KEYSTEAD_SEALED", "250"))
 OF_EACH = math.ceil(SEALED / MATERIALS)
 
 

@@ -217,6 +217,7 @@ class TestHandshake:
         assert (done.returncode, done.stderr) == (0, "")
         assert done.stdout == "TLSv1_3, X25519MLKEM768\n"
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("drip", [b"", b"x"], ids=["silent", "slow"])
     def test_one_that_takes_long_is_ended(self, secure, drip):
         with socket.create_connection((secure.host, secure.port), 10) as connection:
@@ -358,6 +359,7 @@ class TestReplacement:
     def bundle(self, certificates, environment):
         environment({"AWS_CA_BUNDLE": str(certificates.bundle)})
 
+    @pytest.mark.matrix
     @pytest.mark.parametrize(
         "replace",
         [

@@ -87,6 +87,7 @@ class TestSimulation:
 
 
 class TestLists:
+    @pytest.mark.slow
     def test_roles(self, own_node):
         iam = own_node.client("iam")
         names = multiplying.padded_roles(iam, 12, "/padded/")
@@ -106,6 +107,7 @@ class TestLists:
             found = listed(kms, operation, "Grants", **asked)
             assert sorted(grant["GrantId"] for grant in found) == sorted(ids)
 
+    @pytest.mark.slow
     def test_an_entity_that_fits_no_page_is_named(self, own_node):
         iam = own_node.client("iam")
         [role] = multiplying.padded_roles(iam, 1, "/padded/")
@@ -154,6 +156,7 @@ class TestOperators:
         )
         assert "at most 1000 values and 65536 bytes" in done.stderr
 
+    @pytest.mark.slow
     def test_who_can_names_a_limited_number_of_callers(self, own_node):
         kms, iam, count = own_node.client(), own_node.client("iam"), 330
         everybody = {"Effect": "Allow", "Principal": {"AWS": "*"}}

@@ -102,6 +102,7 @@ class TestSeals:
 
 
 class TestOperation:
+    @pytest.mark.slow
     def test_from_three_to_five_and_back_fails_no_call(self, own, programs):
         with deployed(own, programs, render()) as deployment:
             pods = deployment.pods

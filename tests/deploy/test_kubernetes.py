@@ -67,6 +67,7 @@ class TestStopping:
         assert deployment.pods.pods[follower].pre_stop().returncode == 0
         assert deployment.leader() == leader
 
+    @pytest.mark.slow
     def test_a_rolling_update_fails_no_call(self, deployment):
         before, order = deployment.await_voters(), []
         with Load(deployment.client).running() as load:
@@ -113,6 +114,7 @@ class TestLosses:
         assert all(opens(deployment.client_of(name), blob) for blob in blobs)
         assert opens(deployment.client_of(name), seal(deployment.client_of(name)))
 
+    @pytest.mark.slow
     def test_a_pod_without_a_quorum_lives_on(self, deployment):
         """Its probes take it out of service and let it be; it serves as soon as there is one."""
         blob = seal(deployment.client())

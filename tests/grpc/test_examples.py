@@ -102,6 +102,7 @@ def prepare(shell, tmp_path, language):
         protoc.chmod(0o755)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("language", TOOLS)
 def test_an_example(shell, tmp_path, language):
     prepare(shell, tmp_path, language)
@@ -132,6 +133,7 @@ def test_the_example_in_rust_with_the_token_of_a_pod(shell, server):
     assert last["userIdentity"]["arn"].endswith("/keystead-client")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("language", ["Python", "Go"])
 def test_a_program_with_options_of_its_own(shell, tmp_path, language):
     """Both programs refuse two options with one number."""

@@ -12,6 +12,12 @@ PROGRAM = pathlib.Path(os.environ["KEYSTEAD_BIN"])
 SECRETS = ("/etc/keystead/seal.key", "/etc/keystead/join.secret")
 TLS = ("/etc/keystead/ca.pem", "/etc/keystead/tls.crt", "/etc/keystead/tls.key")
 SERVERS = "DNS:kms-0.example,DNS:kms-1.example,DNS:kms-2.example"
+# All tests, also those that this run leaves out.
+COLLECTED = []
+
+
+def pytest_itemcollected(item):
+    COLLECTED.append(item)
 
 
 def certificate(names, name="tls", ca="ca"):

@@ -35,6 +35,7 @@ def copies(node):
     return {copy["Place"]: copy for copy in said["Copies"]}
 
 
+@pytest.mark.slow
 def test_copies_outlive_the_machine(node):
     node.follow("keystead cluster init --account 123456789012\nkeystead server")
     bucket, folder = "s3://kept/keystead/", "/mnt/other-site"

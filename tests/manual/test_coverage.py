@@ -1,11 +1,12 @@
 """Every command of the README and the manual runs here, or stands in not-run.md with its reason."""
 
 import pytest
+from conftest import COLLECTED
 from pages import CLIENT_PAGES, PAGES, blocks, first_line, not_run
 
 
-def test_every_command_runs(request):
-    marks = [mark for item in request.session.items for mark in item.iter_markers("runs")]
+def test_every_command_runs():
+    marks = [mark for item in COLLECTED for mark in item.iter_markers("runs")]
     if not marks:
         pytest.skip("only some of the tests were asked for")
     run = {(mark.args[0], heading) for mark in marks for heading in mark.args[1:]}

@@ -72,6 +72,7 @@ def old(node):
     return node
 
 
+@pytest.mark.slow
 @pytest.mark.runs(PAGE, AWS, "Copy the keys")
 def test_copy_keeps_state_aliases_and_kind(old, text):
     def keys():

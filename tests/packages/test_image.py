@@ -77,6 +77,7 @@ def test_it_has_what_pods_and_seals_need():
     assert printed.startswith("uid=10001(keystead) gid=10001(keystead)")
 
 
+@pytest.mark.slow
 def test_compose_with_a_loss_and_an_upgrade(old, tmp_path, request):
     folder = tmp_path / "deploy/compose"
     shutil.copytree(ROOT / "deploy/compose", folder, ignore=shutil.ignore_patterns("secrets"))

@@ -50,6 +50,7 @@ def set_up(machine, form, seeds):
     machine.write(CONFIGURATION, text + 'join_secret = "/etc/keystead/join.secret"\n')
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", FORMS)
 def test_three_nodes_an_upgrade_and_a_removal(form, old, program):
     with contextlib.ExitStack() as stack:

@@ -46,6 +46,7 @@ def test_the_sbom_lists_what_is_shipped(program):
     assert all(f"{crate['name']} {crate['version']}" in notices for crate in crates)
 
 
+@pytest.mark.slow
 def test_the_same_bytes_twice_and_a_signature(program, debs, tmp_path):
     variables = os.environ | {"GNUPGHOME": str(tmp_path)}
     bash("gpg --batch --passphrase '' --quick-generate-key release ed25519", env=variables)
