@@ -35,9 +35,7 @@ clean_root() {
 with_engine() {
   local packages="$1" venv clean
   shift
-  need dockerd:docker.io docker-compose:docker-compose debootstrap:debootstrap gpg-agent:gnupg
-  # A package of its own since Debian 13.
-  need docker:docker-cli
+  need "$ENGINE"
   venv="$(python_venv "$ROOT/tests/packages/requirements.txt")"
   clean="$(clean_root)"
   (

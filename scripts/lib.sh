@@ -9,6 +9,8 @@ ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 CACHE="${KEYSTEAD_CACHE:-$HOME/.cache/keystead}"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$CACHE/target}"
 export PATH="$CACHE/tools/bin:$HOME/.cargo/bin:$PATH"
+# The tests run in other folders.
+[ -z "${KEYSTEAD_RELEASES:-}" ] || KEYSTEAD_RELEASES="$(realpath -m "$KEYSTEAD_RELEASES")"
 # As in .cargo/config.toml, which Cargo reads only if it is started in the checkout.
 export AWS_LC_SYS_NO_JITTER_ENTROPY=1
 
@@ -21,79 +23,13 @@ fail() {
   exit 1
 }
 
-# as_root COMMAND...: runs a command as root, through sudo when not root already.
-as_root() {
-  if [ "$(id -u)" = 0 ]; then
-    "$@"
-  elif command -v sudo >/dev/null; then
-    sudo "$@"
-  else
-    fail "'$*' needs root, and there is no sudo. Run it as root, then start again."
-  fi
-}
+# skipped REASON...: says that a check did not run. The closing table of scripts/test counts it.
+skipped() { printf 'skipped: %s\n' "$*" >&2; }
 
-# install_packages NAME...: installs Debian packages.
-install_packages() {
-  command -v apt-get >/dev/null ||
-    fail "these are missing and only apt-get is known here: $*. Install them, then start again."
-  say "installing $* with apt-get"
-  # The index may be stale or, on a fresh machine, absent.
-  as_root apt-get update -qq
-  as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@"
-}
-
-# need PROGRAM:PACKAGE...: installs the Debian packages of those programs that are missing.
-need() {
-  local pair missing=()
-  for pair in "$@"; do
-    PATH="$PATH:/usr/sbin" command -v "${pair%:*}" >/dev/null || missing+=("${pair#*:}")
-  done
-  [ ${#missing[@]} -eq 0 ] || install_packages "${missing[@]}" >&2
-}
-
-# libclang-cpp, which other packages bring along, is another library.
-have_libclang() {
-  [ -n "${LIBCLANG_PATH:-}" ] || compgen -G '/usr/lib/llvm-*/lib/libclang[.-][!c]*' >/dev/null ||
-    ldconfig -p 2>/dev/null | grep -q '[[:space:]]libclang[.-][^c]'
-}
-
-# has_package NAME: whether apt-get could install it; fetches the index where there is none.
-has_package() {
-  command -v apt-cache >/dev/null || return 1
-  compgen -G '/var/lib/apt/lists/*_Packages*' >/dev/null || as_root apt-get update -qq >&2
-  [ -n "$(apt-cache show "$1" 2>/dev/null)" ]
-}
-
-# build_packages: the missing ones of what a build needs besides Rust, one per line.
-build_packages() {
-  command -v g++ >/dev/null || echo g++
-  have_libclang || echo libclang-dev
-}
-
-# test_packages: the missing ones of what the tests need besides, one per line.
-test_packages() {
-  command -v python3 >/dev/null || echo python3
-  python3 -c 'import ensurepip, venv' 2>/dev/null || echo python3-venv
-  command -v node >/dev/null || echo nodejs
-  command -v npm >/dev/null || echo npm
-  command -v strace >/dev/null || echo strace
-  command -v openssl >/dev/null || echo openssl
-  command -v curl >/dev/null || echo curl
-  command -v jq >/dev/null || echo jq
-  command -v ip >/dev/null || echo iproute2
-  command -v pgrep >/dev/null || echo procps
-  command -v softhsm2-util >/dev/null || echo softhsm2
-  command -v pkcs11-tool >/dev/null || echo opensc
-  # The distribution's own `aws`; not every one has it, and its test is skipped then.
-  if [ ! -x /usr/bin/aws ] && has_package awscli; then echo awscli; fi
-}
-
-# install_all: whatever of the two lists above is missing.
-install_all() {
-  local missing
-  mapfile -t missing < <(build_packages && test_packages)
-  [ ${#missing[@]} -eq 0 ] || install_packages "${missing[@]}"
-}
+. "$ROOT/scripts/system.sh"
+. "$ROOT/scripts/toolchain.sh"
+. "$ROOT/scripts/sample.sh"
+choose_toolchain
 
 # cargo ARGUMENT...: Cargo, which links the RocksDB that is compiled once for this machine. Not with
 # `exec`, which would call Cargo itself.
@@ -137,7 +73,7 @@ build_tested() {
 build_checked() {
   [ -z "${KEYSTEAD_BIN:-}" ] || [ -z "${KEYSTEAD_HARNESS:-}" ] || return 0
   local levels folder="$CARGO_TARGET_DIR/checked"
-  mapfile -t levels < <(sed -n 's/^\(keystead.*opt-level\) = 0$/--config=profile.dev.package.\1=1/p' \
+  mapfile -t levels < <(sed -n 's/^\(\(keystead.*\|openraft\).opt-level\) = 0$/--config=profile.dev.package.\1=1/p' \
     "$ROOT/Cargo.toml")
   CARGO_INCREMENTAL=0 cargo build "${TESTED[@]}" --bins --examples "${levels[@]}"
   install -D --target-directory="$folder" "$CARGO_TARGET_DIR"/debug/keystead{,-harness}
@@ -152,14 +88,8 @@ binary() { printf '%s\n' "${KEYSTEAD_BIN:-$CARGO_TARGET_DIR/debug/keystead}"; }
 # first time; nothing of this when KEYSTEAD_BIN names one that is built.
 build_for_use() {
   [ -z "${KEYSTEAD_BIN:-}" ] || return 0
-  command -v cargo >/dev/null || fail "Rust is missing. Install it from https://rustup.rs first."
-  local missing
-  mapfile -t missing < <(build_packages)
-  if [ ${#missing[@]} -gt 0 ]; then
-    install_packages "${missing[@]}"
-  else
-    say "a C++ compiler and libclang are there"
-  fi
+  need "$PROGRAMS_OF_BUILD"
+  need_toolchain
   say "building; that takes some ten minutes the first time"
   # A first try needs no seal in another KMS, and that takes a third of the time.
   cargo build --manifest-path "$ROOT/Cargo.toml" -p keystead --no-default-features
@@ -196,23 +126,17 @@ build_broken() {
   printf '%s\n' "$copy/built"
 }
 
-# can_isolate: whether this machine lets root make networks.
-can_isolate() { as_root unshare --net --mount --pid --fork true 2>/dev/null; }
-
-# in_own_network COMMAND...: runs a command as root with networks and processes of its own, which
-# end with it.
-in_own_network() {
-  # The shell stays, for a first process of its own would be deaf to an interrupt.
-  as_root unshare --net --mount --pid --fork --kill-child --mount-proc sh -c \
-    'ip link set lo up && mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns && "$@"; exit $?' \
-    sh "$@"
-}
-
 # locked FILE: runs the rest of the script alone, for as long as it lives.
 locked() {
   mkdir -p "$(dirname "$1")"
   exec 9>"$1"
   flock 9
+}
+
+# need_python: ends the script unless Python is new enough.
+need_python() {
+  python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' ||
+    fail "the tests need Python 3.11 or newer; this is $(python3 --version)"
 }
 
 # python_venv REQUIREMENTS: prints the folder of a virtual environment with exactly these.
@@ -224,8 +148,7 @@ python_venv() {
     locked "$folder.lock"
     if [ ! -e "$folder/complete" ]; then
       say "making the Python environment $folder"
-      python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' ||
-        fail "the tests need Python 3.11 or newer; this is $(python3 --version)"
+      need_python
       rm -rf "$folder"
       python3 -m venv "$folder"
       "$folder/bin/pip" install --quiet --disable-pip-version-check --no-deps -r "$1" >&2
@@ -255,8 +178,50 @@ node_modules() {
   printf '%s\n' "$folder"
 }
 
-# random_seed: a seed for a run that is to be unlike the others.
-random_seed() { od -An -N4 -tu4 /dev/urandom | tr -d ' '; }
+# conda_environment FILE: prints the folder of the programs from conda-forge that FILE lists.
+conda_environment() {
+  local folder
+  folder="$CACHE/conda-$(sha256sum "$1" | cut -c1-16)"
+  (
+    locked "$folder.lock"
+    if [ ! -e "$folder/complete" ]; then
+      say "installing ${1#"$ROOT/"} in $folder"
+      rm -rf "$folder"
+      micromamba create --quiet --yes --override-channels --channel conda-forge --file "$1" \
+        --prefix "$folder" >&2
+      touch "$folder/complete"
+    fi
+  )
+  printf '%s\n' "$folder"
+}
 
-# share_of_today N: one of N shares of the large tables of tests, the next one each day.
-share_of_today() { printf '%d/%d\n' $(($(date +%s) / 86400 % $1 + 1)) "$1"; }
+# The tests of conformance and cluster that no other part runs: see tests/conformance/needs.py.
+BASIC_TESTS=(-m 'not (root or release or sdk or ansible)')
+
+# run_suite [--as-root] FOLDER ARGUMENT...: runs pytest in tests/conformance or tests/cluster.
+run_suite() {
+  local prefix=() venv
+  [ "$1" != --as-root ] || { prefix=(test_as_root) && shift; }
+  venv="$(python_venv "$ROOT/tests/conformance/requirements.txt")"
+  build_tested
+  (
+    cd "$ROOT/tests/$1"
+    KEYSTEAD_BIN="$(binary)" KEYSTEAD_HARNESS="$(harness)" \
+      KEYSTEAD_CUT_MUTATIONS="${KEYSTEAD_CUT_MUTATIONS:-100}" "${prefix[@]}" "$venv/bin/python" -m pytest \
+      ${KEYSTEAD_REPORTS:+"--junitxml=$KEYSTEAD_REPORTS/$1.xml"} "${@:2}"
+  )
+}
+
+# build_sdk_clients: installs and builds the clients of the tests marked `sdk`, and exports where they are.
+build_sdk_clients() {
+  need "${PROGRAMS_OF[sdks]}"
+  KEYSTEAD_JS="$(node_modules "$ROOT/tests/conformance/js")"
+  # Its own target folder: what it is built with is none of the product's business.
+  local rust="$CARGO_TARGET_DIR/conformance-rust"
+  CARGO_TARGET_DIR="$rust" cargo build --locked --manifest-path "$ROOT/tests/conformance/rust/Cargo.toml"
+  export KEYSTEAD_JS KEYSTEAD_RUST_STORY="$rust/debug/conformance-rust-sdk" \
+    KEYSTEAD_OBJECT_STORE="$rust/debug/object-store"
+}
+
+# has_commit COMMIT: whether this clone has it. A shallow clone or an archive does not.
+has_commit() { git -C "$ROOT" cat-file -e "$1^{commit}" 2>/dev/null; }

@@ -1,0 +1,125 @@
+# shellcheck shell=bash
+# What the scripts need of the system: packages, root and networks. Sourced by lib.sh.
+
+# Lists of PROGRAM:PACKAGE, with the names of Debian and Ubuntu.
+# shellcheck disable=SC2034
+PROGRAMS_OF_BUILD="g++:g++ libclang:libclang-dev"
+# shellcheck disable=SC2034
+PROGRAMS_OF_TESTS="git:git python3:python3 venv:python3-venv openssl:openssl pgrep:procps
+  softhsm2-util:softhsm2 pkcs11-tool:opensc"
+ENGINE="dockerd:docker.io docker:docker-cli docker-compose:docker-compose debootstrap:debootstrap
+  gpg-agent:gnupg ip:iproute2 curl:curl jq:jq"
+# What the parts of `scripts/test all` need besides.
+# shellcheck disable=SC2034
+declare -A PROGRAMS_OF=(
+  [sdks]="node:nodejs npm:npm /usr/bin/aws:awscli"
+  [grpc]="node:nodejs npm:npm javac:default-jdk-headless mvn:maven"
+  [deploy]="curl:curl jq:jq"
+  [monitoring]="prometheus:prometheus promtool:promtool"
+  [packages]="$ENGINE dpkg-deb:dpkg rpmbuild:rpm readelf:binutils"
+  [testcontainers]="$ENGINE javac:default-jdk-headless mvn:maven npm:npm"
+  [manual]="ip:iproute2 curl:curl jq:jq"
+  [clients]="ip:iproute2 curl:curl jq:jq npm:npm"
+  [syscalls]="strace:strace"
+  [revocation]="ip:iproute2"
+  [chaos]="ip:iproute2"
+)
+# Not every distribution has these. Another package brings the program, or its test is skipped.
+OPTIONAL_PACKAGES=" awscli docker-cli promtool "
+
+# as_root COMMAND...: runs a command as root, through sudo when not root already.
+as_root() {
+  if [ "$(id -u)" = 0 ]; then
+    "$@"
+  elif command -v sudo >/dev/null; then
+    sudo "$@"
+  else
+    fail "'$*' needs root, and there is no sudo. Run it as root, then start again."
+  fi
+}
+
+# test_as_root COMMAND...: as_root, with the variables of the tests, which sudo would drop.
+test_as_root() {
+  local name kept=(HOME="$HOME" PATH="$PATH:/usr/sbin" PYTHONDONTWRITEBYTECODE=1)
+  for name in "${!KEYSTEAD_@}" "${!PYTEST_@}" CARGO_TARGET_DIR; do kept+=("$name=${!name}"); done
+  as_root env "${kept[@]}" "$@"
+}
+
+# can_be_root: whether this user is root, or sudo makes it so.
+can_be_root() { [ "$(id -u)" = 0 ] || { command -v sudo >/dev/null && sudo true; }; }
+
+# need_root: ends a part as skipped unless it can be root.
+need_root() {
+  can_be_root && return
+  skipped "it needs root, and this user cannot use sudo"
+  exit 3
+}
+
+# can_isolate: whether this machine lets root make networks.
+can_isolate() { can_be_root && as_root unshare --net --mount --pid --fork true 2>/dev/null; }
+
+# need_networks: ends a part as skipped unless root can make networks.
+need_networks() {
+  need_root
+  can_isolate && return
+  skipped "this machine does not let root make networks (unshare --net)"
+  exit 3
+}
+
+# in_own_network COMMAND...: runs a command as root with networks and processes of its own, which
+# end with it.
+in_own_network() {
+  # The shell stays, for a first process of its own would be deaf to an interrupt.
+  # shellcheck disable=SC2016
+  test_as_root unshare --net --mount --pid --fork --kill-child --mount-proc sh -c \
+    'ip link set lo up && mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns && "$@"; exit $?' \
+    sh "$@"
+}
+
+# libclang-cpp, which other packages bring along, is another library.
+have_libclang() {
+  [ -n "${LIBCLANG_PATH:-}" ] || compgen -G '/usr/lib/llvm-*/lib/libclang[.-][!c]*' >/dev/null ||
+    PATH="$PATH:/sbin" ldconfig -p 2>/dev/null | grep '[[:space:]]libclang[.-][^c]' >/dev/null
+}
+
+# have PROGRAM: whether it is installed.
+have() {
+  case "$1" in
+    libclang) have_libclang ;;
+    venv) python3 -c 'import ensurepip, venv' 2>/dev/null ;;
+    *) PATH="$PATH:/usr/sbin" command -v "$1" >/dev/null ;;
+  esac
+}
+
+# need LIST...: installs the packages of those programs that are missing.
+need() {
+  local pair pairs missing=()
+  read -rd '' -a pairs <<<"$*" || true
+  for pair in "${pairs[@]}"; do
+    have "${pair%:*}" || [[ " ${missing[*]} " == *" ${pair#*:} "* ]] || missing+=("${pair#*:}")
+  done
+  [ ${#missing[@]} -eq 0 ] || install_packages "${missing[@]}" >&2
+}
+
+# install_packages NAME...: names Debian packages, then installs them. On a terminal, apt-get asks first.
+install_packages() {
+  local name available=() quietly=(-y -qq)
+  command -v apt-get >/dev/null ||
+    fail "these Debian packages are missing: $*. Install their equivalents, then start again."
+  say "these packages are missing, and apt-get installs them as root: $*"
+  can_be_root || fail "this user cannot use sudo. Run this as root, then start again: apt-get install $*"
+  [ ! -t 0 ] || quietly=(-q)
+  # The index may be stale or, on a fresh machine, absent.
+  as_root apt-get update -qq
+  for name in "$@"; do
+    [[ "$OPTIONAL_PACKAGES" == *" $name "* && -z "$(apt-cache show "$name" 2>/dev/null)" ]] ||
+      available+=("$name")
+  done
+  [ ${#available[@]} -gt 0 ] || return 0
+  as_root env DEBIAN_FRONTEND=noninteractive apt-get install "${quietly[@]}" --no-install-recommends \
+    "${available[@]}" || fail "apt-get did not install ${available[*]}"
+  # Debian starts it on all addresses. The tests start their own.
+  if [[ " $* " == *" prometheus "* && -d /run/systemd/system ]]; then
+    as_root systemctl disable --now prometheus
+  fi
+}

@@ -1,0 +1,30 @@
+# shellcheck shell=bash
+# Finds the Rust that rust-toolchain.toml pins, also without a network. Sourced by lib.sh.
+
+PINNED_RUST="$(sed -n 's/^channel = "\(.*\)"$/\1/p' "$ROOT/rust-toolchain.toml")"
+
+# choose_toolchain: exports RUSTUP_TOOLCHAIN if an installed toolchain has the pinned version. rustup
+# alone would download that version again if its name here is `stable`.
+choose_toolchain() {
+  [ -z "${RUSTUP_TOOLCHAIN:-}" ] && command -v rustup >/dev/null || return 0
+  local name
+  for name in $(cd / && rustup toolchain list 2>/dev/null | cut -d' ' -f1); do
+    if [[ "$(rustup run "$name" rustc --version 2>/dev/null)" == "rustc $PINNED_RUST "* ]]; then
+      export RUSTUP_TOOLCHAIN="$name"
+      return
+    fi
+  done
+}
+
+# need_toolchain: installs the pinned Rust if it is missing. If that fails, it chooses the default one.
+need_toolchain() {
+  command -v cargo >/dev/null || fail "Rust is missing. Install it from https://rustup.rs first."
+  [ -z "${RUSTUP_TOOLCHAIN:-}" ] && command -v rustup >/dev/null || return 0
+  say "Rust $PINNED_RUST is missing, and rustup installs it"
+  rustup toolchain install "$PINNED_RUST" --no-self-update --profile minimal --component clippy,rustfmt >&2 &&
+    return
+  RUSTUP_TOOLCHAIN="$(cd / && rustup default 2>/dev/null | cut -d' ' -f1)" ||
+    fail "rustup could not install Rust $PINNED_RUST, and has no default toolchain"
+  export RUSTUP_TOOLCHAIN
+  say "rustup could not install it; going on with $(rustc --version), whose lints may differ"
+}

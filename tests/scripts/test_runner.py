@@ -1,0 +1,253 @@
+"""`scripts/test` and its helpers, in a copy whose parts are a few lines of shell."""
+
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+COPIED = [
+    ".ci/run",
+    "crates/keystead/commit",
+    "rust-toolchain.toml",
+    "tests/allowed-skips.txt",
+    "tests/cluster/releases.py",
+    "tests/conformance/share.py",
+]
+PYTEST = f"{shlex.quote(sys.executable)} -m pytest -q -p no:cacheprovider"
+SKIPPING = """
+import pytest
+def test_runs(): assert True
+@pytest.mark.parametrize("number", [1, 2])
+def test_skips(number): pytest.skip("there is no frobnicator")
+"""
+SHARED = """
+import pytest
+def test_always(): assert True
+@pytest.mark.slow
+@pytest.mark.parametrize("number", range(7))
+def test_slow(number): assert True
+@pytest.mark.matrix
+@pytest.mark.parametrize("number", range(30))
+def test_cell(number): assert True
+"""
+
+
+class Clone:
+    def __init__(self, folder):
+        self.root, self.bin = folder / "a clone", folder / "bin"
+        shutil.copytree(ROOT / "scripts", self.root / "scripts")
+        for name in COPIED:
+            (self.root / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / name, self.root / name)
+        for part in (self.root / "scripts/parts").iterdir():
+            self.part(part.name, "")
+        # No test may install anything, and nothing seems to be missing.
+        self.bin.mkdir()
+        for name in "apt-get", "sudo":
+            self.program(name, f'echo "{name} was called" >&2; exit 1')
+        self.lacks("nothing")
+        kept = ("HOME", "CARGO_HOME", "RUSTUP_HOME", "RUSTUP_TOOLCHAIN")
+        self.environment = {name: os.environ[name] for name in kept if name in os.environ}
+        self.environment["PATH"] = f"{self.bin}:{os.environ['PATH']}"
+        self.environment["KEYSTEAD_CACHE"] = str(folder / "cache")
+        self.git("init")
+        self.commit("first")
+
+    def git(self, *arguments):
+        who = ["-c", "user.name=test", "-c", "user.email=test@example.com"]
+        assert self.run("git", *who, *arguments).returncode == 0
+
+    def commit(self, subject):
+        self.git("commit", "--allow-empty", "--no-verify", "--no-gpg-sign", "-m", subject)
+
+    def part(self, name, body):
+        head = '#!/usr/bin/env bash\nset -euo pipefail\n. "$(dirname "$0")/../lib.sh"\n'
+        (self.root / "scripts/parts" / name).write_text(head + body + "\n")
+
+    def program(self, name, body):
+        (self.bin / name).write_text(f"#!/bin/sh\n{body}\n")
+        (self.bin / name).chmod(0o755)
+
+    def lacks(self, *programs):
+        with (self.root / "scripts/system.sh").open("a") as file:
+            file.write(f'have() {{ [[ " {" ".join(programs)} " != *" $1 "* ]]; }}\n')
+
+    def run(self, *command, **variables):
+        return subprocess.run(
+            command,
+            cwd=self.root,
+            env=self.environment | variables,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
+
+
+@pytest.fixture
+def clone(tmp_path):
+    return Clone(tmp_path)
+
+
+def parts_of(done):
+    return re.findall(r"^(\S+) +(?:passed|skipped|failed)", done.stdout, re.MULTILINE)
+
+
+def test_every_part_is_basic_or_extra(clone):
+    basic, extra = (parts_of(clone.run("scripts/test", *more)) for more in ([], ["extra"]))
+    assert sorted(basic + extra) == sorted(os.listdir(ROOT / "scripts/parts"))
+    assert parts_of(clone.run("scripts/test", "all")) == basic + extra
+
+
+def test_a_failed_part_fails_the_run_and_the_others_still_run(clone):
+    clone.part("lint", "exit 7")
+    done = clone.run("scripts/test", "lint", "unit")
+    assert (done.returncode, parts_of(done)) == (1, ["lint", "unit"])
+    assert "FAILED: lint" in done.stdout
+
+
+def test_an_interrupt_ends_the_run(clone):
+    clone.part("lint", "trap 'exit 2' INT; trap '' PIPE; kill -INT 0; sleep 5")
+    clone.part("unit", "echo went on")
+    done = clone.run("env", "--default-signal=INT", "setsid", "--wait", "scripts/test")
+    assert done.returncode == 130
+    assert "went on" not in done.stdout
+
+
+@pytest.mark.parametrize("words", [["nothing"], ["../test"], ["lint unit"], ["all", "lint"]])
+def test_a_wrong_name_runs_nothing(clone, words):
+    done = clone.run("scripts/test", *words)
+    assert (done.returncode, parts_of(done)) == (1, [])
+    assert re.search(f"error: .*'{words[0]}'", done.stdout)
+
+
+@pytest.mark.parametrize(
+    "body, count",
+    [
+        (f"{PYTEST} skipping.py", 2),
+        ("skipped there is no frobnicator", 1),
+        ("skipped there is no frobnicator; exit 3", 1),
+        ("echo 'test it::works ... ignored, there is no frobnicator'", 1),
+    ],
+    ids=["pytest", "check", "part", "rust"],
+)
+def test_skips_are_counted_and_a_strict_run_needs_them_listed(clone, body, count):
+    (clone.root / "skipping.py").write_text(SKIPPING)
+    clone.part("unit", body)
+    done = clone.run("scripts/test", "unit")
+    assert done.returncode == 0, done.stdout
+    assert f"{count} in unit: there is no frobnicator\n" in done.stdout
+    assert re.search(rf"^total +\S+ +{count} ", done.stdout, re.MULTILINE)
+
+    strict = clone.run(".ci/run", "unit")
+    assert strict.returncode == 1
+    assert "there is no frobnicator  NOT ALLOWED" in strict.stdout
+    with (clone.root / "tests/allowed-skips.txt").open("a") as file:
+        file.write("there is no frobnicator\n")
+    assert clone.run(".ci/run", "unit").returncode == 0
+
+
+def test_ci_runs_the_extra_parts_after_a_failure_and_still_fails(clone):
+    clone.part("lint", "exit 1")
+    done = clone.run(".ci/run", KEYSTEAD_RELEASES="releases")
+    assert done.returncode == 1
+    assert sorted(parts_of(done)) == sorted(os.listdir(ROOT / "scripts/parts"))
+
+
+def test_the_commit_chooses_the_sample(clone):
+    clone.part("unit", 'echo "sample $KEYSTEAD_SEED $(share 1000000)"')
+
+    def sample(**variables):
+        done = clone.run("scripts/test", "unit", **variables)
+        return re.search(r"^sample (\d+) (\d+)/1000000$", done.stdout, re.MULTILINE).groups()
+
+    first = sample()
+    clone.program("date", "echo 86400000000000")
+    assert sample() == first
+    clone.commit("second")
+    assert sample()[0] != first[0]
+    assert sample(KEYSTEAD_SEED=first[0]) == first
+    assert "KEYSTEAD_SEED must be" in clone.run("scripts/test", KEYSTEAD_SEED="x").stdout
+
+
+def test_the_shares_together_have_every_test(clone):
+    (clone.root / "shared.py").write_text(SHARED)
+
+    def collected(share):
+        command = [*shlex.split(PYTEST), "-p", "share", "--collect-only", "--share", share]
+        done = clone.run(*command, "shared.py", PYTHONPATH="tests/conformance")
+        return set(re.findall(r"::(test_\S+)", done.stdout))
+
+    everything, shares = collected("1/1"), [collected(f"{k}/3") for k in (1, 2, 3)]
+    assert len(everything) == 38
+    assert set.union(*shares) == everything
+    assert [sum("slow" in name for name in share) for share in shares] == [3, 2, 2]
+    assert all("test_always" in share for share in shares)
+
+
+def test_the_basic_parts_install_nothing_of_the_extra_ones(clone):
+    clone.lacks("dockerd", "prometheus", "javac", "node", "strace")
+    done = clone.run("scripts/test")
+    assert done.returncode == 0, done.stdout
+    assert "was called" not in done.stdout
+
+
+def test_missing_packages_are_named_before_anything_is_done(clone):
+    clone.lacks("g++", "dockerd")
+    done = clone.run("scripts/test", "all")
+    assert (done.returncode, parts_of(done)) == (1, [])
+    assert "installs them as root: g++ docker.io\n" in done.stdout.partition("was called")[0]
+
+
+@pytest.mark.parametrize("version, says", [(None, ""), ("1.2.3", "going on with")])
+def test_without_a_network_an_installed_toolchain_builds(clone, version, says):
+    pinned = re.search(r'channel = "(.*)"', (ROOT / "rust-toolchain.toml").read_text())[1]
+    clone.program(
+        "rustup",
+        f"""case "$1 $2" in
+          "toolchain list" | "default ") echo "stable (default)" ;;
+          "run stable") echo "rustc {version or pinned} (0 2000-01-01)" ;;
+          *) exit 1 ;;
+        esac""",
+    )
+    clone.part("unit", 'echo "builds with $RUSTUP_TOOLCHAIN"')
+    done = clone.run("scripts/test", "unit", RUSTUP_TOOLCHAIN="", HOME=str(clone.bin))
+    assert "builds with stable" in done.stdout
+    assert says in done.stdout if says else "rustup" not in done.stdout
+
+
+def test_nothing_beside_the_clone_is_executed(clone):
+    program = clone.root.parent / "shared/rocksdb/use"
+    program.parent.mkdir(parents=True)
+    program.write_text("#!/bin/sh\necho executed >&2\n")
+    program.chmod(0o755)
+    shutil.copy(ROOT / "Cargo.lock", clone.root)
+    # It has no Cargo.toml, so it fails when it begins to compile.
+    done = clone.run("scripts/rocksdb")
+    assert "compiling RocksDB" in done.stdout
+    assert "executed" not in done.stdout + clone.run("scripts/test", "unit").stdout
+    assert "executed" in clone.run(".ci/run", "unit").stdout
+
+
+def test_a_prebuilt_rocksdb(clone):
+    done = clone.run("scripts/rocksdb", ROCKSDB_LIB_DIR=str(clone.bin))
+    assert done.returncode == 1
+    assert "has neither librocksdb.a nor librocksdb.so" in done.stdout
+    (clone.bin / "librocksdb.a").touch()
+    done = clone.run("scripts/rocksdb", ROCKSDB_LIB_DIR=str(clone.bin))
+    assert f"ROCKSDB_LIB_DIR={clone.bin} ROCKSDB_STATIC=1" in done.stdout
+
+
+@pytest.mark.parametrize(
+    "version, error", [("9.9.9", "of: 0.1.0 0.2.0"), ("0.1.0", "lacks commit e3eb8a6")]
+)
+def test_a_release_that_cannot_be_built(clone, version, error):
+    done = clone.run("scripts/build-release", version)
+    assert done.returncode == 1
+    assert error in done.stdout
