@@ -107,7 +107,7 @@ impl Exchange {
         let cursors = welcome.cursors.as_ref().ok_or(ExchangeError::Statement)?;
         let view = self.region.barrier(Instant::now() + FRESH).await?;
         let out_of_step = self.resynchronise(&view, &peer.region, cursors).await?;
-        if let Some(since) = self.region.peers_heard.note_heard(&peer.region) {
+        if let Some(since) = self.region.peers_heard.note_heard(&peer.region, &self.region.view()) {
             tracing::info!(region = %self.region.name(), peer = %peer.region, %since,
                 "reached a peer Region again");
         }

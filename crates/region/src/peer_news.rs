@@ -16,6 +16,8 @@ pub struct PeerNews {
     pub failure: Option<String>,
     /// Since when it has not been reached.
     pub silent_since: Option<UnixMillis>,
+    /// The log index at its first good answer. An older view lacks what that answer has told.
+    first_heard_at: Option<u64>,
 }
 
 /// For so long a process that has just started lets multi-Region keys wait for word of the peers.
@@ -43,10 +45,15 @@ impl PeersHeard {
         Self { started: Instant::now(), news: Mutex::default(), behind_since: OnceLock::new() }
     }
 
-    /// Notes that a peer gave a good answer. Since when it had not, if it was silent.
-    pub fn note_heard(&self, region: &Region) -> Option<UnixMillis> {
-        let news = PeerNews { heard: Some(clock::now()), ..PeerNews::default() };
-        self.lock().insert(region.clone(), news)?.silent_since
+    /// Notes that a peer gave a good answer, whose consequences `view` has. Since when it had not, if it
+    /// was silent.
+    pub fn note_heard(&self, region: &Region, view: &View) -> Option<UnixMillis> {
+        let mut news = self.lock();
+        let news = news.entry(region.clone()).or_default();
+        news.heard = Some(clock::now());
+        news.failure = None;
+        news.first_heard_at.get_or_insert(view.applied());
+        news.silent_since.take()
     }
 
     /// Notes why a peer was not reached. Whether it was reached the last time.
@@ -70,26 +77,31 @@ impl PeersHeard {
     }
 
     /// Waits, in a process that has just started, until the Regions of a key's relatives have been heard
-    /// of, or there was time enough for it. Whether that took any time.
+    /// of, or there was time enough for it. Whether the caller needs a newer view then.
     pub async fn wait(&self, view: &View, key: &Key) -> bool {
         let mut waited = false;
-        while self.started.elapsed() < HEARING && !self.know(view, key) {
+        while self.started.elapsed() < HEARING && self.first_heard_at(view, key).is_none() {
             tokio::time::sleep(LOOK).await;
             waited = true;
         }
-        waited
+        waited || self.first_heard_at(view, key).is_some_and(|index| view.applied() < index)
     }
 
     /// Whether this process has heard of all peers that have a relative of the key, and that its region
     /// ever met. Until it has, the region may have been rolled back, and another one may have the primary.
-    /// A Region that is lost is not waited for.
+    /// A Region that is lost is not waited for. A view from before the answers does not know them.
     pub fn know(&self, view: &View, key: &Key) -> bool {
-        let Some(relatives) = key.multi_region.as_deref() else { return true };
+        self.first_heard_at(view, key).is_some_and(|index| view.applied() >= index)
+    }
+
+    /// The log index at which the last of these peers first answered, if all of them have.
+    fn first_heard_at(&self, view: &View, key: &Key) -> Option<u64> {
+        let Some(relatives) = key.multi_region.as_deref() else { return Some(0) };
         let mut met = view.region_peers().map(|peer| &peer.region).filter(|region| {
             let there = relatives.replica(region).is_some_and(|replica| replica.holds.is_some());
             (there || relatives.primary == **region) && view.has_met(region)
         });
-        met.all(|region| self.of(region).heard.is_some())
+        met.try_fold(0, |latest, region| Some(self.of(region).first_heard_at?.max(latest)))
     }
 
     /// Whether a key of a region that was rolled back still waits for its relatives: for half a minute at

@@ -4,4 +4,5 @@ mod disasters;
 mod faults;
 mod forgeries;
 mod secrecy;
+mod start;
 mod world;

@@ -1,0 +1,29 @@
+//! A process that has just started uses no shared key as it was before the peers answered.
+
+use std::sync::Arc;
+
+use keystead_region::peer_news::PeersHeard;
+
+use super::world::{THERE, World, replicate, rotate};
+
+#[tokio::test]
+async fn a_view_from_before_the_first_answer_is_too_old() {
+    let world = World::new(|inner| Arc::new(inner)).await;
+    let id = replicate(&world.here, THERE).await;
+    world.settle().await;
+    let before = world.here.view();
+    assert!(rotate(&world.here, id).await);
+    let after = world.here.view();
+    let (old, new) = (before.key(&id).unwrap(), after.key(&id).unwrap());
+
+    let heard = PeersHeard::new();
+    assert!(!heard.know(&after, new));
+    heard.note_heard(&THERE.parse().unwrap(), &after);
+    assert!(!heard.know(&before, old) && heard.wait(&before, old).await);
+    assert!(heard.know(&after, new) && !heard.wait(&after, new).await);
+
+    // Later answers make no view too old.
+    world.settle().await;
+    heard.note_heard(&THERE.parse().unwrap(), &world.here.view());
+    assert!(heard.know(&after, new));
+}
