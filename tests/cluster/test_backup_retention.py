@@ -4,10 +4,10 @@ import contextlib
 import json
 import os
 import shutil
-import tarfile
 import tomllib
 
 import pytest
+from archives import unpack
 from bucket import NAME, bucket
 from cluster import running
 from node import ROOT, Server, eventually
@@ -56,8 +56,7 @@ class Released:
     """A cluster that version 0.1.0 made, and a backup that this version wrote of it."""
 
     def __init__(self, folder):
-        with tarfile.open(ROOT / "tests/data/e3eb8a6.tar.gz") as archive:
-            archive.extractall(folder, filter="data")
+        unpack(ROOT / "tests/data/e3eb8a6.tar.gz", folder)
         (folder / "seal.key").chmod(0o400)
         self.folder, self.backup = folder, (folder / "backup.keystead").read_bytes()
         self.region = tomllib.loads((folder / "keystead.toml").read_text())["region"]

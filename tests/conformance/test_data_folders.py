@@ -11,6 +11,7 @@ import time
 import answers
 import backends
 import pytest
+from archives import unpack
 from expect import refused
 from node import ROOT, Server
 
@@ -29,8 +30,7 @@ class Found:
     """An archive that is unpacked, and a node on it that is not yet started."""
 
     def __init__(self, path, folder, environment=None):
-        with tarfile.open(path) as archive:
-            archive.extractall(folder, filter="data")
+        unpack(path, folder)
         (folder / "seal.key").chmod(0o400)
         self.folder = folder
         self.expected = answers.read((folder / "expected.json").read_text())

@@ -1,8 +1,7 @@
 """`keystead dev` refuses the data directory of a server, and keeps its own."""
 
-import tarfile
-
 import pytest
+from archives import unpack
 from node import REGION, ROOT, Node, Server
 from releases import RELEASES
 
@@ -26,8 +25,7 @@ def assert_refused(folder):
 
 @pytest.mark.parametrize("below", ["", "data", "data/db"])
 def test_the_directory_of_a_released_server(tmp_path, below):
-    with tarfile.open(ROOT / "tests/data/e3eb8a6.tar.gz") as archive:
-        archive.extractall(tmp_path, filter="data")
+    unpack(ROOT / "tests/data/e3eb8a6.tar.gz", tmp_path)
     assert_refused(tmp_path / below)
 
 
