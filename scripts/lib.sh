@@ -196,7 +196,7 @@ conda_environment() {
 }
 
 # The tests of conformance and cluster that no other part runs: see tests/conformance/needs.py.
-BASIC_TESTS=(-m 'not (root or release or sdk or ansible)')
+BASIC_TESTS=(-m 'not (root or release or sdk or ansible or slow)')
 
 # run_suite [--as-root] FOLDER ARGUMENT...: runs pytest in tests/conformance or tests/cluster.
 run_suite() {

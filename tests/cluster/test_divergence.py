@@ -156,6 +156,7 @@ def test_a_diverged_member_stays_out_of_service_but_keeps_the_quorum():
         await_all_agree(cluster)
 
 
+@pytest.mark.slow
 def test_without_a_majority_the_operator_chooses():
     with running() as cluster:
         secret, (first, second, third) = Secret(cluster), cluster.nodes

@@ -40,6 +40,7 @@ def test_a_new_leader_connects_and_all_nodes_disconnect_at_once(backends):
             store.connect()
 
 
+@pytest.mark.slow
 def test_through_a_new_root_key_and_a_backup(backends, tmp_path):
     scheduled = {"backup": {"folder": str(tmp_path / "backups"), "every": "1s"}}
     with running(backends.settings | scheduled, size=1) as cluster:

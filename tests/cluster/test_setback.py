@@ -79,6 +79,7 @@ def test_the_leader_of_then_when_it_is_away(cluster):
     follower.start()
 
 
+@pytest.mark.slow
 def test_the_first_node_from_before_others_joined():
     """By its disk it decides alone. It must not do so for a moment."""
     with running(size=1) as cluster:

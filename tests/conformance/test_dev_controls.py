@@ -56,6 +56,7 @@ def test_a_reset_forgets_everything(dev):
     assert urllib3.request("GET", re.search(r"http:\S+/readyz", printed)[0]).status == 200
 
 
+@pytest.mark.slow
 def test_resets_at_the_same_time_leave_nothing_behind(dev):
     def held_after(count):
         with ThreadPoolExecutor(4) as pool:

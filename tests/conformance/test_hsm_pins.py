@@ -114,6 +114,7 @@ def test_an_account_can_create_its_first_store(tmp_path):
         assert results == [WRONG] * 3 + [REFUSED] * 2
 
 
+@pytest.mark.slow
 def test_an_account_may_try_again_after_an_hour(tmp_path, clock):
     with sharing(tmp_path, tries=3, KEYSTEAD_TEST_CLOCK=str(clock.file)) as (_, owner, careless):
         new_store(owner).connect()

@@ -482,6 +482,7 @@ def test_a_token_may_be_for_some_roles_and_for_a_time(world, role):
         world.assume(role, token)
 
 
+@pytest.mark.slow
 def test_the_issuer_takes_other_keys(world, role):
     issuer, old = world.issuer, world.issuer.keys[0]
     new = Key("key-2", "ES512")

@@ -49,6 +49,7 @@ def raw(node):
     return socket.create_connection((node.host, node.port), timeout=20)
 
 
+@pytest.mark.slow
 @BARE
 def test_a_connection_may_be_idle(node):
     """Balancers keep theirs for a minute and more, and send the next request by them."""

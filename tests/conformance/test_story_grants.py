@@ -273,6 +273,7 @@ class TestTokens:
         assert not may(user, GrantTokens=[made["GrantToken"], other["GrantToken"]])
         kms.encrypt(KeyId=key["KeyId"], Plaintext=SECRET, GrantTokens=[made["GrantToken"]])
 
+    @pytest.mark.slow
     def test_damaged(self, kms, key, grant, user):
         token = grant()["GrantToken"]
         sealed = base64.urlsafe_b64decode(token + "=" * (-len(token) % 4))

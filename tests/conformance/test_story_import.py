@@ -402,6 +402,7 @@ class TestDeletion:
 
 
 class TestMoreMaterials:
+    @pytest.mark.slow
     def test_new_material_waits(self, kms, imported):
         key, material = imported
         about = {"KeyId": key["KeyId"]}

@@ -145,6 +145,7 @@ class TestWhenDue:
         assert event["serviceEventDetails"] == details
         assert event["requestParameters"] is None and event["readOnly"] is False
 
+    @pytest.mark.slow
     def test_many_at_once(self, clock_node, clock):
         """More than one command takes."""
         kms = clock_node.client()

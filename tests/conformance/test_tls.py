@@ -224,6 +224,7 @@ class TestHandshake:
             said, seconds = endure(connection, HALF_A_HELLO, drip)
         assert said == b"" and is_about(seconds, HANDSHAKE_SECONDS), seconds
 
+    @pytest.mark.slow
     def test_so_is_who_then_says_nothing(self, secure, certificates):
         with socket.create_connection((secure.host, secure.port), 10) as plain:
             with certificates.context().wrap_socket(plain, server_hostname="localhost") as secured:

@@ -88,6 +88,7 @@ def test_revoked_by_an_operator(world, inputs, sessions):
     assert issued(world), "new ones are let in"
 
 
+@pytest.mark.slow
 def test_one_bit_of_a_token(world, inputs, sessions):
     """Each operation tries a bit of its own of each part."""
     wire, wrong = Json(world.server), []

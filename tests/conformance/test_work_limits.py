@@ -97,6 +97,7 @@ class TestLists:
         ]:
             assert [role["RoleName"] for role in listed(iam, operation, member)] == names
 
+    @pytest.mark.slow
     def test_grants(self, own_node):
         kms = own_node.client()
         key, ids = multiplying.long_grants(kms, 14)

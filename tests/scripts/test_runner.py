@@ -102,7 +102,15 @@ def parts_of(done):
 def test_every_part_is_basic_or_extra(clone):
     basic, extra = (parts_of(clone.run("scripts/test", *more)) for more in ([], ["extra"]))
     assert sorted(basic + extra) == sorted(os.listdir(ROOT / "scripts/parts"))
-    assert parts_of(clone.run("scripts/test", "all")) == basic + extra
+    assert sorted(parts_of(clone.run("scripts/test", "all"))) == sorted(basic + extra)
+
+
+@pytest.mark.parametrize("name", ["grpc", "packages"])
+def test_a_failure_on_either_side_fails_the_extra_parts(clone, name):
+    clone.part(name, "echo it broke; exit 1")
+    done = clone.run("scripts/test", "extra")
+    assert done.returncode == 1
+    assert "it broke" in done.stdout and f"FAILED: {name}" in done.stdout
 
 
 def test_a_failed_part_fails_the_run_and_the_others_still_run(clone):
@@ -216,6 +224,7 @@ def test_without_a_network_an_installed_toolchain_builds(clone, version, says):
           *) exit 1 ;;
         esac""",
     )
+    clone.program("rustc", "echo rustc 1.2.3")
     clone.part("unit", 'echo "builds with $RUSTUP_TOOLCHAIN"')
     done = clone.run("scripts/test", "unit", RUSTUP_TOOLCHAIN="", HOME=str(clone.bin))
     assert "builds with stable" in done.stdout
