@@ -6,11 +6,14 @@ shopt -s inherit_errexit
 
 ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 # Everything built or downloaded is kept outside the checkout, so that clones share it.
-CACHE="${KEYSTEAD_CACHE:-$HOME/.cache/keystead}"
+CACHE="$(realpath -ms "${KEYSTEAD_CACHE:-$HOME/.cache/keystead}")"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$CACHE/target}"
 export PATH="$CACHE/tools/bin:$HOME/.cargo/bin:$PATH"
 # The tests run in other folders.
-[ -z "${KEYSTEAD_RELEASES:-}" ] || KEYSTEAD_RELEASES="$(realpath -m "$KEYSTEAD_RELEASES")"
+for name in KEYSTEAD_{CACHE,RELEASES,BIN,HARNESS} CARGO_TARGET_DIR ROCKSDB_LIB_DIR; do
+  [ -z "${!name:-}" ] || export "$name=$(realpath -ms "${!name}")"
+done
+unset name
 # As in .cargo/config.toml, which Cargo reads only if it is started in the checkout.
 export AWS_LC_SYS_NO_JITTER_ENTROPY=1
 
@@ -64,6 +67,8 @@ TESTED=(--manifest-path "$ROOT/Cargo.toml" --workspace --features test-clock)
 # that are built.
 build_tested() {
   [ -z "${KEYSTEAD_BIN:-}" ] || [ -z "${KEYSTEAD_HARNESS:-}" ] || return 0
+  [ -z "${KEYSTEAD_BIN:-}${KEYSTEAD_HARNESS:-}" ] ||
+    say "building, because only one of KEYSTEAD_BIN and KEYSTEAD_HARNESS is set"
   # It is the examples that bring in the features that the tests have.
   cargo build "${TESTED[@]}" --bins --examples
 }
@@ -128,9 +133,10 @@ build_broken() {
 
 # locked FILE: runs the rest of the script alone, for as long as it lives.
 locked() {
-  mkdir -p "$(dirname "$1")"
+  { mkdir -p "$(dirname "$1")" && touch "$1"; } ||
+    fail "cannot write to the cache $CACHE; KEYSTEAD_CACHE chooses another folder"
   exec 9>"$1"
-  flock 9
+  flock --nonblock 9 || { say "waiting for another run, which holds $1" && flock 9; }
 }
 
 # need_python: ends the script unless Python is new enough.

@@ -18,7 +18,7 @@ choose_toolchain() {
 
 # need_toolchain: installs the pinned Rust if it is missing. If that fails, it chooses the default one.
 need_toolchain() {
-  command -v cargo >/dev/null || fail "Rust is missing. Install it from https://rustup.rs first."
+  type -P cargo >/dev/null || fail "Rust is missing. Install it from https://rustup.rs first."
   [ -z "${RUSTUP_TOOLCHAIN:-}" ] && command -v rustup >/dev/null || return 0
   say "Rust $PINNED_RUST is missing, and rustup installs it"
   rustup toolchain install "$PINNED_RUST" --no-self-update --profile minimal --component clippy,rustfmt >&2 &&

@@ -42,7 +42,10 @@ class Release:
         assert packed.exists(), f"KEYSTEAD_RELEASES lacks release {self}: there is no {packed}"
         program = CACHE / "releases" / self.commit / "keystead"
         if not program.exists():
-            unpacked = lzma.decompress(packed.read_bytes())
+            try:
+                unpacked = lzma.decompress(packed.read_bytes())
+            except lzma.LZMAError as error:
+                pytest.fail(f"{packed} is damaged: {error}")
             assert hashlib.sha256(unpacked).hexdigest() == self.sha256, f"{packed} is not {self}"
             program.parent.mkdir(parents=True, exist_ok=True)
             # Others may look for it at the same time.

@@ -120,6 +120,41 @@ def test_a_failed_part_fails_the_run_and_the_others_still_run(clone):
     assert "FAILED: lint" in done.stdout
 
 
+def test_a_crash_of_pytest_is_no_skip(clone):
+    clone.part("unit", "skipped one check; echo INTERNALERROR; exit 3")
+    done = clone.run("scripts/test", "unit")
+    assert done.returncode == 1
+    assert "FAILED: unit" in done.stdout
+
+
+def test_a_part_whose_tests_were_all_skipped_has_not_passed(clone):
+    (clone.root / "skipping.py").write_text(SKIPPING)
+    clone.part("unit", f"{PYTEST} skipping.py -k test_skips")
+    assert re.search(r"^unit +skipped", clone.run("scripts/test", "unit").stdout, re.MULTILINE)
+
+
+def test_missing_rust_is_named(clone):
+    for name in "bash", "dirname", "realpath", "sed", "sha256sum", "cut", "git":
+        (clone.bin / name).symlink_to(shutil.which(name))
+    done = clone.run("scripts/test", "unit", HOME=str(clone.bin), PATH=str(clone.bin))
+    assert done.returncode == 1
+    assert "Rust is missing" in done.stdout
+
+
+def test_relative_paths_hold_in_other_folders(clone):
+    clone.part("unit", 'cd /; echo "in $CACHE and $KEYSTEAD_BIN"')
+    done = clone.run("scripts/test", "unit", KEYSTEAD_CACHE="cache", KEYSTEAD_BIN="program")
+    assert f"in {clone.root}/cache and {clone.root}/program" in done.stdout
+
+
+def test_quotes_in_the_name_of_the_cache_delete_nothing(clone):
+    shutil.copy(ROOT / "Cargo.lock", clone.root)
+    (clone.root / "and").mkdir()
+    done = clone.run("scripts/rocksdb", KEYSTEAD_CACHE=f"{clone.bin}/Bob's and Al's")
+    assert "compiling RocksDB" in done.stdout
+    assert (clone.root / "and").exists()
+
+
 def test_an_interrupt_ends_the_run(clone):
     clone.part("lint", "trap 'exit 2' INT; trap '' PIPE; kill -INT 0; sleep 5")
     clone.part("unit", "echo went on")
