@@ -54,7 +54,9 @@ def test_without_a_quorum_nothing_is_changed(cluster):
 
 
 def test_an_orderly_stop_logs_no_error(cluster):
+    # Members that join at the same time make openraft log an error, and try again.
+    before = {node.name: lines(node, '"level":"ERROR"') for node in cluster.nodes}
     for node in [cluster.await_leader(), *cluster.followers]:
         assert node.stop() == 0
     for node in cluster.nodes:
-        assert not lines(node, '"level":"ERROR"')
+        assert lines(node, '"level":"ERROR"') == before[node.name]
