@@ -5,7 +5,7 @@ import pytest
 from expect import ANY, alias_arn, key_arn
 from link import Links
 from node import OTHER_REGION, eventually
-from regions import connected
+from regions import connected, status
 from walk import ANSWERS, States
 from walk_rows import ROWS
 from walk_wires import Json
@@ -78,6 +78,9 @@ def links():
 @pytest.fixture(scope="module")
 def both(links):
     with connected(size=1, ways=links) as both:
+        # A node that has never heard of its peer refuses to change what their keys share.
+        for cluster in both.clusters:
+            eventually(lambda c=cluster: status(c)["Heard"], WITHIN, lambda c=cluster: status(c))
         yield both
         links.heal()
 
@@ -132,6 +135,7 @@ def check(cells):
     assert not found, "\n".join(found)
 
 
+@pytest.mark.slow
 def test_pending_replica_deletion(here, there):
     cells = []
     for operation, touch in TOUCHES:
