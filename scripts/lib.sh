@@ -145,60 +145,48 @@ need_python() {
     fail "the tests need Python 3.11 or newer; this is $(python3 --version)"
 }
 
-# python_venv REQUIREMENTS: prints the folder of a virtual environment with exactly these.
-python_venv() {
-  local hash folder
-  hash="$(sha256sum "$1" | cut -c1-16)"
-  folder="$CACHE/venv-$hash"
+# installed FOLDER WHAT COMMAND...: prints FOLDER. Unless an earlier run has completed it, it first
+# empties the folder and runs COMMAND with the folder as its last argument.
+installed() {
+  local folder="$1"
   (
     locked "$folder.lock"
-    if [ ! -e "$folder/complete" ]; then
-      say "making the Python environment $folder"
-      need_python
-      rm -rf "$folder"
-      python3 -m venv "$folder"
-      "$folder/bin/pip" install --quiet --disable-pip-version-check --no-deps -r "$1" >&2
-      "$folder/bin/pip" check >&2
-      touch "$folder/complete"
-    fi
+    [ ! -e "$folder/complete" ] || exit 0
+    say "installing $2 in $folder"
+    rm -rf "$folder"
+    "${@:3}" "$folder" >&2
+    touch "$folder/complete"
   )
   printf '%s\n' "$folder"
+}
+
+# hash_of FILE...: a short name for what the files contain.
+hash_of() { cat "$@" | sha256sum | cut -c1-16; }
+
+# python_venv REQUIREMENTS: prints the folder of a virtual environment with exactly these.
+python_venv() { installed "$CACHE/venv-$(hash_of "$1")" "${1#"$ROOT/"}" make_venv "$1"; }
+
+make_venv() {
+  need_python
+  python3 -m venv "$2"
+  "$2/bin/pip" install --quiet --disable-pip-version-check --no-deps -r "$1"
+  "$2/bin/pip" check
 }
 
 # node_modules FOLDER: prints a copy of FOLDER in which its locked packages are installed.
 node_modules() {
-  local hash folder
-  hash="$(cat "$1/package.json" "$1/package-lock.json" | sha256sum | cut -c1-16)"
-  folder="$CACHE/js-$hash"
-  (
-    locked "$folder.lock"
-    if [ ! -e "$folder/complete" ]; then
-      say "installing the JavaScript packages in $folder"
-      rm -rf "$folder"
-      mkdir -p "$folder"
-      cp "$1/package.json" "$1/package-lock.json" "$1/.npmrc" "$folder/"
-      (cd "$folder" && npm ci --silent --ignore-scripts >&2)
-      touch "$folder/complete"
-    fi
-  )
-  printf '%s\n' "$folder"
+  installed "$CACHE/js-$(hash_of "$1"/package{,-lock}.json)" "${1#"$ROOT/"}/package.json" npm_install "$1"
+}
+
+npm_install() {
+  install -D --mode=644 --target-directory="$2" "$1"/{package.json,package-lock.json,.npmrc}
+  (cd "$2" && npm ci --silent --ignore-scripts)
 }
 
 # conda_environment FILE: prints the folder of the programs from conda-forge that FILE lists.
 conda_environment() {
-  local folder
-  folder="$CACHE/conda-$(sha256sum "$1" | cut -c1-16)"
-  (
-    locked "$folder.lock"
-    if [ ! -e "$folder/complete" ]; then
-      say "installing ${1#"$ROOT/"} in $folder"
-      rm -rf "$folder"
-      micromamba create --quiet --yes --override-channels --channel conda-forge --file "$1" \
-        --prefix "$folder" >&2
-      touch "$folder/complete"
-    fi
-  )
-  printf '%s\n' "$folder"
+  installed "$CACHE/conda-$(hash_of "$1")" "${1#"$ROOT/"}" \
+    micromamba create --quiet --yes --override-channels --channel conda-forge --file "$1" --prefix
 }
 
 # The tests of conformance and cluster that no other part runs: see tests/conformance/needs.py.
