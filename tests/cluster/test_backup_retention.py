@@ -198,6 +198,7 @@ def test_members_that_share_a_place_keep_their_backups_of_the_same_second(places
         assert sorted(files(place).items()) == sorted(made)
 
 
+@pytest.mark.slow
 def test_members_that_share_the_backup_directory(tmp_path):
     def verified(node):
         return node.output().count("scheduled backup verified")

@@ -75,6 +75,7 @@ def refused(node, *arguments):
     return done.stderr
 
 
+@pytest.mark.slow
 def test_a_member_with_one_changed_policy_stops_and_clients_see_no_failure():
     with running() as cluster:
         secret, (good, other, bad) = Secret(cluster), cluster.nodes

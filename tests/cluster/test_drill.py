@@ -7,6 +7,7 @@ import pathlib
 import re
 import shutil
 
+import pytest
 from cluster import running
 from node import binary, clean_environment
 from sealing import add, seal_file, unformed
@@ -31,6 +32,7 @@ def keys_in(server, backup):
     return found["Keys"], found["KeysDigest"]
 
 
+@pytest.mark.slow
 def test_by_the_book(tmp_path):
     with running(size=3) as cluster:
         _, shares = add(cluster.nodes[0], "--shares", "3/5")

@@ -142,6 +142,7 @@ class TestHandshake:
         answer = said(cluster.nodes[0], port="operators")
         assert answer.startswith(b"HTTP/1.1 400 "), answer
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("secured", [False, True])
     def test_somebody_who_says_nothing(self, cluster, operator, secured):
         address = ("127.0.0.1", cluster.nodes[0].ports["operators"])

@@ -126,6 +126,7 @@ def moving(both, links):
     return key, other
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["failover", "removal"])
 def test_a_move_towards_a_lost_region_is_taken_back(both, links, moving, how):
     here, there = both.clients()
@@ -147,6 +148,7 @@ def test_a_move_towards_a_lost_region_is_taken_back(both, links, moving, how):
     assert primaries([here, there], key) == 1
 
 
+@pytest.mark.slow
 def test_the_other_side_can_finish_a_move(both, links, moving):
     here, there = both.clients()
     fail_over(both.there, REGION)

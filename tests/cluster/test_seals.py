@@ -70,6 +70,7 @@ class TestSealFile:
             assert kms.decrypt(CiphertextBlob=blob)["Plaintext"] == b"x"
             assert alone.is_ready
 
+    @pytest.mark.slow
     def test_is_missed_before_it_is_needed(self, alone):
         def usable():
             return alone.metric("keystead_automatic_seals")
@@ -88,6 +89,7 @@ class TestSealFile:
         assert f"seal file {seal_file(alone)}: No such file" in done.stderr
         alone.start()
 
+    @pytest.mark.slow
     def test_is_waited_for_when_there_are_other_seals(self, alone):
         other, _ = add(alone, "--passphrase", secret=PASSPHRASE)
         with away(seal_file(alone)):
@@ -193,6 +195,7 @@ class TestOpenedByPeople:
             assert why in refusal(waiting, secret)
         assert "2 of 3" in tell(waiting, shares[1], "unseal").stdout
 
+    @pytest.mark.slow
     def test_who_guesses_has_to_wait(self, waiting, shares):
         for _ in range(WRONG_IN_A_MINUTE):
             assert "typing error" in refusal(waiting, mistyped(shares[0]))

@@ -50,6 +50,7 @@ def test_a_call_counts_once_in_a_cluster(s3, user):
             assert not any(is_taken(service, call) for service in s3)
 
 
+@pytest.mark.slow
 def test_a_suspended_service_acts_for_nobody(cluster, s3, user):
     """Neither with what it was given nor with its own key; the other nodes know at once. What it was
     given stays ended."""

@@ -62,6 +62,7 @@ def test_a_follower(cluster):
     assert follower.client().describe_key(KeyId=keys[-1])["KeyMetadata"]["KeyId"] == keys[-1]
 
 
+@pytest.mark.slow
 def test_the_leader_of_then_when_it_is_away(cluster):
     """What it knew, the others know."""
     leader, follower = cluster.await_leader(), cluster.followers[0]

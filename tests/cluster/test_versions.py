@@ -20,6 +20,7 @@ def versions(cluster):
     return {node.status()["ClusterVersion"] for node in cluster.nodes}
 
 
+@pytest.mark.slow
 def test_the_last_upgraded_node_brings_what_is_new():
     with running(environment=OLDER) as cluster:
         for node in cluster.nodes:

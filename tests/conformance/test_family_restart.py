@@ -1,5 +1,6 @@
 """A key of any kind is the same after its node was stopped and started again."""
 
+import pytest
 from families import ALGORITHMS, MESSAGES, has_public_key
 from families_requests import Case
 from families_world import Boto3, Calls
@@ -29,6 +30,7 @@ def requests(account, call):
         yield "DescribeKey", {"KeyId": key.id}
 
 
+@pytest.mark.slow
 def test_restart(durable_node):
     def answers(made):
         call = Calls(Boto3(durable_node), Account(durable_node))

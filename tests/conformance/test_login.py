@@ -205,6 +205,7 @@ def test_a_client_with_a_secret_says_it(world, tmp_path):
     assert asked[0][1]["scope"] == "openid email"
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("answer", "why"),
     [

@@ -36,6 +36,7 @@ def metric(server, name):
     return sum(float(line.split()[-1]) for line in lines if line.startswith(name))
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("kind", ["JSON", "chunked forms", "gRPC streams", "gRPC health"])
 def test_unfinished_bodies_hold_little_memory(own_node, kind):
     kms = own_node.client()

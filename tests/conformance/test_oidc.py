@@ -535,6 +535,7 @@ def test_a_server_that_begins_while_the_issuer_is_away(tmp_path):
             assert world.assume(role)
 
 
+@pytest.mark.slow
 def test_a_file_of_keys_is_read_again(world):
     issuer = world.by_file
     role = world.role(world.trust(issuer))

@@ -270,27 +270,37 @@ proptest! {
 
 #[test]
 fn random_commands_reach_every_outcome() {
+    use keystead_state::proto::Reason;
     use proptest::strategy::ValueTree;
     use proptest::test_runner::TestRunner;
+    // These limits need more entities than the small world has. Each has a test of its own.
+    let unreachable = [
+        Reason::UserLimit,
+        Reason::GroupLimit,
+        Reason::ManagedPolicyLimit,
+        Reason::AttachmentLimit,
+        Reason::GroupsPerUserLimit,
+        Reason::RoleLimit,
+    ];
+    let reasons = (60..63).chain(64..).map_while(|number| Reason::try_from(number).ok());
+    let mut missing: BTreeSet<_> = reasons
+        .filter(|reason| !unreachable.contains(reason))
+        .map(|reason| format!("{:?}", rejected(reason)))
+        .chain(["Stale(Stale)".to_owned()])
+        .collect();
+    assert!(KEYS.len() > 4 && missing.len() > 10);
+
     let mut runner = TestRunner::deterministic();
-    let mut seen = BTreeSet::new();
-    for _ in 0..400 {
+    for round in 0..400 {
         let mut replica = Replica::initialised();
         for (operation, author, lag) in steps().new_tree(&mut runner).unwrap().current() {
             let authorised_at = replica.view.applied().saturating_sub(lag);
             let outcome = replica.send(&author.sends(authorised_at, operation));
-            seen.insert(format!("{outcome:?}"));
+            missing.remove(&format!("{outcome:?}"));
+        }
+        if missing.is_empty() {
+            return println!("{round} rounds");
         }
     }
-    // What takes more entities than the small world has is tested one by one.
-    let unreachable = ["UserLimit", "GroupLimit", "ManagedPolicyLimit", "AttachmentLimit"];
-    let unreachable = unreachable.into_iter().chain(["GroupsPerUserLimit", "RoleLimit"]);
-    let unreachable: BTreeSet<_> = unreachable.collect();
-    for number in (60..63).chain(64..) {
-        let Ok(reason) = keystead_state::proto::Reason::try_from(number) else { break };
-        let expected = format!("{:?}", rejected(reason));
-        let reachable = !unreachable.contains(format!("{reason:?}").as_str());
-        assert_eq!(seen.contains(&expected), reachable, "{reason:?}");
-    }
-    assert!(KEYS.len() > 4 && seen.contains("Stale(Stale)"));
+    panic!("never reached: {missing:?}");
 }

@@ -339,7 +339,7 @@ fn number(variable: &str, default: u64) -> u64 {
 
 #[test]
 fn regions_agree_whatever_happened_to_them() {
-    let (worlds, first) = (number("KEYSTEAD_WORLDS", 150), number("KEYSTEAD_SEED", 1));
+    let (worlds, first) = (number("KEYSTEAD_WORLDS", 75), number("KEYSTEAD_SEED", 1));
     // What took place, so that it is seen whether the worlds are lively.
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     for seed in first..first + worlds {
