@@ -1,5 +1,5 @@
-//! What AWS's IAM and STS have and Keystead has not. Lists of it are empty, a single one of it does not
-//! exist, and to make one is refused by name: so tools that look before they act go on.
+//! Features of AWS IAM and STS that Keystead does not support. Lists are empty, single items are
+//! not found, and creation fails with the feature's name. Tools that only read can thus continue.
 
 use futures::future::BoxFuture;
 use keystead_access::record::Record;
@@ -9,26 +9,26 @@ use keystead_region::audit::Parameters;
 use crate::iam::authorise_by_parameters;
 use crate::query_call::{Attempted, Handler, OpenCall, QueryCall};
 
-/// Something that there is none of.
+/// An unsupported feature and its actions.
 pub struct Feature {
-    /// What refusals call it.
+    /// The feature's name in error messages.
     what: &'static str,
-    /// What an error calls one of it, before its name.
+    /// The name of one item in "cannot be found" errors.
     one: &'static str,
-    /// The parameter with that name; of the account itself, none.
+    /// The parameter that names the item. Empty if the item belongs to the account itself.
     named_by: &'static str,
-    /// Lists of it: the action, as policies have it, and the member with the items.
+    /// List actions: the action's name in policies, and the response member that holds the items.
     lists: &'static [(&'static str, &'static str)],
-    /// What is done with one of it.
+    /// Actions on one existing item.
     uses: &'static [&'static str],
-    /// What makes one, or makes sense with it alone.
+    /// Actions that create an item or that make sense only with the feature.
     makes: &'static [&'static str],
 }
 
 const NO_FEATURE: Feature =
     Feature { what: "", one: "", named_by: "", lists: &[], uses: &[], makes: &[] };
 
-/// All that is left of IAM's actions.
+/// All IAM actions that are not implemented.
 const OF_IAM: &[Feature] = &[
     Feature {
         what: "passwords",
@@ -236,7 +236,7 @@ const OF_IAM: &[Feature] = &[
     },
 ];
 
-/// All that is left of STS's.
+/// All STS actions that are not implemented.
 const OF_STS: &[Feature] = &[
     Feature {
         what: "organisations",
@@ -250,9 +250,9 @@ const OF_STS: &[Feature] = &[
     },
 ];
 
-/// What comes of an action.
+/// The response to an unsupported action.
 enum Answer {
-    /// An empty list in this member.
+    /// An empty list in the named response member.
     Empty(&'static str),
     Missing,
     Unsupported,
@@ -269,7 +269,7 @@ impl Feature {
     }
 }
 
-/// All of them, as policies name them.
+/// Returns all unsupported actions, as policies name them.
 pub fn actions() -> impl Iterator<Item = &'static str> {
     OF_IAM.iter().chain(OF_STS).flat_map(|feature| {
         let lists = feature.lists.iter().map(|(action, _)| *action);
@@ -277,17 +277,17 @@ pub fn actions() -> impl Iterator<Item = &'static str> {
     })
 }
 
-/// The name of an action without its service.
+/// Removes the service prefix from an action's name.
 fn name(action: &'static str) -> &'static str {
     action.split_once(':').map_or(action, |(_, name)| name)
 }
 
-/// An action of IAM, by the name that AWS gives it.
+/// Returns the name and the handler of an unsupported IAM action.
 pub fn of_iam(action: &str) -> Option<(&'static str, Handler)> {
     find(OF_IAM, action).map(|(_, action, _)| (name(action), handle as Handler))
 }
 
-/// The same of STS.
+/// Returns the name and the handler of an unsupported STS action.
 pub fn of_sts(action: &str) -> Option<(&'static str, Handler)> {
     find(OF_STS, action).map(|(_, action, _)| (name(action), refuse as Handler))
 }
@@ -307,7 +307,7 @@ fn handle<'a>(call: &'a QueryCall<'a>, record: &'a mut Record) -> BoxFuture<'a, 
         let action = call.form.get("Action").unwrap_or_default();
         let (feature, action, answer) =
             find(OF_IAM, action).ok_or_else(|| messages::invalid_action(action))?;
-        // No more than whom it is about: a password may be among the others.
+        // The parameters are not audited, because they may contain a password.
         record.parameters(Parameters::new());
         authorise_by_parameters(call, action, record)?;
         match answer {
@@ -328,7 +328,7 @@ fn refuse<'a>(call: &'a QueryCall<'a>, _: &'a mut Record) -> BoxFuture<'a, Attem
     })
 }
 
-/// The same for an unsigned action.
+/// Rejects AssumeRoleWithSAML, whose requests are unsigned, as unsupported.
 pub fn assume_role_with_saml<'a>(
     _: &'a OpenCall<'a>,
     _: &'a mut Record,

@@ -1,4 +1,4 @@
-//! Requests of the query protocol, as their actions get them.
+//! The query protocol requests that action handlers receive.
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ use keystead_api::query::{Fault, Format, Params};
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 
-/// Carries out one action, from the parameters to the body of the reply.
+/// Executes one action, from the parameters to the response body.
 pub type Handler = for<'a> fn(&'a QueryCall<'a>, &'a mut Record) -> BoxFuture<'a, Attempted>;
 
-/// What came of an attempt to carry out an action.
+/// The response body or the failure of one attempt to execute an action.
 pub type Attempted = Result<String, Failure<Fault>>;
 
 /// An authenticated request for an action.
@@ -28,10 +28,9 @@ pub struct QueryCall<'a> {
     pub caller: Caller,
 }
 
-/// The same for an action whose requests are unsigned.
+/// A [`Handler`] for an action whose requests are unsigned.
 pub type OpenHandler = for<'a> fn(&'a OpenCall<'a>, &'a mut Record) -> BoxFuture<'a, Attempted>;
 
-/// An unsigned request.
 pub struct OpenCall<'a> {
     pub region: &'a RegionServer,
     pub request: &'a WireRequest,

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::absent;
 
-/// Actions that no operation is called like.
+/// Valid actions that are not the name of an implemented operation.
 const OTHER_ACTIONS: [&str; 14] = [
     "iam:PassRole",
     "iam:SetSecurityTokenServicePreferences",
@@ -29,7 +29,8 @@ const OTHER_ACTIONS: [&str; 14] = [
     "sts:TagSession",
 ];
 
-/// Whether any user or role of an account could make users: the root's access key is for emergencies.
+/// Whether any user or role of the account may create users. The root does not count, because its
+/// access key is for emergencies.
 pub(super) fn has_administrator(view: &View, account: AccountId) -> bool {
     let users = view
         .users_of(account, None)
@@ -58,7 +59,7 @@ pub(super) fn has_administrator(view: &View, account: AccountId) -> bool {
     })
 }
 
-/// How many users, groups, roles, policies and OIDC providers an account has.
+/// Counts the users, groups, roles, policies and OIDC providers of an account.
 pub(super) fn entities(view: &View, account: AccountId) -> usize {
     view.users_of(account, None).count()
         + view.groups_of(account, None).count()
@@ -67,8 +68,8 @@ pub(super) fn entities(view: &View, account: AccountId) -> usize {
         + view.oidc_providers_of(account).count()
 }
 
-/// The actions of KMS, IAM and STS that declared policies name and AWS does not have. It takes them all the
-/// same, as here.
+/// Returns a warning for each KMS, IAM or STS action that a declared policy names but that does not
+/// exist. Like AWS, Keystead still accepts such policies.
 pub(super) fn unknown_actions(wanted: &DeclaredState) -> Vec<String> {
     let known = known_actions();
     let mut warnings = Vec::new();
@@ -104,7 +105,7 @@ fn is_unknown(pattern: &str, known: &[String]) -> bool {
         && !known.iter().any(|action| matches_action(pattern, action))
 }
 
-/// The texts of `Action` and `NotAction` in all statements.
+/// Collects the values of `Action` and `NotAction` from all statements.
 fn collect(document: &Value, into: &mut BTreeSet<String>) {
     let many = |value: &Value| match value {
         Value::Array(items) => items.clone(),
@@ -118,7 +119,7 @@ fn collect(document: &Value, into: &mut BTreeSet<String>) {
     }
 }
 
-/// The policies of an account, each with what people call it.
+/// Returns the policy documents of an account, each with a label for messages.
 fn documents(account: &DeclaredAccount) -> Vec<(String, &str)> {
     let mut all: Vec<(String, &str)> = Vec::new();
     for policy in &account.policies {

@@ -1,10 +1,9 @@
-//! Policy documents compared by what they say.
+//! Comparison of policy documents by meaning.
 
 use serde_json::Value;
 
-/// A document in a form that documents which say the same have in common: members sorted, texts of
-/// a list sorted and once each, a list of one thing as the thing itself. What is no JSON stays as
-/// it is.
+/// Returns a document's canonical form: members are sorted, string lists are sorted and
+/// deduplicated, and a list of one item becomes that item. Invalid JSON is returned unchanged.
 pub(super) fn canonical(text: &str) -> String {
     match serde_json::from_str(text) {
         Ok(value) => normal(value).to_string(),
@@ -23,7 +22,7 @@ fn normal(value: Value) -> Value {
     }
 }
 
-/// The order of texts says nothing; that of statements is told when a decision is explained.
+/// Sorts only lists of strings. Statements keep their order, because explanations refer to it.
 fn list(mut items: Vec<Value>) -> Value {
     if items.iter().all(Value::is_string) {
         items.sort_by(|a, b| a.as_str().cmp(&b.as_str()));
@@ -56,7 +55,7 @@ mod tests {
         let first = of(r#""kms:Encrypt""#, r#"["a","b"]"#);
         assert_ne!(first, of(r#""kms:Encrypt""#, r#"["a"]"#));
         assert_ne!(first, of(r#""kms:Decrypt""#, r#"["a","b"]"#));
-        // In this order statements are counted.
+        // The order of statements matters, because statements are identified by position.
         let statements =
             |first, second| canonical(&format!(r#"[{{"Sid":{first}}},{{"Sid":{second}}}]"#));
         assert_ne!(statements(1, 2), statements(2, 1));

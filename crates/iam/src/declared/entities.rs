@@ -1,4 +1,4 @@
-//! The kinds of entity: what makes one, and what leads from one that is there to what is declared.
+//! Plans the steps that create or update each kind of entity.
 
 use keystead_admin_api::proto::{DeclaredGroup, DeclaredPolicy, DeclaredRole, DeclaredUser};
 use keystead_api::iam;
@@ -39,7 +39,7 @@ impl AccountPlanner<'_, '_, '_> {
         self.tags(&entity, Some(&found.arn().to_string()), &found.tags, &wanted.tags);
     }
 
-    /// A new version, in the place of the oldest one that is not in force where there are too many.
+    /// Adds a policy version. At the version limit, first deletes the oldest non-default version.
     fn policy_document(&mut self, entity: &Entity, found: &ManagedPolicy, wanted: String) {
         let old = document::canonical(&found.default_version().policy.text);
         let new = document::canonical(&wanted);
@@ -118,7 +118,7 @@ impl AccountPlanner<'_, '_, '_> {
         }
         self.tags(&entity, None, &found.tags, &wanted.tags);
         let boundary = self.boundary(&entity, found.boundary, &wanted.boundary);
-        // It never has more than before and after: what bounds comes first, and goes last.
+        // The boundary is set first or removed last, so the user never has extra rights in between.
         let (first, last) = split(boundary, &wanted.boundary);
         first.into_iter().for_each(|step| self.push(step));
         self.permissions(&entity, &found.permissions, declared);
@@ -221,7 +221,7 @@ impl AccountPlanner<'_, '_, '_> {
         }
     }
 
-    /// How long sessions may last; an hour unless it is said.
+    /// Validates the maximum session duration. Zero means the default of one hour.
     fn session_seconds(&mut self, entity: &Entity, wanted: u32) -> Option<i32> {
         let (least, most) = (*ROLE_SESSION_SECONDS.start(), *ROLE_SESSION_SECONDS.end());
         let wanted = if wanted == 0 { least } else { wanted };
@@ -234,7 +234,7 @@ impl AccountPlanner<'_, '_, '_> {
     }
 }
 
-/// The request by which a user leaves a group.
+/// Builds the request that removes a user from a group.
 pub(super) fn leave(user: &Entity, group: &str) -> Box<dyn crate::iam::Proposal> {
     let (group_name, user_name) = (Some(group.to_owned()), Some(user.name.clone()));
     Box::new(iam::RemoveUserFromGroupRequest { group_name, user_name })
@@ -248,7 +248,7 @@ fn moved(step: Step, from: &IamPath, to: &IamPath) -> Step {
     step.about("path").before(from.as_str()).after(to.as_str())
 }
 
-/// A step about a boundary, as the first of its entity's or, where the boundary goes, the last.
+/// Returns a boundary step as (first, last): last if it removes the boundary, otherwise first.
 fn split(step: Option<Step>, wanted: &str) -> (Option<Step>, Option<Step>) {
     if wanted.is_empty() { (None, step) } else { (step, None) }
 }

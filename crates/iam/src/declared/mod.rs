@@ -1,13 +1,13 @@
-//! Declared state: from accounts and entities of IAM as they shall be to the steps that lead there.
+//! Declared state: plans and applies the steps that make accounts and IAM entities as declared.
 //!
 //! ```text
 //! DeclaredState ─ planner ─► what differs ─ trial on a copy of the View ─► Plan ─ run ─► commands
 //! ```
 //!
-//! Each step is one request of IAM's own, or the creation of an account. A plan has been carried
-//! out on a copy of the View before anybody sees it, so that what the state would refuse is refused
-//! before anything changes. A kind of entity is a function in `entities` or `providers`, its requests are in
-//! `requests`, and what of it is not declared is found in `prune`.
+//! Each step is one IAM request or the creation of an account. A plan is tried on a copy of the
+//! View before it is shown, so a plan that the state machine would reject changes nothing. Each
+//! kind of entity has a planning function in `entities` or `providers`. `requests` builds the
+//! requests, and `prune` finds the undeclared entities.
 
 mod checks;
 mod document;
@@ -51,16 +51,16 @@ pub use keystead_admin_api::proto::DeclaredRole;
 pub use keystead_admin_api::proto::DeclaredState;
 pub use keystead_admin_api::proto::DeclaredUser;
 
-/// Problems that are told at a time, so that the answer fits a header.
+/// The most problems in one error, so that the error fits in a header.
 const TOLD_PROBLEMS: usize = 20;
 
-/// How much of each is told, in characters.
+/// The most characters that are reported for one problem.
 const TOLD_CHARACTERS: usize = 300;
 
-/// How long it may take to learn of the newest state.
+/// Timeout for the barrier that gets the latest View.
 const BARRIER_TIME: Duration = Duration::from_secs(5);
 
-/// What is wrong with declared state. Nothing was changed.
+/// Problems found in declared state. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problems(Vec<String>);
 
@@ -68,7 +68,7 @@ impl fmt::Display for Problems {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "what is declared cannot be; nothing was changed:")?;
         for problem in self.0.iter().take(TOLD_PROBLEMS) {
-            // A name that is none may have whatever characters.
+            // An invalid name may contain control characters.
             let shown = problem.replace(char::is_control, "\u{fffd}");
             let told: String = shown.chars().take(TOLD_CHARACTERS).collect();
             let cut = if told.len() < shown.len() { "…" } else { "" };
@@ -83,21 +83,21 @@ impl fmt::Display for Problems {
 
 impl std::error::Error for Problems {}
 
-/// The steps from the state of a View to what is declared.
+/// The steps that lead from a View to the declared state.
 pub struct Plan {
     steps: Vec<Step>,
     /// Log index of the View.
     index: u64,
-    /// Entities that the declared accounts have before.
+    /// The number of entities in the declared accounts before the plan is applied.
     entities: usize,
     warnings: Vec<String>,
 }
 
 impl Plan {
-    /// The plan for a Region as it is in a View.
+    /// Plans the steps from `view` to `wanted`.
     ///
     /// # Errors
-    /// What is declared is malformed, or the state would refuse it.
+    /// The declared state is malformed, or the state machine would reject it.
     pub fn new(
         region: &RegionServer,
         view: &View,
@@ -122,7 +122,7 @@ impl Plan {
         Ok(Self { steps, index: view.applied(), entities, warnings })
     }
 
-    /// The plan as operators see it.
+    /// Converts the plan to its admin API message, with a fingerprint.
     pub fn shown(&self) -> proto::PlanDeclaredResponse {
         let steps = self.steps.iter().map(Step::shown).collect();
         let mut shown = proto::PlanDeclaredResponse {
@@ -131,7 +131,7 @@ impl Plan {
             entities: u32::try_from(self.entities).unwrap_or(u32::MAX),
             warnings: self.warnings.clone(),
         };
-        // No map is in it, so that the same steps are always the same bytes.
+        // The message contains no map, so equal steps always encode to equal bytes.
         shown.fingerprint = keystead_types::lower_hex(&digest::sha256(&shown.encode_to_vec()));
         shown
     }
@@ -147,13 +147,13 @@ fn last_administrator(account: &AccountId) -> String {
 /// Why declared state was not applied.
 #[derive(Debug, thiserror::Error)]
 pub enum DeclaredError {
-    /// It cannot be. Nothing was changed.
+    /// The declared state is invalid. Nothing was changed.
     #[error(transparent)]
     Problems(#[from] Problems),
-    /// The newest state is not known. Nothing was changed.
+    /// The latest state could not be read. Nothing was changed.
     #[error("the newest state is not known: {0}")]
     Unavailable(String),
-    /// A step failed; those before it are taken.
+    /// A step failed. The earlier steps remain applied.
     #[error("{0}")]
     Step(String),
 }
@@ -175,8 +175,8 @@ async fn planned(region: &RegionServer, wanted: &DeclaredState) -> Result<Plan, 
     Ok(Plan::new(region, &view, wanted, false)?)
 }
 
-/// Applies declared state without showing its plan first, in the name of this process: for a Region
-/// that is just being started. Gives the root access keys of the accounts that it created.
+/// Applies declared state while a Region starts, with this process as the operator and without
+/// showing the plan. Returns the root access keys of the accounts that it created.
 ///
 /// # Errors
 /// See [`DeclaredError`].

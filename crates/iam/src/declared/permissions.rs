@@ -1,4 +1,4 @@
-//! The policies of users, groups and roles, and what bounds them.
+//! Plans the policies and permissions boundaries of users, groups and roles.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use super::step::{Entity, Kind, Step};
 use super::{document, requests};
 use crate::iam::documents;
 
-/// How a declaration names a managed policy: AWS's own by ARN.
+/// Returns a managed policy's name in declarations: the ARN for an AWS managed policy.
 fn declared_as(policy: &ManagedPolicy) -> String {
     match policy.account {
         AccountId::AWS => policy.arn().to_string(),
@@ -20,8 +20,8 @@ fn declared_as(policy: &ManagedPolicy) -> String {
 }
 
 impl AccountPlanner<'_, '_, '_> {
-    /// The steps from the policies of an entity to those that are declared. What comes comes first:
-    /// what goes may be what the entity is denied by, until something else denies it.
+    /// Plans the changes to an entity's policies. Additions come before removals, because a removed
+    /// policy may hold a Deny that must apply until its replacement exists.
     pub(super) fn permissions(
         &mut self,
         entity: &Entity,
@@ -80,7 +80,7 @@ impl AccountPlanner<'_, '_, '_> {
         }
     }
 
-    /// Attaches what is missing, and tells the names of all that shall be attached.
+    /// Attaches the missing policies. Returns the names of all policies declared as attached.
     fn attach<'w>(
         &mut self,
         entity: &Entity,
@@ -108,12 +108,12 @@ impl AccountPlanner<'_, '_, '_> {
         seen
     }
 
-    /// The ARN of the policy that is to bound an entity; an empty name is none.
+    /// Returns the ARN of a declared permissions boundary, or `None` if the name is empty.
     pub(super) fn boundary_arn(&mut self, entity: &Entity, name: &str) -> Option<String> {
         if name.is_empty() { None } else { self.policy_arn(entity, name) }
     }
 
-    /// The step from one boundary to another, if they differ.
+    /// Returns the step that changes the permissions boundary, if a change is needed.
     pub(super) fn boundary(
         &mut self,
         entity: &Entity,
@@ -131,7 +131,7 @@ impl AccountPlanner<'_, '_, '_> {
                 .change(entity, requests::put_boundary(entity, arn))
                 .after(wanted)
                 .with(Some(Entity::new(Kind::Policy, wanted))),
-            // What is wrong with its name is noted.
+            // `boundary_arn` has already reported the invalid name.
             None if !wanted.is_empty() => return None,
             None => self.change(entity, requests::delete_boundary(entity)),
         };
@@ -139,7 +139,7 @@ impl AccountPlanner<'_, '_, '_> {
         Some(if old.is_empty() { step } else { step.before(old) })
     }
 
-    /// Refuses a name that differs in case from that of the entity which it finds.
+    /// Reports a declared name that differs only in case from the existing entity's name.
     pub(super) fn refuse_other_name(&mut self, entity: &Entity, arn: &IamArn) {
         let friendly = arn.friendly_name();
         let name = friendly.rsplit('/').next().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! What differs between a View and what is declared.
+//! Finds the differences between a View and the declared state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -16,13 +16,13 @@ use crate::iam::Proposal;
 /// Collects steps and problems, one account after the other.
 pub(super) struct Planner<'v> {
     pub(super) view: &'v View,
-    /// What is not declared in a declared account goes.
+    /// Whether to delete the undeclared entities of declared accounts.
     pub(super) prune: bool,
     steps: Vec<Step>,
     problems: Vec<String>,
 }
 
-/// One account, as it is and as it shall be.
+/// Plans the steps for one account.
 pub(super) struct AccountPlanner<'p, 'v, 'w> {
     planner: &'p mut Planner<'v>,
     pub(super) view: &'v View,
@@ -35,7 +35,7 @@ impl<'v> Planner<'v> {
         Self { view, prune, steps: Vec::new(), problems: Vec::new() }
     }
 
-    /// What has to be done, in an order in which most of it can be; else what is wrong.
+    /// Returns the steps in a provisional order (see `trial`), or the problems found.
     pub(super) fn plan(mut self, wanted: &DeclaredState) -> Result<Vec<Step>, Vec<String>> {
         let mut seen = BTreeSet::new();
         for declared in &wanted.accounts {
@@ -92,17 +92,17 @@ impl AccountPlanner<'_, '_, '_> {
         }
     }
 
-    /// Notes what is wrong with an entity.
+    /// Records a problem with an entity.
     pub(super) fn problem(&mut self, entity: &Entity, what: impl Display) {
         self.planner.problems.push(format!("account {}, {entity}: {what}", self.account));
     }
 
-    /// What a check gave, its failure being a problem of the entity.
+    /// Returns the value of a check, or records its error as a problem with the entity.
     pub(super) fn checked<T>(&mut self, entity: &Entity, checked: Result<T, Fault>) -> Option<T> {
         checked.map_err(|fault| self.problem(entity, fault.message())).ok()
     }
 
-    /// A declared name, as identifiers of its kind have it.
+    /// Parses the entity's name, and records a problem if the name is invalid.
     pub(super) fn name<T: FromStr>(&mut self, entity: &Entity) -> Option<T> {
         let name = entity.name.parse().ok();
         if name.is_none() {
@@ -111,7 +111,7 @@ impl AccountPlanner<'_, '_, '_> {
         name
     }
 
-    /// A declared path; none is `/`.
+    /// Parses a declared path. An empty path means `/`.
     pub(super) fn path(&mut self, entity: &Entity, path: &str) -> Option<IamPath> {
         if path.is_empty() {
             return Some(IamPath::default());
@@ -123,7 +123,7 @@ impl AccountPlanner<'_, '_, '_> {
         parsed
     }
 
-    /// Refuses what cannot change without making another entity of it.
+    /// Records a problem if an immutable attribute differs from its declared value.
     pub(super) fn refuse_change(&mut self, entity: &Entity, what: &str, now: &str, wanted: &str) {
         if now != wanted {
             let problem = format!(
@@ -139,22 +139,22 @@ impl AccountPlanner<'_, '_, '_> {
         self.planner.steps.push(step);
     }
 
-    /// A step that makes an entity.
+    /// Returns a step that creates an entity.
     pub(super) fn create(&self, entity: &Entity, request: impl Proposal + 'static) -> Step {
         Step::new(StepKind::Create, self.account, entity, Box::new(request))
     }
 
-    /// A step that changes one.
+    /// Returns a step that changes an entity.
     pub(super) fn change(&self, entity: &Entity, request: Box<dyn Proposal>) -> Step {
         Step::new(StepKind::Change, self.account, entity, request)
     }
 
-    /// A step that deletes one, or something that would be in the way of that.
+    /// Returns a step that deletes an entity, or something that blocks its deletion.
     pub(super) fn delete(&self, entity: &Entity, request: Box<dyn Proposal>) -> Step {
         Step::new(StepKind::Delete, self.account, entity, request)
     }
 
-    /// The ARN of a managed policy that is declared or is there, and stays.
+    /// Returns the ARN of a managed policy, which must be declared, or exist and be kept.
     pub(super) fn policy_arn(&mut self, entity: &Entity, name: &str) -> Option<String> {
         if name.parse::<IamArn>().is_ok_and(|arn| arn.account == AccountId::AWS) {
             let found = name.parse().ok().and_then(|arn| self.view.managed_policy_at(&arn));
@@ -173,7 +173,7 @@ impl AccountPlanner<'_, '_, '_> {
         };
         let resource = IamResource::Policy(parsed.clone());
         if let Some(declared) = self.wanted.policies.iter().find(|policy| policy.name == name) {
-            // A path that is none is a problem of the policy.
+            // An invalid path is reported when the policy itself is planned.
             let path = declared.path.parse().unwrap_or_default();
             return Some(IamArn { account: self.account, path, resource }.to_string());
         }
@@ -183,7 +183,7 @@ impl AccountPlanner<'_, '_, '_> {
         arn.map(|arn| arn.to_string())
     }
 
-    /// Notes where an entity names another one that is not declared, unless that is there to stay.
+    /// Records a problem if an undeclared entity that `entity` uses is missing or to be pruned.
     pub(super) fn stays(&mut self, entity: &Entity, kind: Kind, name: &str, exists: bool) {
         if !exists {
             self.problem(entity, format_args!("there is no {kind} {name}, nor is one declared"));
@@ -193,7 +193,7 @@ impl AccountPlanner<'_, '_, '_> {
         }
     }
 
-    /// The steps from some tags to others. Managed policies are named by their ARN.
+    /// Plans the changes to an entity's tags. `arn` identifies a managed policy or a provider.
     pub(super) fn tags(
         &mut self,
         entity: &Entity,
@@ -224,12 +224,12 @@ impl AccountPlanner<'_, '_, '_> {
     }
 }
 
-/// Tags as a plan shows them.
+/// Formats tags for a plan.
 pub(super) fn tag_text<'t>(tags: impl Iterator<Item = (&'t String, &'t String)>) -> String {
     tags.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ")
 }
 
-/// What is said about an entity that is declared with nothing of its own.
+/// Returns the declared permissions, or empty permissions if none are declared.
 pub(super) fn permissions(
     declared: &Option<proto::DeclaredPermissions>,
 ) -> &proto::DeclaredPermissions {

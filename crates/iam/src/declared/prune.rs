@@ -1,4 +1,4 @@
-//! What a declared account has that is not declared, and goes.
+//! Plans the deletion of undeclared entities in a declared account.
 
 use keystead_api::iam;
 use keystead_state::{Permissions, User};
@@ -9,8 +9,8 @@ use super::requests;
 use super::step::{Entity, Kind};
 
 impl AccountPlanner<'_, '_, '_> {
-    /// Deletes every entity that is not declared, whose own policies, memberships and access keys
-    /// are in the way of that.
+    /// Deletes every undeclared entity. Its policies, memberships and access keys are removed
+    /// first, because they block the deletion.
     pub(super) fn prune(&mut self) {
         let (view, account, wanted) = (self.view, self.account, self.wanted);
         for user in view.users_of(account, None) {
@@ -83,7 +83,7 @@ impl AccountPlanner<'_, '_, '_> {
     }
 }
 
-/// Whether a name is among those that are declared, in whatever case.
+/// Whether `name` is among the declared names, ignoring case.
 fn declared<'n>(mut names: impl Iterator<Item = &'n String>, name: &str) -> bool {
     names.any(|declared| declared.eq_ignore_ascii_case(name))
 }

@@ -1,4 +1,4 @@
-//! The requests of IAM that steps are made of, by the kind of entity.
+//! Builds the IAM request of a step for each kind of entity.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::iam::Proposal;
 
 type Request = Box<dyn Proposal>;
 
-/// A request of the same members for a user, a group or a role, whatever else has none of it.
+/// Builds the user, group or role variant of a request. Other kinds get the user variant.
 macro_rules! of_holder {
     ($entity:expr; $user:ident $group:ident $role:ident { $($member:ident: $value:expr),* }) => {{
         let name = Some($entity.name.clone());
@@ -23,7 +23,7 @@ macro_rules! of_holder {
     }};
 }
 
-/// The same for a user or a role.
+/// Builds the user or role variant of a request.
 macro_rules! of_bounded {
     ($entity:expr; $user:ident $role:ident { $($member:ident: $value:expr),* }) => {{
         let name = Some($entity.name.clone());
@@ -69,7 +69,7 @@ pub(super) fn delete_boundary(of: &Entity) -> Request {
     of_bounded!(of; DeleteUserPermissionsBoundaryRequest DeleteRolePermissionsBoundaryRequest {})
 }
 
-/// Tags of a user, a role or, by its ARN, a managed policy or a provider.
+/// Builds the request that tags a user, a role or, by ARN, a managed policy or a provider.
 pub(super) fn tag(entity: &Entity, arn: Option<String>, set: &BTreeMap<String, String>) -> Request {
     let tags = tags(set);
     match arn {
@@ -82,7 +82,7 @@ pub(super) fn tag(entity: &Entity, arn: Option<String>, set: &BTreeMap<String, S
     }
 }
 
-/// The other way round.
+/// Builds the request that removes tags. `arn` identifies a managed policy or a provider.
 pub(super) fn untag(entity: &Entity, arn: Option<String>, tag_keys: Vec<String>) -> Request {
     match arn {
         Some(_) if entity.kind == Kind::Provider => {
@@ -100,7 +100,7 @@ pub(super) fn delete(entity: &Entity) -> Request {
     of_holder!(entity; DeleteUserRequest DeleteGroupRequest DeleteRoleRequest {})
 }
 
-/// Tags as requests have them.
+/// Converts tags to their form in requests.
 pub(super) fn tags(set: &BTreeMap<String, String>) -> Vec<iam::Tag> {
     let tag = |(key, value): (&String, &String)| iam::Tag {
         key: Some(key.clone()),

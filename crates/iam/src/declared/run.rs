@@ -1,4 +1,4 @@
-//! A plan carried out, step by step.
+//! Applies a plan step by step.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,39 +16,38 @@ use super::step::{Action, Entity, Step};
 use super::trial::refused;
 use crate::iam::Proposal;
 
-/// Why a step was not taken. Those before it were.
+/// Why a step failed. The earlier steps remain applied.
 #[derive(Debug, thiserror::Error)]
 pub enum StepError {
-    /// It could not be written down.
+    /// The step could not be written to the audit trail.
     #[error("{0}: not done: the audit trail cannot be written")]
     Audit(String),
-    /// Something changed since the plan was made.
+    /// An entity of the step has changed since the plan was made.
     #[error("{0}: not done: it has changed meanwhile; apply again to go on")]
     Changed(String),
-    /// The state says no, as it did not when the plan was made.
+    /// The state machine rejected the step, although the trial accepted it.
     #[error("{0}: not done: {1}; apply again to go on")]
     Refused(String, String),
-    /// Nobody decided; it may yet happen.
+    /// The outcome is unknown: the step may still be applied.
     #[error("{0}: not acknowledged: {1}; apply again to go on")]
     Unacknowledged(String, String),
 }
 
-/// A step that was taken.
 pub struct Taken {
-    /// Its place in the plan, from 1 on.
+    /// The step's position in the plan, starting at 1.
     pub number: u32,
-    /// The account that it created.
+    /// The account that the step created.
     pub created: Option<NewAccount>,
 }
 
-/// A plan that is being carried out.
+/// A plan that is being applied.
 pub struct Run {
     region: Arc<RegionServer>,
     audit: Arc<AuditTrail>,
     operator: Operator,
     plan: Plan,
     taken: usize,
-    /// Where in the log an entity was changed by a step of this plan.
+    /// The log index at which a step of this plan last changed each entity.
     own: HashMap<(AccountId, Entity), u64>,
 }
 
@@ -62,7 +61,7 @@ impl Run {
         Self { region, audit, operator, plan, taken: 0, own: HashMap::new() }
     }
 
-    /// Takes the next step, if there is one.
+    /// Applies the next step, if there is one.
     ///
     /// # Errors
     /// See [`StepError`].
@@ -83,7 +82,7 @@ impl Run {
         Ok(Some(Taken { number, created }))
     }
 
-    /// Writes down what is about to be done, as every call of an operator is.
+    /// Audits a step before it is applied, like every other call of an operator.
     fn note(&self, step: &Step) -> Result<(), StepError> {
         let failed = || StepError::Audit(step.to_string());
         let id = RequestId::from_random(random::bytes().map_err(|_| failed())?);
@@ -104,7 +103,7 @@ impl Run {
         Ok(new)
     }
 
-    /// Proposes a request, and gives the log index at which it was applied.
+    /// Proposes a request and returns the log index at which it was applied.
     async fn request(&self, step: &Step, request: &dyn Proposal) -> Result<u64, StepError> {
         let refusal = |why: String| StepError::Refused(step.to_string(), why);
         let view = self.region.view();
@@ -124,8 +123,8 @@ impl Run {
         }
     }
 
-    /// Up to where in the log the entities of a step are known to be as the plan has them: where it
-    /// was made, and where its own steps changed them.
+    /// Returns the log index up to which the plan knows the step's entities: the index of the
+    /// plan's View, or of the plan's own latest change to them.
     fn seen(&self, step: &Step) -> u64 {
         let entities = std::iter::once(&step.entity).chain(&step.other);
         let own = entities.filter_map(|entity| self.own.get(&(step.account, entity.clone())));

@@ -8,7 +8,7 @@ use keystead_types::AccountId;
 
 use crate::iam::Proposal;
 
-/// What can be declared.
+/// The kinds of entity that can be declared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Kind {
     Account,
@@ -51,18 +51,17 @@ impl fmt::Display for Entity {
     }
 }
 
-/// What a step does.
 pub(super) enum Action {
     CreateAccount,
     Request(Box<dyn Proposal>),
 }
 
-/// One step of a plan: what it does, and what is said about it.
+/// One step of a plan: its action and its description for operators.
 pub(super) struct Step {
     kind: StepKind,
     pub(super) account: AccountId,
     pub(super) entity: Entity,
-    /// What it needs besides, of the same account.
+    /// Another entity of the same account that the step depends on.
     pub(super) other: Option<Entity>,
     pub(super) action: Action,
     what: String,
@@ -90,27 +89,27 @@ impl Step {
         Self { kind, account, entity, other, action, what, before, after }
     }
 
-    /// The same, about this part of the entity.
+    /// Sets which part of the entity the step affects.
     pub(super) fn about(self, what: impl Into<String>) -> Self {
         Self { what: what.into(), ..self }
     }
 
-    /// The same, which needs this entity too.
+    /// Sets another entity that the step depends on.
     pub(super) fn with(self, other: Option<Entity>) -> Self {
         Self { other, ..self }
     }
 
-    /// The same, which replaces something, or takes it away.
+    /// Sets the old value, which the step replaces or removes.
     pub(super) fn before(self, before: impl Into<String>) -> Self {
         Self { before: Some(before.into()), ..self }
     }
 
-    /// The same, by which this comes.
+    /// Sets the new value.
     pub(super) fn after(self, after: impl Into<String>) -> Self {
         Self { after: Some(after.into()), ..self }
     }
 
-    /// The operation, as the audit trail has it.
+    /// Returns the operation's name for the audit trail.
     pub(super) fn operation(&self) -> &'static str {
         match &self.action {
             Action::CreateAccount => "CreateAccount",
@@ -118,7 +117,7 @@ impl Step {
         }
     }
 
-    /// What the audit trail tells of it.
+    /// Returns the request parameters for the audit trail.
     pub(super) fn parameters(&self) -> Parameters {
         match &self.action {
             Action::CreateAccount => Parameters::none(),
@@ -126,7 +125,7 @@ impl Step {
         }
     }
 
-    /// As operators see it.
+    /// Converts the step to its admin API message.
     pub(super) fn shown(&self) -> proto::PlannedStep {
         proto::PlannedStep {
             kind: self.kind.into(),

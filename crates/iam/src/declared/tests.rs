@@ -1,4 +1,4 @@
-//! Plans that meet changes which others make meanwhile.
+//! Tests of plans that conflict with concurrent changes.
 
 use std::sync::Arc;
 
@@ -59,7 +59,7 @@ impl World {
         Run::new(plan, self.region.clone(), self.audit.clone(), Operator::this_process())
     }
 
-    /// Somebody else changes a user.
+    /// Changes a user outside the plan.
     async fn tag(&self, name: &str) {
         let account = ACCOUNT.parse::<AccountId>().unwrap().number();
         let entity = EntityRef { kind: EntityKind::User.into(), account, name: name.into() };
@@ -85,7 +85,7 @@ async fn a_step_that_meets_a_change_fails_and_the_next_plan_goes_on() {
     assert!(matches!(failed, StepError::Changed(_)), "{failed}");
     assert!(failed.to_string().contains("user bob"), "{failed}");
 
-    // What is left: bob's policy, and the tag that nobody declared.
+    // Two steps remain: update bob's policy and remove the undeclared tag.
     let plan = world.plan("kms:Decrypt");
     assert_eq!(plan.steps.len(), 2);
     let mut run = world.run(plan);

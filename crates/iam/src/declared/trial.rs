@@ -1,4 +1,4 @@
-//! A plan carried out on a copy of the View: by the very code that decides in the end.
+//! Tries a plan on a copy of the View, with the real state machine.
 
 use keystead_access::author::Operation;
 use keystead_region::access_key;
@@ -8,10 +8,9 @@ use keystead_state::{View, apply};
 
 use super::step::{Action, Step};
 
-/// The steps in an order in which the state takes them all: one that is refused is tried again when
-/// the others are taken, since it may need what they make, or the room that they leave.
-///
-/// With the state that they lead to. Where none of those that are left is taken, what is wrong with the first.
+/// Orders the steps so that the state machine accepts all of them, and returns the resulting View
+/// too. A rejected step is retried after the others, because it may need an entity that they create
+/// or quota that they free. If no remaining step succeeds, returns the error of the first.
 pub(super) fn in_order(
     region: &RegionServer,
     view: &View,
@@ -46,7 +45,7 @@ struct Trial<'a> {
 }
 
 impl Trial<'_> {
-    /// Applies a step, or says why the state does not take it.
+    /// Applies a step, or returns why it was rejected.
     fn take(&mut self, step: &Step) -> Result<(), String> {
         let operation = self.operation(step)?;
         self.index += 1;
@@ -84,7 +83,7 @@ impl Trial<'_> {
     }
 }
 
-/// What it means to people that the state refused a step.
+/// Returns the message for operators when the state machine rejects a step.
 pub(super) fn refused(step: &Step, reason: proto::Reason) -> String {
     match &step.action {
         Action::CreateAccount => reason.to_string(),

@@ -29,7 +29,7 @@ operation!(DeleteAccessKey: DeleteAccessKeyRequest => DeleteAccessKeyResponse, |
     call.on_user_or_self(this.user_name.as_deref())
 });
 
-// On nothing in particular: whose key it is, is what is asked.
+// Authorised on `*`, because the key's owner is part of the response, not of the request.
 operation!(
     GetAccessKeyLastUsed: GetAccessKeyLastUsedRequest => GetAccessKeyLastUsedResponse,
     |_this, call| call.on_anything()
@@ -47,7 +47,7 @@ impl Change for iam::CreateAccessKeyRequest {
         .into())
     }
 
-    /// From the state: a request that was sent twice gets the key that the first one made.
+    /// Reads the key from the state, so a repeated request gets the key that the first one created.
     fn answer(&self, call: Call<'_>, outcome: &outcome::Result) -> Result<Self::Output, Fault> {
         let outcome::Result::AccessKeyCreated(created) = outcome else {
             return Err(messages::internal());
@@ -143,7 +143,7 @@ fn status(credential: &Credential) -> iam::StatusType {
     if credential.active { iam::StatusType::Active } else { iam::StatusType::Inactive }
 }
 
-/// An access key of a user or the caller, as commands name it.
+/// Returns the account, user name and key id that identify an access key in a command.
 fn named(call: Call<'_>, user: &Option<String>, id: &str) -> Result<(u64, String, String), Fault> {
     let id: AccessKeyId = id.parse().map_err(|_| messages::access_key_not_found(id))?;
     Ok((call.account().number(), call.owner_name(user.as_deref())?, id.to_string()))

@@ -1,4 +1,4 @@
-//! The account as a whole: how much there is in it, and all who have rights.
+//! GetAccountSummary and GetAccountAuthorizationDetails.
 
 use std::str::FromStr;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ operation!(
     |_this, call| call.on_anything()
 );
 
-/// What there is none of, and what therefore has no quota.
+/// Counts and quotas of unsupported features, which are always zero.
 const NONE: [&str; 14] = [
     "AccountMFAEnabled",
     "AccountPasswordPresent",
@@ -80,7 +80,7 @@ impl Query for iam::GetAccountSummaryRequest {
     }
 }
 
-/// A principal with permissions.
+/// An entity in the response of GetAccountAuthorizationDetails.
 enum Detail<'v> {
     User(&'v Arc<User>),
     Group(&'v Arc<Group>),
@@ -88,7 +88,7 @@ enum Detail<'v> {
     Policy(&'v Arc<ManagedPolicy>),
 }
 
-/// What a page ended with: its kind, in the order of the list, and its name.
+/// The kind (one of `KINDS`, which is in list order) and the name of a page's last entity.
 struct Last(char, String);
 
 const KINDS: [char; 4] = ['u', 'g', 'r', 'p'];
@@ -103,7 +103,7 @@ impl FromStr for Last {
 }
 
 impl Last {
-    /// Where a kind begins after this: at a name, at its first one, or nowhere.
+    /// Returns where listing of `kind` resumes: after a name, at the start, or (`None`) not at all.
     fn in_kind<T: FromStr>(after: Option<&Self>, kind: char) -> Option<Option<T>> {
         let place = |of: char| KINDS.iter().position(|known| *known == of);
         match after {
@@ -119,7 +119,7 @@ impl Last {
 const MAX_INLINE_BYTES: usize = 4 * 1024 * 1024;
 
 impl Detail<'_> {
-    /// A page cannot end within an entity.
+    /// Rejects an entity whose inline policies are too large: a page cannot end within an entity.
     fn check_size(&self) -> Result<(), Fault> {
         let (arn, permissions) = match self {
             Self::User(user) => (user.arn().to_string(), &user.permissions),
@@ -166,7 +166,7 @@ impl Query for iam::GetAccountAuthorizationDetailsRequest {
         let policies = Last::in_kind(after, 'p').filter(|_| wanted(EntityType::LocalManagedPolicy));
         let policies =
             policies.iter().flat_map(|last| view.managed_policies_of(account, last.as_ref()));
-        // Of AWS's own, those that are in use; they come with the first page.
+        // The AWS managed policies that are in use are listed on the first page.
         let is_used = |policy: &&Arc<ManagedPolicy>| {
             after.is_none()
                 && wanted(EntityType::AwsManagedPolicy)
@@ -202,7 +202,7 @@ impl Query for iam::GetAccountAuthorizationDetailsRequest {
     }
 }
 
-/// Adds an item to one of the lists of a page, and tells whether the page is full.
+/// Adds an item to one of a page's lists, and returns whether the page is full.
 fn push<T: Serialize>(list: &mut Vec<T>, item: T, size: &mut PageSize) -> bool {
     let is_full = size.add(&item);
     list.push(item);

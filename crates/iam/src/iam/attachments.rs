@@ -1,4 +1,4 @@
-//! Managed policies on users, groups and roles.
+//! Attaching managed policies to users, groups and roles.
 
 use std::sync::Arc;
 
@@ -57,7 +57,7 @@ operation!(
     |this, call| call.on_role(this.role_name())
 );
 
-/// The operations of one kind of entity, which differ in how the entity is named and found.
+/// Implements the attach, detach and list operations for one kind of entity.
 macro_rules! attachments {
     ($name:ident, $reference:ident, $find:ident; $attach:ident $detach:ident $list:ident) => {
         impl Change for iam::$attach {

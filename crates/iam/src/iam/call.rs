@@ -1,4 +1,4 @@
-//! Who asks, and how what a request names is known to policies and to the state.
+//! Resolves the names in a request to entities, to references for commands, and to resources.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -23,13 +23,13 @@ pub(super) struct Call<'a> {
     pub(super) principal: &'a Principal,
 }
 
-/// Entities and names.
+/// Lookups of entities, and references to entities for commands.
 impl<'a> Call<'a> {
     pub(super) fn account(&self) -> AccountId {
         self.principal.account()
     }
 
-    /// The caller, if it is a user.
+    /// Returns the caller, if the caller is a user.
     pub(super) fn own_user(&self) -> Option<&'a Arc<User>> {
         self.view.user(&self.principal.user_id()?.parse().ok()?)
     }
@@ -38,12 +38,11 @@ impl<'a> Call<'a> {
         self.view.user_named(self.account(), &name.parse().ok()?)
     }
 
-    /// A user that must exist.
     pub(super) fn user(&self, name: &str) -> Result<&'a Arc<User>, Fault> {
         self.find_user(name).ok_or_else(|| messages::user_not_found(name))
     }
 
-    /// The user of a request that may leave out its name and mean the caller; none for a root.
+    /// Returns the named user, or the caller if there is no name. Returns `None` for the root.
     pub(super) fn user_or_self(&self, name: Option<&str>) -> Result<Option<&'a Arc<User>>, Fault> {
         match name {
             Some(name) => self.user(name).map(Some),
@@ -51,7 +50,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// The same, as commands name the owner of access keys.
+    /// Returns the name of the access keys' owner: the named user or the caller. Empty for a root.
     pub(super) fn owner_name(&self, name: Option<&str>) -> Result<String, Fault> {
         match name {
             Some(name) => user_name(name),
@@ -62,7 +61,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// Refuses a session of a role, which is neither a user nor the root.
+    /// Rejects a role session, which is neither a user nor the root.
     fn refuse_role(&self) -> Result<(), Fault> {
         match self.principal.role_id() {
             Some(_) => Err(messages::user_name_required()),
@@ -74,7 +73,6 @@ impl<'a> Call<'a> {
         self.view.group_named(self.account(), &name.parse().ok()?)
     }
 
-    /// A group that must exist.
     pub(super) fn group(&self, name: &str) -> Result<&'a Arc<Group>, Fault> {
         self.find_group(name).ok_or_else(|| messages::group_not_found(name))
     }
@@ -83,7 +81,6 @@ impl<'a> Call<'a> {
         self.view.role_named(self.account(), &name.parse().ok()?)
     }
 
-    /// A role that must exist.
     pub(super) fn role(&self, name: &str) -> Result<&'a Arc<Role>, Fault> {
         self.find_role(name).ok_or_else(|| messages::role_not_found(name))
     }
@@ -92,7 +89,6 @@ impl<'a> Call<'a> {
         self.view.oidc_provider_at(&arn.parse().ok()?)
     }
 
-    /// An OIDC provider that must exist.
     pub(super) fn oidc_provider(&self, arn: &str) -> Result<&'a Arc<OidcProvider>, Fault> {
         self.find_oidc_provider(arn).ok_or_else(|| messages::oidc_provider_not_found(arn))
     }
@@ -101,24 +97,23 @@ impl<'a> Call<'a> {
         self.view.managed_policy_at(&arn.parse().ok()?)
     }
 
-    /// A managed policy that must exist.
     pub(super) fn policy(&self, arn: &str) -> Result<&'a Arc<ManagedPolicy>, Fault> {
         self.find_policy(arn).ok_or_else(|| messages::policy_not_found(arn))
     }
 
-    /// The name of a managed policy, as commands have it, from an ARN that may be no policy's.
+    /// Returns a managed policy's name for a command, or `None` if `arn` cannot be in this account.
     pub(super) fn policy_name(&self, arn: &str) -> Option<String> {
         let parsed: IamArn = arn.parse().ok()?;
         let IamResource::Policy(name) = &parsed.resource else { return None };
         if parsed.account != self.account() {
             return None;
         }
-        // A command has no path. Where the policy is gone the state will say so.
+        // Commands have no path, so it is checked here. The state machine reports missing policies.
         let named = self.view.managed_policy_named(parsed.account, name);
         named.is_none_or(|policy| policy.path == parsed.path).then(|| name.to_string())
     }
 
-    /// The same where the policy may be AWS's own, which commands name by ARN.
+    /// Like `policy_name`, but also accepts AWS managed policies, which commands name by ARN.
     pub(super) fn attachable_name(&self, arn: &str) -> Option<String> {
         match self.find_policy(arn).filter(|policy| policy.account == AccountId::AWS) {
             Some(policy) => Some(policy.arn().to_string()),
@@ -126,7 +121,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// A managed policy that is to change, as commands name it.
+    /// Returns the reference for a command that changes a policy. Rejects AWS managed policies.
     pub(super) fn policy_ref(&self, arn: &str) -> Result<EntityRef, Fault> {
         if self.find_policy(arn).is_some_and(|policy| policy.account == AccountId::AWS) {
             return Err(messages::aws_policy(arn));
@@ -135,24 +130,20 @@ impl<'a> Call<'a> {
         Ok(self.entity(EntityKind::ManagedPolicy, name))
     }
 
-    /// A user as commands name it.
     pub(super) fn user_ref(&self, name: &str) -> Result<EntityRef, Fault> {
         Ok(self.entity(EntityKind::User, user_name(name)?))
     }
 
-    /// A group as commands name it.
     pub(super) fn group_ref(&self, name: &str) -> Result<EntityRef, Fault> {
         let parsed: GroupName = name.parse().map_err(|_| messages::group_not_found(name))?;
         Ok(self.entity(EntityKind::Group, parsed.to_string()))
     }
 
-    /// A role as commands name it.
     pub(super) fn role_ref(&self, name: &str) -> Result<EntityRef, Fault> {
         let parsed: RoleName = name.parse().map_err(|_| messages::role_not_found(name))?;
         Ok(self.entity(EntityKind::Role, parsed.to_string()))
     }
 
-    /// An OIDC provider as commands name it.
     pub(super) fn oidc_provider_ref(&self, arn: &str) -> Result<EntityRef, Fault> {
         let parsed: OidcProviderArn = arn.parse().map_err(|_| messages::invalid_arn(arn))?;
         if parsed.account != self.account() {
@@ -161,7 +152,7 @@ impl<'a> Call<'a> {
         Ok(self.entity(EntityKind::OidcProvider, parsed.issuer.to_string()))
     }
 
-    /// The name of the policy that is to be a boundary.
+    /// Returns the name of a policy for a command that makes it a permissions boundary.
     pub(super) fn boundary_name(&self, arn: &str) -> Result<String, Fault> {
         self.on_policy(arn)?;
         self.attachable_name(arn).ok_or_else(|| messages::policy_not_attachable(arn))
@@ -172,9 +163,8 @@ impl<'a> Call<'a> {
     }
 }
 
-/// What actions are authorised on.
+/// The resources that actions are authorised on. The entities need not exist.
 impl<'a> Call<'a> {
-    /// A user that may be absent.
     pub(super) fn on_user(&self, name: &str) -> Resource<'a> {
         let user = self.find_user(name);
         let tags = user.map(|user| tag_facts(&user.tags)).unwrap_or_default();
@@ -182,12 +172,11 @@ impl<'a> Call<'a> {
         self.resource(self.arn("user", "/", name), arn, tags)
     }
 
-    /// The same, with the boundary that it has.
+    /// Returns a user as a resource, with its permissions boundary as a condition key.
     pub(super) fn on_bounded_user(&self, name: &str) -> Resource<'a> {
         self.bounded(self.on_user(name), self.find_user(name).and_then(|user| user.boundary))
     }
 
-    /// A role that may be absent.
     pub(super) fn on_role(&self, name: &str) -> Resource<'a> {
         let role = self.find_role(name);
         let tags = role.map(|role| tag_facts(&role.tags)).unwrap_or_default();
@@ -195,7 +184,7 @@ impl<'a> Call<'a> {
         self.resource(self.arn("role", "/", name), arn, tags)
     }
 
-    /// The same, with the boundary that it has.
+    /// Returns a role as a resource, with its permissions boundary as a condition key.
     pub(super) fn on_bounded_role(&self, name: &str) -> Resource<'a> {
         self.bounded(self.on_role(name), self.find_role(name).and_then(|role| role.boundary))
     }
@@ -209,7 +198,7 @@ impl<'a> Call<'a> {
         resource
     }
 
-    /// A user, or the caller.
+    /// Returns the named user as a resource, or the caller if there is no name.
     pub(super) fn on_user_or_self(&self, name: Option<&str>) -> Resource<'a> {
         match (name, self.own_user()) {
             (Some(name), _) => self.on_user(name),
@@ -221,30 +210,29 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// A group that may be absent.
     pub(super) fn on_group(&self, name: &str) -> Resource<'a> {
         let arn = self.find_group(name).map(|group| group.arn());
         self.resource(self.arn("group", "/", name), arn, Vec::new())
     }
 
-    /// A managed policy that may be absent, or another account's.
+    /// Returns a managed policy, possibly of another account, as a resource.
     ///
     /// # Errors
-    /// `InvalidInput` for what is no policy's ARN.
+    /// `InvalidInput` if `arn` is not a policy ARN.
     pub(super) fn on_policy(&self, arn: &str) -> Result<Resource<'a>, Fault> {
         let owner = policy_owner(arn).ok_or_else(|| messages::invalid_arn(arn))?;
         let policy = self.find_policy(arn);
         let tags = policy.map(|policy| tag_facts(&policy.tags)).unwrap_or_default();
         let found = policy.map(|policy| policy.arn());
         let resource = self.resource(arn.to_owned(), found, tags);
-        // AWS's own are everybody's.
+        // AWS managed policies count as owned by the caller's account.
         Ok(Resource { owner: Some(owner.unwrap_or(self.account())), ..resource })
     }
 
-    /// An OIDC provider that may be absent, or another account's.
+    /// Returns an OIDC provider, possibly of another account, as a resource.
     ///
     /// # Errors
-    /// `InvalidInput` for what is no OIDC provider's ARN.
+    /// `InvalidInput` if `arn` is not an OIDC provider ARN.
     pub(super) fn on_oidc_provider(&self, arn: &str) -> Result<Resource<'a>, Fault> {
         let parsed: OidcProviderArn = arn.parse().map_err(|_| messages::invalid_arn(arn))?;
         let provider = self.view.oidc_provider_at(&parsed);
@@ -253,10 +241,10 @@ impl<'a> Call<'a> {
         Ok(Resource { owner: Some(parsed.account), ..resource })
     }
 
-    /// A user, a group or a role by ARN, which may be absent.
+    /// Returns the user, group or role whose policies are simulated, as a resource.
     ///
     /// # Errors
-    /// `InvalidInput` for what is none of these.
+    /// `InvalidInput` if `arn` is not the ARN of a user, a group or a role.
     pub(super) fn on_source(&self, arn: &str) -> Result<Resource<'a>, Fault> {
         let parsed: IamArn = arn.parse().map_err(|_| messages::invalid_arn(arn))?;
         let resource = match &parsed.resource {
@@ -268,12 +256,12 @@ impl<'a> Call<'a> {
         Ok(Resource { owner: Some(parsed.account), ..resource })
     }
 
-    /// What is to be created, or all that is below a path.
+    /// Returns the resource for an entity to be created, or for all entities under a path.
     pub(super) fn on_new(&self, kind: &str, path: &str, name: &str) -> Resource<'a> {
         self.resource(self.arn(kind, path, name), None, Vec::new())
     }
 
-    /// What an entity becomes by other names than its ARN has, if it gets any.
+    /// Returns the resource that an entity becomes with its new name and path.
     pub(super) fn on_renamed(
         &self,
         kind: &str,
@@ -285,13 +273,12 @@ impl<'a> Call<'a> {
         self.on_new(kind, path.unwrap_or(old_path), name)
     }
 
-    /// Nothing in particular.
+    /// Returns the resource `*`.
     pub(super) fn on_anything(&self) -> Resource<'a> {
         self.resource("*".to_owned(), None, Vec::new())
     }
 
-    /// An ARN as condition keys have it: that of the policy, whose name the request may have
-    /// written in another case.
+    /// Returns a policy's stored ARN for condition keys. The request may have used another case.
     pub(super) fn policy_fact(&self, arn: &str) -> String {
         self.find_policy(arn).map_or_else(|| arn.to_owned(), |policy| policy.arn().to_string())
     }
@@ -300,7 +287,7 @@ impl<'a> Call<'a> {
         format!("arn:{PARTITION}:iam::{}:{kind}{path}{name}", self.account())
     }
 
-    /// Whatever is known of it that the caller did not say stays out of denials.
+    /// Builds a resource. Denials quote only `shown`, so they reveal nothing that is stored.
     fn resource(
         &self,
         shown: String,
@@ -320,15 +307,15 @@ impl<'a> Call<'a> {
     }
 }
 
-/// What a request adds to what its action is authorised on.
+/// Adds a request's condition keys to the resource that it is authorised on.
 pub(super) trait Described<'a>: Sized {
-    /// A value for a condition key; an empty one is none.
+    /// Adds a value for a condition key. An empty value is ignored.
     fn fact(self, key: &'static str, value: impl Into<Cow<'a, str>>) -> Self;
-    /// Tags that are to be set.
+    /// Adds the tags that the request sets.
     fn request_tags(self, tags: &'a [Tag]) -> Self;
-    /// Keys of tags that are to go.
+    /// Adds the tag keys that the request removes.
     fn tag_keys(self, keys: &'a [String]) -> Self;
-    /// An action of its own.
+    /// Authorises this resource with `action` instead of the operation's action.
     fn by(self, action: &'static str) -> Self;
 }
 
@@ -353,13 +340,13 @@ impl<'a> Described<'a> for Resource<'a> {
     }
 }
 
-/// A name that may be a user's.
+/// Validates a user name. An invalid name is reported as not found.
 fn user_name(name: &str) -> Result<String, Fault> {
     let parsed: UserName = name.parse().map_err(|_| messages::user_not_found(name))?;
     Ok(parsed.to_string())
 }
 
-/// The account whose policy an ARN names, none for AWS's own; `None` for no policy's ARN.
+/// Returns the account of a policy ARN: `Some(None)` if AWS manages it, `None` for other ARNs.
 fn policy_owner(arn: &str) -> Option<Option<AccountId>> {
     if let Some(name) = arn.strip_prefix("arn:aws:iam::aws:policy/") {
         return (!name.is_empty()).then_some(None);

@@ -1,22 +1,22 @@
-//! Policy documents as they come in requests.
+//! Validation of the policy documents in requests.
 
 use keystead_api::query::{Fault, messages};
 use keystead_policy::{Document, Kind, MAX_TRUST_POLICY_BYTES};
 use keystead_state::limits::MANAGED_POLICY_SIZE;
 use keystead_state::policy_size;
 
-/// A text that is an identity policy.
+/// Validates an identity policy.
 ///
 /// # Errors
-/// `MalformedPolicyDocument`, saying where it is not.
+/// `MalformedPolicyDocument`, with the location of the error.
 pub fn checked(text: &str) -> Result<String, Fault> {
     parsed(Kind::Identity, text)
 }
 
-/// A text that is a trust policy. Whom it names is for the state to look up.
+/// Validates a trust policy. The state machine checks the principals that it names.
 ///
 /// # Errors
-/// `MalformedPolicyDocument`, saying where it is not, or `LimitExceeded`.
+/// `MalformedPolicyDocument`, with the location of the error, or `LimitExceeded`.
 pub fn trust(text: &str) -> Result<String, Fault> {
     if policy_size(text) > MAX_TRUST_POLICY_BYTES {
         return Err(messages::quota_exceeded("ACLSizePerRole", MAX_TRUST_POLICY_BYTES));
@@ -31,10 +31,10 @@ fn parsed(kind: Kind, text: &str) -> Result<String, Fault> {
     }
 }
 
-/// The same, of a size that a managed policy may have.
+/// Validates an identity policy and checks the size limit of managed policies.
 ///
 /// # Errors
-/// `LimitExceeded` besides.
+/// `MalformedPolicyDocument` or `LimitExceeded`.
 pub fn managed(text: &str) -> Result<String, Fault> {
     if policy_size(text) > MANAGED_POLICY_SIZE {
         return Err(messages::quota_exceeded("PolicySize", MANAGED_POLICY_SIZE));

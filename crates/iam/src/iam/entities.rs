@@ -1,4 +1,4 @@
-//! Entities as replies show them.
+//! Converts entities to their form in responses.
 
 use keystead_api::query::encode_document;
 use keystead_api::{Timestamp, iam};
@@ -9,12 +9,12 @@ use keystead_types::{PolicyId, UnixMillis};
 use super::call::Call;
 use super::tags;
 
-/// A point in time, in whole seconds as IAM has them.
+/// Converts a time to whole seconds, as IAM reports it.
 pub(super) fn time(time: UnixMillis) -> Option<Timestamp> {
     Some(Timestamp { nanos: 0, ..keystead_region::convert::timestamp(time) })
 }
 
-/// A user in a list.
+/// Converts a user for a list response.
 pub(super) fn user(user: &User) -> iam::User {
     iam::User {
         path: Some(user.path.to_string()),
@@ -26,7 +26,7 @@ pub(super) fn user(user: &User) -> iam::User {
     }
 }
 
-/// A user with its tags and its boundary.
+/// Converts a user, including its tags and its permissions boundary.
 pub(super) fn whole_user(view: &View, shown: &User) -> iam::User {
     iam::User {
         permissions_boundary: boundary(view, shown.boundary),
@@ -35,7 +35,7 @@ pub(super) fn whole_user(view: &View, shown: &User) -> iam::User {
     }
 }
 
-/// A role in a list.
+/// Converts a role for a list response.
 pub(super) fn role(view: &View, role: &Role) -> iam::Role {
     iam::Role {
         path: Some(role.path.to_string()),
@@ -53,7 +53,7 @@ pub(super) fn role(view: &View, role: &Role) -> iam::Role {
     }
 }
 
-/// A role with its tags and its boundary.
+/// Converts a role, including its tags and its permissions boundary.
 pub(super) fn whole_role(view: &View, shown: &Role) -> iam::Role {
     iam::Role {
         permissions_boundary: boundary(view, shown.boundary),
@@ -75,7 +75,7 @@ pub(super) fn boundary(
     })
 }
 
-/// When a role was last used; nothing if it never was.
+/// Returns when a role was last used. The result is empty if the role was never used.
 pub(super) fn last_used(call: Call<'_>, role: &Role) -> iam::RoleLastUsed {
     match call.region.last_identity_use(call.view, &role.id.to_string()) {
         Some(last) => iam::RoleLastUsed {
@@ -86,7 +86,6 @@ pub(super) fn last_used(call: Call<'_>, role: &Role) -> iam::RoleLastUsed {
     }
 }
 
-/// A group.
 pub(super) fn group(group: &Group) -> iam::Group {
     iam::Group {
         path: Some(group.path.to_string()),
@@ -97,7 +96,7 @@ pub(super) fn group(group: &Group) -> iam::Group {
     }
 }
 
-/// A managed policy in a list, as the caller's account uses it.
+/// Converts a managed policy for a list response. Usage is counted in the caller's account.
 pub(super) fn policy(call: Call<'_>, policy: &ManagedPolicy) -> iam::Policy {
     let (boundaries, attachments): (Vec<_>, Vec<_>) =
         call.view.entities_in(call.account(), &policy.id).partition(PolicyUse::is_boundary);
@@ -116,13 +115,13 @@ pub(super) fn policy(call: Call<'_>, policy: &ManagedPolicy) -> iam::Policy {
     }
 }
 
-/// A managed policy with its description and its tags.
+/// Converts a managed policy, including its description and its tags.
 pub(super) fn whole_policy(call: Call<'_>, shown: &ManagedPolicy) -> iam::Policy {
     let description = Some(shown.description.to_string()).filter(|text| !text.is_empty());
     iam::Policy { description, tags: tags::shown(&shown.tags), ..policy(call, shown) }
 }
 
-/// A version of a managed policy without its document.
+/// Converts a policy version, without its document.
 pub(super) fn version(policy: &ManagedPolicy, version: &PolicyVersion) -> iam::PolicyVersion {
     iam::PolicyVersion {
         document: None,
@@ -132,7 +131,7 @@ pub(super) fn version(policy: &ManagedPolicy, version: &PolicyVersion) -> iam::P
     }
 }
 
-/// A managed policy that is attached to something.
+/// Converts a managed policy for a list of attached policies.
 pub(super) fn attached(policy: &ManagedPolicy) -> iam::AttachedPolicy {
     iam::AttachedPolicy {
         policy_name: Some(policy.name.to_string()),

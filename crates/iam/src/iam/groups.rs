@@ -1,4 +1,4 @@
-//! Groups, and who is in them.
+//! Groups and their members.
 
 use keystead_api::iam;
 use keystead_api::query::{Fault, messages};
@@ -26,7 +26,7 @@ operation!(ListGroups: ListGroupsRequest => ListGroupsResponse, |this, call| {
 operation!(UpdateGroup: UpdateGroupRequest => UpdateGroupResponse, |this, call| {
     call.on_group(this.group_name())
 }, also |this, call| {
-    // As with users: on the group that it becomes, too.
+    // As in UpdateUser, the action must also be allowed on the new name and path.
     let group = call.find_group(this.group_name());
     let old_name = group.map_or(this.group_name(), |group| group.name.as_str());
     let name = this.new_group_name.as_deref().unwrap_or(old_name);

@@ -1,4 +1,4 @@
-//! Policies within users, groups and roles.
+//! Inline policies of users, groups and roles.
 
 use keystead_api::iam;
 use keystead_api::query::{Fault, encode_document, messages};
@@ -57,7 +57,7 @@ operation!(DeleteRolePolicy: DeleteRolePolicyRequest => DeleteRolePolicyResponse
     call.on_bounded_role(this.role_name())
 });
 
-/// The operations of one kind of entity, which differ in how the entity is named and found.
+/// Implements the inline policy operations for one kind of entity.
 macro_rules! inline_policies {
     (
         $name:ident, $reference:ident, $find:ident, $not_found:path;
@@ -122,7 +122,7 @@ inline_policies! {
     PutRolePolicyRequest GetRolePolicyRequest ListRolePoliciesRequest DeleteRolePolicyRequest
 }
 
-/// A document of an entity, as replies have it.
+/// Returns an inline policy's document, encoded for a response.
 fn document(permissions: &Permissions, name: &str) -> Option<String> {
     let policy = permissions.inline.get(&name.parse().ok()?)?;
     Some(encode_document(&policy.text))

@@ -1,4 +1,4 @@
-//! Pages of lists.
+//! Pagination of IAM lists.
 
 use keystead_api::query::{Fault, messages};
 use keystead_region::paging::{self, List, Page};
@@ -6,13 +6,11 @@ use serde::Serialize;
 
 use super::call::Call;
 
-/// Items of a page unless the request says otherwise.
 const DEFAULT: usize = 100;
 
-/// The most that it may say.
 const MAXIMUM: usize = 1000;
 
-/// Which list is asked for, and which part of it.
+/// A request for one page of a list.
 pub(super) struct Listing<'a> {
     list: List<'a>,
     marker: Option<&'a str>,
@@ -20,7 +18,7 @@ pub(super) struct Listing<'a> {
 }
 
 impl<'a> Listing<'a> {
-    /// The list of an operation about one entity, by its unique id, or about none.
+    /// Binds markers to an operation and to the unique id of an entity, which may be empty.
     pub(super) fn new(
         call: Call<'a>,
         operation: &str,
@@ -33,18 +31,18 @@ impl<'a> Listing<'a> {
         Self { list, marker, limit: paging::limit(max_items, DEFAULT, MAXIMUM) }
     }
 
-    /// What the last item of the page before was known by.
+    /// Returns the id of the previous page's last item.
     ///
     /// # Errors
-    /// The marker is not one of this list.
+    /// The marker does not belong to this list.
     pub(super) fn after<T: std::str::FromStr>(&self) -> Result<Option<T>, Fault> {
         self.list.after(self.marker).map_err(|_| messages::invalid_marker())
     }
 
-    /// The page of items that begin after the marker, within the size of a page.
+    /// Builds a page, within the size limit, from `items`, which must start after the marker.
     ///
     /// # Errors
-    /// Only those of the random generator and the library.
+    /// The random generator or the cryptographic library failed.
     pub(super) fn page<S, T: Serialize>(
         &self,
         items: impl Iterator<Item = S>,
@@ -54,10 +52,10 @@ impl<'a> Listing<'a> {
         self.list.sized_page(self.limit, items, id, show).map_err(Fault::from)
     }
 
-    /// The same for items that may be large. `show` also tells whether the page is full with its item.
+    /// Builds a page of items that may be large. `show` also returns whether the page is full.
     ///
     /// # Errors
-    /// Those of `show`, the random generator and the library.
+    /// `show`, the random generator or the cryptographic library failed.
     pub(super) fn page_until<S, T>(
         &self,
         items: impl Iterator<Item = S>,
@@ -67,10 +65,10 @@ impl<'a> Listing<'a> {
         self.list.page_until(self.limit, items, id, show)
     }
 
-    /// The page out of a list that is short enough to be sorted every time, and whose items are small.
+    /// Sorts all `items` and builds the page after the marker. For short lists of small items.
     ///
     /// # Errors
-    /// The marker is not one of this list.
+    /// The marker does not belong to this list.
     pub(super) fn short<S, T>(
         &self,
         items: impl Iterator<Item = S>,
@@ -85,7 +83,7 @@ impl<'a> Listing<'a> {
     }
 }
 
-/// The answer that a page is: its items in a member, whether there are more, and where they begin.
+/// Builds a list response from a page, with the items in `$member`.
 macro_rules! paged {
     ($page:expr, $member:ident) => {{
         let page = $page;

@@ -1,7 +1,7 @@
-//! IAM's operations: what each is authorised on, what it answers, what it proposes.
+//! The IAM operations.
 //!
-//! The request message is the operation. One that only looks is a [`Query`], answered from the
-//! request's View; one that changes something is a [`Change`], of which the state decides.
+//! Each request message implements its operation. A [`Query`] only reads the request's View. A
+//! [`Change`] proposes a command, which the state machine accepts or rejects.
 
 mod access_keys;
 mod account;
@@ -37,7 +37,7 @@ use crate::query_call::Handler;
 pub use self::proposal::Proposal;
 pub use self::run::{authorise, authorise_by_parameters};
 
-/// What there is of every operation.
+/// The parts that all IAM operations have.
 trait Operation: Message {
     /// The response message.
     type Output: Message;
@@ -47,10 +47,10 @@ trait Operation: Message {
     /// The action that must be allowed.
     const ACTION: &'static str;
 
-    /// What the action must be allowed on.
+    /// Returns the resource on which the action must be allowed.
     fn target<'a>(&'a self, call: Call<'a>) -> Result<Resource<'a>, Fault>;
 
-    /// What must be allowed besides, with its own action if it has one.
+    /// Returns a second resource that must be authorised, possibly with a different action.
     fn further_target<'a>(&'a self, _call: Call<'a>) -> Option<Resource<'a>> {
         None
     }
@@ -58,28 +58,28 @@ trait Operation: Message {
 
 /// An operation that changes nothing.
 trait Query: Operation {
-    /// The answer.
+    /// Builds the response.
     fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault>;
 }
 
 /// An operation that changes the state.
 trait Change: Operation {
-    /// What is proposed. Whether entities exist is for the state to say, which remembers what
-    /// came of the same request before.
+    /// Builds the command to propose. The state machine checks whether entities exist, because it
+    /// remembers the outcome of a repeated request.
     fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault>;
 
-    /// The answer, from the first View that has the change.
+    /// Builds the response from a View that includes the change.
     fn answer(&self, _call: Call<'_>, _outcome: &outcome::Result) -> Result<Self::Output, Fault> {
         Ok(Self::Output::default())
     }
 
-    /// The audit record's `responseElements`: never a secret.
+    /// Returns the audit record's `responseElements`, which must never contain a secret.
     fn record_response(_output: &Self::Output) -> Parameters {
         Parameters::none()
     }
 }
 
-/// Says what an operation is called, what its messages are and what it is authorised on.
+/// Implements [`Operation`]: the name, the messages and the resources to authorise.
 macro_rules! operation {
     ($name:ident: $input:ident => $output:ident, |$this:ident, $call:ident| $target:expr
         $(, also |$also_this:ident, $also_call:ident| $also:expr)?) => {
@@ -112,7 +112,7 @@ use operation;
 
 macro_rules! table {
     (queries: $($query:ident)+; changes: $($change:ident)+;) => {
-        /// Every operation by its name.
+        /// The handlers of all IAM operations, by name.
         pub const OPERATIONS: &[(&str, Handler)] = &[
             $((<iam::$query as Operation>::OPERATION, query::<iam::$query>),)+
             $((<iam::$change as Operation>::OPERATION, change::<iam::$change>),)+

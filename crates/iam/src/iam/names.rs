@@ -1,4 +1,4 @@
-//! Names and paths that requests give to entities.
+//! Validation of the entity names and paths in requests.
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -7,19 +7,19 @@ use keystead_api::query::{Fault, messages};
 use keystead_state::proto::{EntityRef, UpdateEntity};
 use keystead_types::IamPath;
 
-/// A name of the kind `T` that the request has in a member.
+/// Validates the request member `member` as a name of type `T`.
 ///
 /// # Errors
-/// `ValidationError` where it could not be the name of anything.
+/// `ValidationError` if the name is invalid.
 pub(super) fn name<T: FromStr + Display>(name: &str, member: &str) -> Result<String, Fault> {
     let name: T = name.parse().map_err(|_| messages::invalid_name(member))?;
     Ok(name.to_string())
 }
 
-/// The path of a request that may leave it out.
+/// Parses an optional path. The default is `/`.
 ///
 /// # Errors
-/// `ValidationError` where it is none.
+/// `ValidationError` if the path is invalid.
 pub(super) fn path(path: Option<&str>) -> Result<IamPath, Fault> {
     path.map_or_else(
         || Ok(IamPath::default()),
@@ -27,10 +27,10 @@ pub(super) fn path(path: Option<&str>) -> Result<IamPath, Fault> {
     )
 }
 
-/// The change of an entity's name, of the kind `T`, and its path.
+/// Builds the command that changes an entity's name (of type `T`) and its path.
 ///
 /// # Errors
-/// Those of [`name`] and [`path`].
+/// The errors of [`name`] and [`path`].
 pub(super) fn renamed<T: FromStr + Display>(
     entity: EntityRef,
     new_name: Option<&str>,

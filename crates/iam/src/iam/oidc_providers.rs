@@ -1,4 +1,4 @@
-//! OIDC providers: whose tokens an account takes, and for which clients.
+//! OIDC providers: the issuers and client ids whose tokens an account accepts.
 
 use keystead_api::iam;
 use keystead_api::query::{Fault, messages};
@@ -10,7 +10,7 @@ use keystead_types::{Issuer, OidcProviderArn, OidcProviderId};
 use super::call::{Call, Described};
 use super::{Change, Query, entities, operation, tags};
 
-/// Thumbprints that a provider may have.
+/// The most thumbprints per provider.
 const THUMBPRINTS: usize = 5;
 
 operation!(

@@ -110,7 +110,7 @@ impl Query for iam::ListPoliciesRequest {
     }
 }
 
-/// The policy that a page ended with: one of AWS's, which come first, or of the account's own.
+/// The last policy of a page. AWS managed policies are listed before the account's own.
 enum Listed {
     Aws(PolicyName),
     Own(PolicyName),
@@ -118,7 +118,7 @@ enum Listed {
 
 const AWS: &str = "aws:";
 
-/// By what a policy is known in lists. No name has a colon.
+/// Returns a policy's key in markers. The prefix is unambiguous, because names have no colon.
 pub(super) fn listed_as(policy: &ManagedPolicy) -> String {
     let prefix = if policy.account == AccountId::AWS { AWS } else { "" };
     format!("{prefix}{}", policy.name)
@@ -142,7 +142,7 @@ impl Change for iam::DeletePolicyRequest {
     }
 }
 
-/// Who has a policy.
+/// An entity that uses a policy.
 enum Holder {
     User(iam::PolicyUser),
     Group(iam::PolicyGroup),
@@ -177,7 +177,7 @@ impl Query for iam::ListEntitiesForPolicyRequest {
 }
 
 trait Holders {
-    /// Who uses a policy in this way, by unique id, if the request wants to know.
+    /// Returns the unique id and the entity behind `used`, if it passes the request's filters.
     fn holder(&self, call: Call<'_>, used: PolicyUse) -> Option<(String, Holder)>;
 }
 
@@ -220,7 +220,7 @@ impl Holders for iam::ListEntitiesForPolicyRequest {
     }
 }
 
-/// Whether a use is one of those that a request asks for.
+/// Whether a use of a policy passes the request's usage filter.
 fn matches_filter(used: PolicyUse, filter: PolicyUsageType) -> bool {
     match filter {
         PolicyUsageType::PermissionsPolicy => !used.is_boundary(),

@@ -80,7 +80,7 @@ impl Query for iam::ListPolicyVersionsRequest {
         let policy = call.policy(self.policy_arn())?;
         let listing =
             Listing::new(call, Self::OPERATION, policy.id, self.marker.as_deref(), self.max_items);
-        // The newest first, by texts that sort so.
+        // This key sorts the newest version first.
         let place = |version: &&PolicyVersion| format!("{:010}", u32::MAX - version.number);
         let show = |version: &PolicyVersion| entities::version(policy, version);
         Ok(paged!(listing.short(policy.versions.iter(), place, show)?, versions))
@@ -105,7 +105,7 @@ impl Change for iam::DeletePolicyVersionRequest {
     }
 }
 
-/// The number in an id such as `v2`.
+/// Parses the number in a version id such as `v2`.
 fn number(arn: &str, id: &str) -> Result<u32, Fault> {
     let number = id.strip_prefix('v').and_then(|number| number.parse().ok());
     number.ok_or_else(|| messages::policy_version_not_found(arn, id))

@@ -1,4 +1,4 @@
-//! Changes that operators make, one request each, as that of any other caller but for who asks.
+//! IAM changes made by operators. They use the same requests as any other caller.
 
 use keystead_api::query as wire;
 use keystead_api::query::Fault;
@@ -11,15 +11,15 @@ use keystead_types::{AccountId, Principal};
 use super::call::Call;
 use super::{Change, refusals};
 
-/// A request of IAM that changes something.
+/// An IAM request that changes the state.
 pub trait Proposal: Send + Sync {
-    /// The operation's name, as the audit trail has it.
+    /// Returns the operation's name for the audit trail.
     fn operation(&self) -> &'static str;
 
-    /// What is proposed, on an account as it is in a View.
+    /// Builds the command for `account`, based on `view`.
     ///
     /// # Errors
-    /// What the request's own constraints forbid, and what the operation refuses by itself.
+    /// The request violates its constraints, or the operation's own validation rejects it.
     fn command(
         &self,
         region: &RegionServer,
@@ -27,10 +27,10 @@ pub trait Proposal: Send + Sync {
         account: AccountId,
     ) -> Result<keystead_access::author::Operation, Fault>;
 
-    /// What it means that the state refused.
+    /// Converts a rejection by the state machine to an IAM error.
     fn refused(&self, reason: Reason) -> Fault;
 
-    /// What the audit trail tells of the request.
+    /// Returns the request parameters for the audit trail.
     fn parameters(&self) -> Parameters;
 }
 

@@ -1,4 +1,4 @@
-//! What the state's refusals mean to a caller.
+//! Converts the state machine's rejections to IAM errors.
 
 use keystead_api::query::{Fault, messages};
 use keystead_state::limits;
@@ -6,11 +6,11 @@ use keystead_state::proto::Reason;
 use serde::Serialize;
 use serde_json::Value;
 
-/// The names in a request, by their members.
+/// A request as JSON, from which error messages take the entity names.
 struct Names(Value);
 
 impl Names {
-    /// The first of these members that the request has.
+    /// Returns the value of the first of `members` that the request has.
     fn get(&self, members: &[&str]) -> &str {
         let found = members.iter().find_map(|member| self.0.get(member)?.as_str());
         found.unwrap_or_default()
@@ -41,7 +41,7 @@ impl Names {
     }
 }
 
-/// The error that the caller of a request gets when the state says no.
+/// Returns the error for a request that the state machine rejected.
 pub(super) fn fault(reason: Reason, request: &impl Serialize) -> Fault {
     let names = Names(serde_json::to_value(request).unwrap_or_default());
     match reason {
@@ -130,7 +130,7 @@ fn limit(reason: Reason, names: &Names) -> Fault {
             let entity = format_args!("user {}", names.user());
             messages::inline_policies_too_large(entity, limits::USER_INLINE_SIZE)
         }
-        // No operation of IAM meets the others.
+        // IAM operations never cause the other reasons.
         _ => messages::internal(),
     }
 }

@@ -1,4 +1,4 @@
-//! Roles, who may take them on, and their permissions boundaries.
+//! Roles, their trust policies and their permissions boundaries.
 
 use keystead_api::iam;
 use keystead_api::query::{Fault, messages};
@@ -181,7 +181,7 @@ impl Change for iam::DeleteRolePermissionsBoundaryRequest {
     }
 }
 
-/// A length of time that the request's constraints have let through.
+/// Converts a duration that has already passed the request's constraints.
 fn seconds(given: Option<i32>) -> Option<u32> {
     given.and_then(|seconds| u32::try_from(seconds).ok())
 }

@@ -1,4 +1,4 @@
-//! The way of an operation: decode, validate, authorise, then look or propose, then record.
+//! Runs an IAM operation: decode, validate, authorise, then read or propose, then audit.
 
 use futures::future::BoxFuture;
 use keystead_access::author::Author;
@@ -62,7 +62,7 @@ pub(super) fn change<'a, O: Change>(
     })
 }
 
-/// The message of a request that is allowed.
+/// Decodes, validates and authorises a request.
 fn admit<O: Operation>(request: &QueryCall<'_>, record: &mut Record) -> Result<O, Fault> {
     let input: O = wire::decode(request.form)?;
     record.parameters(Parameters::of(&input));
@@ -74,7 +74,7 @@ fn admit<O: Operation>(request: &QueryCall<'_>, record: &mut Record) -> Result<O
     Ok(input)
 }
 
-/// Checks that the caller may do this to all of these, but for those with an action of their own.
+/// Checks that the caller may perform `action` on each resource, or the resource's own action.
 pub fn authorise(
     request: &QueryCall<'_>,
     resources: &mut [Resource<'_>],
@@ -97,8 +97,8 @@ pub fn authorise(
     Ok(())
 }
 
-/// Authorises an action about a user, a role or nothing in particular, as its parameters say, and refuses
-/// a user or a role that does not exist.
+/// Authorises an action on the user or role in the request's parameters, or else on `*`. Fails if
+/// that user or role does not exist.
 pub fn authorise_by_parameters(
     request: &QueryCall<'_>,
     action: &'static str,

@@ -1,4 +1,4 @@
-//! What policies allow, without a request: of a user, a group or a role, or such as are given.
+//! Policy simulation, for the policies of a user, a group or a role, or those in the request.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ use super::call::Call;
 use super::listing::{Listing, paged};
 use super::{Operation, Query, operation};
 
-/// A page ends with the result that brings it to this many steps.
+/// A page ends once its results have taken this many evaluation steps.
 const PAGE_STEPS: u64 = 10_000_000;
 
 operation!(
@@ -135,7 +135,7 @@ impl Holder {
     }
 }
 
-/// Who asks, in which circumstances, with which policies.
+/// The caller, context and policies of a simulation.
 struct Simulation {
     own: OwnPolicies,
     given: Vec<Document>,
@@ -147,7 +147,7 @@ struct Simulation {
 }
 
 impl Simulation {
-    /// Judges each action on each resource, until the page has its size or has taken its steps.
+    /// Evaluates each action on each resource, until the page reaches its size or step limit.
     fn page(
         &self,
         listing: &Listing<'_>,
@@ -260,7 +260,7 @@ fn shown(statement: &StatementRef<'_>) -> iam::Statement {
     }
 }
 
-/// The condition keys that policies ask about, as documentation writes them.
+/// Returns the condition keys that the policies use, spelled as in the documentation.
 fn keys<'d>(documents: impl Iterator<Item = &'d Document>) -> Vec<String> {
     let asked: BTreeSet<String> = documents.flat_map(Document::context_keys).collect();
     let named = |key: String| match condition_key(&key) {
@@ -282,7 +282,7 @@ fn resource_policy(text: Option<&str>) -> Result<Option<Document>, Fault> {
     text.map(read).transpose()
 }
 
-/// A user or the root of an account, by ARN.
+/// Parses the ARN of a user or of an account's root.
 fn caller(arn: Option<&str>) -> Result<Option<Caller>, Fault> {
     let Some(text) = arn else { return Ok(None) };
     match text.parse().map_err(|_| messages::invalid_arn(text))? {
@@ -291,7 +291,7 @@ fn caller(arn: Option<&str>) -> Result<Option<Caller>, Fault> {
     }
 }
 
-/// Whose resources are asked about: the caller's own account's unless the request says otherwise.
+/// Returns the account that owns the resources. The default is the caller's account.
 fn owner(named: Option<&str>, call: Call<'_>) -> Result<AccountId, Fault> {
     let Some(text) = named else { return Ok(call.account()) };
     let root = || text.parse().ok().map(|arn: PrincipalArn| arn.account());

@@ -70,7 +70,7 @@ operation!(
     |this, call| call.on_oidc_provider(this.open_id_connect_provider_arn())?
 );
 
-/// The operations of one kind of entity, which differ in how the entity is named and found.
+/// Implements the tag operations for one kind of entity.
 macro_rules! tags {
     ($name:ident, $reference:ident, $find:ident, $case:expr; $tag:ident $untag:ident $list:ident) => {
         impl Change for iam::$tag {
@@ -115,8 +115,8 @@ tags!(
     ListOpenIdConnectProviderTagsRequest
 );
 
-/// What a marker holds of a tag's name. A marker of IAM has at most 320 characters, a name up to 512
-/// bytes: the digest stands for what does not fit.
+/// Returns the form of a tag key that is sorted and stored in a marker. An IAM marker has at most
+/// 320 characters and a key up to 512 bytes, so a digest replaces the end of a long key.
 fn place(key: &str) -> String {
     const WHOLE: usize = 64;
     if key.len() <= WHOLE {
@@ -126,16 +126,16 @@ fn place(key: &str) -> String {
     format!("{}{digest}", &key[..key.floor_char_boundary(WHOLE)])
 }
 
-/// Whether the names of an entity's tags may differ in case alone.
+/// Whether an entity's tag keys are case-sensitive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Case {
-    /// Those of users and roles may not.
+    /// For users and roles.
     Ignored,
-    /// Those of policies and OIDC providers may.
+    /// For policies and OIDC providers.
     Kept,
 }
 
-/// The tags of a request: none reserved, no two alike.
+/// Converts a request's tags to a map. Rejects reserved and duplicate keys.
 pub(super) fn to_map(tags: &[Tag], case: Case) -> Result<BTreeMap<String, String>, Fault> {
     let reserved =
         |tag: &Tag| tag.key().get(..4).is_some_and(|prefix| prefix.eq_ignore_ascii_case("aws:"));
@@ -153,7 +153,7 @@ fn name(name: &str, case: Case) -> Cow<'_, str> {
     if case == Case::Kept { name.into() } else { name.to_ascii_lowercase().into() }
 }
 
-/// Tags as replies show them.
+/// Converts tags to their form in responses.
 pub(super) fn shown(tags: &BTreeMap<String, String>) -> Vec<Tag> {
     tags.iter().map(tag).collect()
 }

@@ -33,7 +33,7 @@ operation!(ListUsers: ListUsersRequest => ListUsersResponse, |this, call| {
 operation!(UpdateUser: UpdateUserRequest => UpdateUserResponse, |this, call| {
     call.on_user(this.user_name())
 }, also |this, call| {
-    // Whoever renames somebody must be allowed to do so to whom that user becomes.
+    // The action must also be allowed on the user's new name and path.
     let user = call.find_user(this.user_name());
     let old_name = user.map_or(this.user_name(), |user| user.name.as_str());
     let name = this.new_user_name.as_deref().unwrap_or(old_name);
@@ -95,7 +95,7 @@ impl Query for iam::GetUserRequest {
     }
 }
 
-/// The root of an account, who is no user, as AWS describes it.
+/// Describes the account's root as a user, as AWS does.
 fn root(call: Call<'_>) -> iam::User {
     let account = call.view.account(call.account());
     iam::User {

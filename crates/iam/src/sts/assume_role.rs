@@ -1,4 +1,4 @@
-//! AssumeRole: temporary credentials of a session of a role.
+//! AssumeRole: temporary credentials for a role session.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use super::{Operation, issue, refuse_second_factor, shown};
 use crate::query_call::QueryCall;
 use crate::sts::beginning;
 
-/// How long a session lasts at most that a session of a role makes, in seconds.
+/// The longest session that role chaining can create.
 const CHAINED_SECONDS: i32 = 3600;
 
 const ASSUME: &str = "sts:AssumeRole";
@@ -76,7 +76,7 @@ impl Operation for sts::AssumeRoleRequest {
     }
 }
 
-/// A request, with what it and the caller's session say of the new one.
+/// A request, with the new session's tags and source identity, which may be inherited.
 struct Asked<'a> {
     call: &'a QueryCall<'a>,
     request: &'a sts::AssumeRoleRequest,
@@ -85,8 +85,8 @@ struct Asked<'a> {
 }
 
 impl Asked<'_> {
-    /// The role, if the caller may take it on like that. What does not exist is denied in the same
-    /// words as what does.
+    /// Returns the role if the caller may assume it as requested. A missing role gets the same
+    /// denial as an existing one.
     fn authorise(&self, arn: &IamArn, record: &mut Record) -> Result<Arc<Role>, Fault> {
         let Caller { principal, session, .. } = &self.call.caller;
         let view = &self.call.view;
@@ -123,7 +123,7 @@ impl Asked<'_> {
         role.cloned().ok_or_else(|| denied().into())
     }
 
-    /// The session, and who acts in it.
+    /// Creates the session and its principal.
     fn session(&self, role: &Role) -> Result<(Session, Principal), Fault> {
         let (holder, principal) = holder(role, self.request)?;
         let seconds = self.seconds(role)?;
@@ -133,7 +133,7 @@ impl Asked<'_> {
             account: role.account,
             chained: self.call.caller.principal.role_id().is_some(),
             source_identity: self.source_identity.clone(),
-            // What ends the session that this one is made from ends this one, too.
+            // Whatever revokes the caller's session also revokes the new one.
             provider: from.and_then(|session| session.provider.clone()),
             subject: from.map(|session| session.subject.clone()).unwrap_or_default(),
             policy: policy(self.request)?,
@@ -153,7 +153,7 @@ impl Asked<'_> {
     }
 }
 
-/// The source identity of the new session, which nobody changes once it is set; empty for none.
+/// Returns the new session's source identity, empty for none. Once set, it cannot change.
 fn source_identity(
     request: &sts::AssumeRoleRequest,
     call: &QueryCall<'_>,

@@ -17,7 +17,6 @@ use crate::query_call::{Attempted, OpenCall};
 /// The name on the wire.
 pub(super) const OPERATION: &str = "AssumeRoleWithWebIdentity";
 
-/// Carries the action out.
 pub(super) fn handle<'a>(
     call: &'a OpenCall<'a>,
     record: &'a mut Record,
@@ -50,7 +49,7 @@ fn answer(
     let at = Place { region: call.region, view: &call.view, request: call.request };
     let identity = Identity::of(&at, input.web_identity_token(), &arn)?;
     record.web_identity(&identity.provider.arn(), &identity.audience, &identity.claims.subject);
-    // From here on it is known whose account pays for the work.
+    // The account to charge for the work is known only from here on.
     call.region.throttle.charge(arn.account, Class::Iam)?;
     let _admitted = call.region.throttle.admit(arn.account)?;
     let (session, principal) = identity.takes_on(&at, input, &arn, |why| record.decision(why))?;

@@ -15,7 +15,7 @@ use super::{Operation, beginning, issue, shown};
 use crate::iam::authorise;
 use crate::query_call::QueryCall;
 
-/// How long they are good for, in seconds, unless the request says otherwise.
+/// The default lifetime of the credentials.
 const DEFAULT_SECONDS: u64 = 43_200;
 
 impl Operation for sts::GetFederationTokenRequest {
@@ -54,7 +54,7 @@ impl Operation for sts::GetFederationTokenRequest {
         };
         authorise(call, &mut [resource], "sts:GetFederationToken", record)?;
 
-        // A request describes every kind of session in the same way.
+        // Reuses the helpers of AssumeRole, which has the same session parameters.
         let asked = sts::AssumeRoleRequest {
             policy: self.policy.clone(),
             policy_arns: self.policy_arns.clone(),

@@ -1,10 +1,10 @@
-//! GetForwardAccessToken: credentials with which a service uses keys for whoever signed a request
-//! to it.
+//! GetForwardAccessToken: credentials with which a service uses keys on behalf of a user who sent
+//! it a signed request.
 //!
-//! The user's signature is all the authority there is. It ends a quarter of an hour after the time
-//! that the user signed, and a request older than the skew of clocks gives nothing at all. That the
-//! user sent it twice is the service's word, as two requests of one second may have one signature.
-//! But each call of the service counts once: whoever sees one gets nothing by sending it again.
+//! The user's signature is the only authority. The credentials expire 15 minutes after the signing
+//! time, and a request older than the allowed clock skew is rejected. The service may forward one
+//! signature twice, because two requests in the same second can have the same signature. But each
+//! call of the service is accepted only once, so an eavesdropper cannot replay it.
 
 use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -36,7 +36,7 @@ const OPERATION: &str = "GetForwardAccessToken";
 /// The parameters of a presigned URL that let others use it, in Signature Versions 4 and 2.
 const CREDENTIALS: [&str; 3] = ["X-Amz-Signature", "X-Amz-Security-Token", "Signature"];
 
-/// Policies have no say: what the user may do is asked when the service uses a key.
+/// No policy is checked here: the user's rights are checked when the service uses a key.
 pub(super) fn handle<'a>(
     call: &'a QueryCall<'a>,
     record: &'a mut Record,
@@ -63,7 +63,7 @@ pub(super) fn handle<'a>(
     })
 }
 
-/// A path and its query, for the audit trail.
+/// Hides the credentials in a path's query string, for the audit trail.
 fn without_credentials(path: &str) -> String {
     let Some((path, query)) = path.split_once('?') else { return path.to_owned() };
     let recorded = |pair: &str| match pair.split_once('=') {
@@ -92,8 +92,8 @@ fn answer(
     })
 }
 
-/// Lets the region remember the call, so that no node takes it again. There is no request id, by
-/// which the first result would be given once more.
+/// Records the call in the state, so that no node accepts it again. The command has no request id,
+/// because a request id would make a replay return the first result.
 async fn count_once(call: &QueryCall<'_>, record: &mut Record) -> Result<(), Failure<Fault>> {
     let unsigned = |_| messages::internal();
     let (signature, at) = authenticate::signature(call.request).map_err(unsigned)?;
@@ -119,7 +119,7 @@ fn refusal(reason: Reason) -> Fault {
     }
 }
 
-/// Who signed the request, and when.
+/// Verifies the forwarded request, and returns its signer and signing time.
 fn signer(
     asked: &sts::GetForwardAccessTokenRequest,
     call: &QueryCall<'_>,
@@ -157,8 +157,8 @@ fn headers(given: &[sts::Header]) -> Result<HeaderMap, Fault> {
     Ok(headers)
 }
 
-/// The session in which a service acts for a user. What ends or narrows the user's own session does
-/// so to this one.
+/// Creates the session in which a service acts for a user. Whatever revokes or restricts the user's
+/// own session also applies to the new one.
 fn forwarded(
     call: &QueryCall<'_>,
     service: &ServiceName,
@@ -186,7 +186,7 @@ fn forwarded(
     Ok(Session { expires: session.expires.min(expires), via, ..session })
 }
 
-/// Who acts in a session of somebody who has none, and from when on such sessions count.
+/// Returns the session holder for a caller without a session, and its `sessions_valid_after`.
 fn holder(user: &Caller, view: &View) -> Result<(Holder, UnixMillis), Fault> {
     let known = || match &user.principal {
         Principal::Root(account) => {
@@ -196,7 +196,7 @@ fn holder(user: &Caller, view: &View) -> Result<(Holder, UnixMillis), Fault> {
             let id = id.parse().ok()?;
             Some((Holder::User(id), view.user(&id)?.sessions_valid_after))
         }
-        // A role acts in sessions alone.
+        // Roles and federated users always have a session, so only a service gets here.
         Principal::Session { .. } | Principal::Federated { .. } | Principal::Service { .. } => None,
     };
     known().ok_or_else(|| messages::forwarded_request("it is another service's."))

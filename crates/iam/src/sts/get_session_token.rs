@@ -11,10 +11,10 @@ use super::{Operation, issue, refuse_second_factor, shown};
 use crate::query_call::QueryCall;
 use crate::sts::beginning;
 
-/// How long they are good for, in seconds, unless the request says otherwise.
+/// The default lifetime of the credentials.
 const DEFAULT_SECONDS: u64 = 43_200;
 
-/// How long those of a root are good for at most, in seconds.
+/// The longest lifetime of a root's credentials.
 const ROOT_SECONDS: u64 = 3600;
 
 impl Operation for sts::GetSessionTokenRequest {
@@ -26,7 +26,7 @@ impl Operation for sts::GetSessionTokenRequest {
         Parameters::of(&Self { token_code: None, ..self.clone() })
     }
 
-    /// Policies have no say: whoever has the credentials gets no more rights by this.
+    /// No policy is checked, because the session has no more rights than the caller.
     fn answer(&self, call: &QueryCall<'_>, record: &mut Record) -> Result<Self::Output, Fault> {
         refuse_second_factor(self.serial_number.as_deref(), self.token_code.as_deref())?;
         if call.caller.session.is_some() {

@@ -1,4 +1,4 @@
-//! What STS tells about an access key, and about the messages that some of AWS's services add to denials.
+//! GetAccessKeyInfo and DecodeAuthorizationMessage.
 
 use keystead_access::record::Record;
 use keystead_api::query::{Fault, messages};
@@ -18,7 +18,7 @@ impl Operation for sts::GetAccessKeyInfoRequest {
         Parameters::of(self)
     }
 
-    /// Whose key it is, is for its own account to know.
+    /// Reveals a key's account only to callers in that account.
     fn answer(&self, call: &QueryCall<'_>, record: &mut Record) -> Result<Self::Output, Fault> {
         authorise_by_parameters(call, "sts:GetAccessKeyInfo", record)?;
         let id = self.access_key_id();
@@ -38,7 +38,7 @@ impl Operation for sts::DecodeAuthorizationMessageRequest {
         Parameters::none()
     }
 
-    /// No service here makes such messages.
+    /// Always fails, because Keystead never issues encoded authorisation messages.
     fn answer(&self, call: &QueryCall<'_>, record: &mut Record) -> Result<Self::Output, Fault> {
         authorise_by_parameters(call, "sts:DecodeAuthorizationMessage", record)?;
         Err(messages::no_encoded_message())

@@ -1,4 +1,4 @@
-//! STS's operations: who asks, and temporary credentials. They change nothing in the state.
+//! The STS operations: caller identity and temporary credentials. Sessions are not stored.
 
 mod assume_role;
 mod assume_role_with_web_identity;
@@ -24,7 +24,7 @@ use keystead_types::{AccountId, UnixMillis};
 use crate::absent;
 use crate::query_call::{Attempted, Handler, OpenHandler, QueryCall};
 
-/// Every operation that is signed, by its name.
+/// The handlers of operations with signed requests, by name.
 pub const OPERATIONS: &[(&str, Handler)] = &[
     ("AssumeRole", handle::<sts::AssumeRoleRequest>),
     ("DecodeAuthorizationMessage", handle::<sts::DecodeAuthorizationMessageRequest>),
@@ -35,7 +35,7 @@ pub const OPERATIONS: &[(&str, Handler)] = &[
     ("GetSessionToken", handle::<sts::GetSessionTokenRequest>),
 ];
 
-/// Those that nobody signs.
+/// The handlers of operations with unsigned requests, by name.
 pub const OPEN_OPERATIONS: &[(&str, OpenHandler)] = &[
     (assume_role_with_web_identity::OPERATION, assume_role_with_web_identity::handle),
     (SAML, absent::assume_role_with_saml),
@@ -43,7 +43,7 @@ pub const OPEN_OPERATIONS: &[(&str, OpenHandler)] = &[
 
 const SAML: &str = "AssumeRoleWithSAML";
 
-/// An operation; the request message is it.
+/// An STS operation, implemented by its request message.
 trait Operation: Message {
     /// The response message.
     type Output: Message;
@@ -51,10 +51,10 @@ trait Operation: Message {
     /// The name on the wire.
     const OPERATION: &'static str;
 
-    /// What of the request the audit trail shows.
+    /// Returns the request parameters for the audit trail.
     fn record(&self) -> Parameters;
 
-    /// The answer, from the request's View.
+    /// Builds the response from the request's View.
     fn answer(&self, call: &QueryCall<'_>, record: &mut Record) -> Result<Self::Output, Fault>;
 }
 
@@ -79,7 +79,7 @@ impl Operation for sts::GetCallerIdentityRequest {
         Parameters::none()
     }
 
-    /// Nothing that a policy says keeps anybody from knowing who they are.
+    /// No policy can deny this action.
     fn answer(&self, call: &QueryCall<'_>, _: &mut Record) -> Result<Self::Output, Fault> {
         let principal = &call.caller.principal;
         Ok(Self::Output {
@@ -90,14 +90,14 @@ impl Operation for sts::GetCallerIdentityRequest {
     }
 }
 
-/// The credentials of a session, as they are answered, and what is said of their token.
+/// A session's credentials, with the size and utilisation of the session token.
 struct Issued {
     credentials: sts::Credentials,
     size: Option<i32>,
     utilization: Option<i32>,
 }
 
-/// Makes the credentials of a session, with a token of at least so many bytes.
+/// Issues a session's credentials. The token is padded to at least `least` bytes.
 fn issue(region: &RegionServer, session: &Session, least: Option<i32>) -> Result<Issued, Fault> {
     let view = region.view();
     let mut made = sessions::seal(region.keyring(), session).map_err(Fault::from)?;
@@ -129,7 +129,7 @@ fn is_unknown_to_version8(session: &Session, view: &View) -> bool {
         || Document::is_unknown_to_version8(Kind::Identity, &session.policy)
 }
 
-/// The same without what entitles.
+/// Copies credentials without the secret key and the token, for the audit trail.
 fn shown(credentials: &sts::Credentials) -> sts::Credentials {
     sts::Credentials {
         access_key_id: credentials.access_key_id.clone(),
@@ -142,7 +142,7 @@ fn whole_seconds(time: UnixMillis) -> keystead_api::Timestamp {
     keystead_api::Timestamp { nanos: 0, ..convert::timestamp(time) }
 }
 
-/// Refuses a request that comes with a code of a device: nobody has one.
+/// Rejects a request with an MFA code, because Keystead has no MFA devices.
 fn refuse_second_factor(serial: Option<&str>, code: Option<&str>) -> Result<(), Fault> {
     match (serial, code) {
         (None, None) => Ok(()),
@@ -150,12 +150,12 @@ fn refuse_second_factor(serial: Option<&str>, code: Option<&str>) -> Result<(), 
     }
 }
 
-/// The beginning of a session that a signed request asks for.
+/// Begins a session for the caller of a signed request.
 fn beginning<'a>(call: &'a QueryCall<'_>) -> Beginning<'a> {
     beginning_by(call, &call.caller)
 }
 
-/// The same for a principal that may differ from the caller.
+/// Begins a session for `by`, who may differ from the caller.
 fn beginning_by<'a>(call: &'a QueryCall<'_>, by: &Caller) -> Beginning<'a> {
     let now = call.request.now(&call.view);
     let (account, issuer) = (by.principal.account(), issuer_of(by, &call.view));
