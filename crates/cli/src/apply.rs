@@ -1,4 +1,4 @@
-//! `keystead apply`: a Region's accounts and their entities of IAM as a file declares them.
+//! `keystead apply`: makes a Region's accounts and IAM entities match a file.
 
 use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};
@@ -49,7 +49,7 @@ pub struct ApplyArguments {
     deletions: Option<usize>,
 }
 
-/// Deletions of so many entities, if they are that share of all, are much.
+/// A mass deletion removes at least this many entities, and at least 1/divisor of all entities.
 const MANY: usize = 5;
 const SHARE: usize = 4;
 
@@ -84,9 +84,9 @@ pub async fn run(arguments: ApplyArguments) -> Result<()> {
     }
 }
 
-/// Why a plan was not carried out.
+/// Why a plan was not applied.
 enum Failed {
-    /// It is not the plan any more.
+    /// The state has changed since the plan was made.
     Outdated,
     Other(anyhow::Error),
 }
@@ -98,7 +98,7 @@ impl<E: Into<anyhow::Error>> From<E> for Failed {
 }
 
 impl ApplyArguments {
-    /// How many entities a plan deletes, if that is a large share: the file may have been cut off.
+    /// Returns the number of deleted entities for a mass deletion, which suggests a truncated file.
     fn much(&self, plan: &PlanDeclaredResponse) -> Option<usize> {
         let is_whole =
             |step: &&PlannedStep| step.kind() == StepKind::Delete && step.what.is_empty();
@@ -197,7 +197,7 @@ fn show_step(step: &PlannedStep) -> Result<()> {
     Ok(())
 }
 
-/// Lets only those go on who know how many entities go.
+/// Asks the operator to type the number of entities that the plan deletes.
 async fn confirm_deletions(deleted: usize, of: u32) -> Result<()> {
     let much = format!("this plan deletes {deleted} of {of} entities");
     if !std::io::stdin().is_terminal() {
@@ -210,7 +210,7 @@ async fn confirm_deletions(deleted: usize, of: u32) -> Result<()> {
     bail!("nothing was changed")
 }
 
-/// Whether the person at the terminal agrees.
+/// Asks the operator at the terminal to confirm the plan.
 async fn confirmed() -> Result<bool> {
     if !std::io::stdin().is_terminal() {
         bail!(
@@ -221,7 +221,7 @@ async fn confirmed() -> Result<bool> {
     Ok(asked("Apply this plan? Enter \"yes\" to continue: ".to_owned()).await? == "yes")
 }
 
-/// What the person at the terminal answers.
+/// Prints a question and reads the answer from standard input.
 async fn asked(question: String) -> Result<String> {
     write!(std::io::stdout(), "{question}")?;
     std::io::stdout().flush()?;
@@ -232,8 +232,8 @@ async fn asked(question: String) -> Result<String> {
     Ok(answer.await??.trim().to_owned())
 }
 
-/// Checks declared state for a cluster that does not exist yet, on one in memory with the same
-/// first account: what is refused is refused before anything is made.
+/// Checks declared state on an in-memory cluster with the same first account, so that an invalid
+/// file is rejected before the real cluster is created.
 pub async fn try_out(region: &Region, first: AccountId, state: &DeclaredState) -> Result<()> {
     let seals = [Seal::in_memory()?];
     let server = Setup::alone(region, &Place::Memory, &seals).open_or_initialise().await?;

@@ -1,4 +1,4 @@
-//! `keystead backup` and `keystead cluster recover`: what remains when nodes are lost.
+//! `keystead backup` and `keystead cluster recover`: backups and disaster recovery.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{BufReader, Write};
@@ -26,9 +26,9 @@ use crate::secret::{SecretArguments, confirmed, eprint_line};
 use crate::server::{ConfigArguments, ensure_join_secret, member};
 use crate::{logging, serve};
 
-/// How long a restoration on trial may take: its node makes no other backup meanwhile.
+/// The time limit of a test restore, during which the node makes no other backup.
 const REHEARSAL_LIMIT: Duration = Duration::from_secs(3600);
-/// After so many bytes it is told how far a backup is.
+/// The number of bytes between two progress messages.
 const PROGRESS: u64 = 64 << 20;
 
 /// `keystead backup`
@@ -160,7 +160,7 @@ async fn create(region: &RegionArguments, path: &Path, local: bool) -> Result<()
     let draft = path.with_added_extension("part");
     let written = write_parts(parts, &draft).await;
     if written.is_err() {
-        // It says by its name that it is incomplete, if it cannot be removed.
+        // If the file cannot be removed, its `.part` extension marks it as incomplete.
         let _ = fs::remove_file(&draft);
     }
     let bytes = written.with_context(|| format!("write {}", path.display()))?;
@@ -173,7 +173,7 @@ async fn create(region: &RegionArguments, path: &Path, local: bool) -> Result<()
     line(&format!("{}: {bytes} bytes, log index {index}, {clock}", path.display()))
 }
 
-/// Writes a backup as it comes, and tells how far it is.
+/// Writes a streamed backup to a file and reports progress. Returns the number of bytes.
 async fn write_parts(mut parts: Answers<proto::BackupPart>, path: &Path) -> Result<u64> {
     let mut options = OpenOptions::new();
     let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(path)?;
@@ -219,7 +219,7 @@ async fn rehearse(arguments: &ConfigArguments, path: &Path) -> Result<()> {
     serve::harden();
     let config = Config::load(arguments.path())?;
     let scratch = path.with_added_extension("rehearsal");
-    // Of one that was interrupted.
+    // Removes the leftovers of an interrupted rehearsal.
     drop(fs::remove_dir_all(&scratch));
     fs::create_dir_all(&scratch).with_context(|| format!("make {}", scratch.display()))?;
     let unfinished = scratch.clone();
@@ -246,7 +246,7 @@ fn open(path: &Path) -> Result<Backup<BufReader<File>>> {
     Backup::open(opened).with_context(|| format!("read {}", path.display()))
 }
 
-/// A backup, and what opens it.
+/// Returns a backup and a seal that opens it.
 fn opened(opening: &OpeningArguments, path: &Path) -> Result<(Backup<BufReader<File>>, Seal)> {
     logging::install(false);
     serve::harden();
@@ -381,7 +381,7 @@ pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
     go_on(&config, remains)
 }
 
-/// Refuses to go on beside members that still serve.
+/// Fails if members of the old cluster are still running.
 async fn refuse_living(config: &Config, remains: &Remains) -> Result<()> {
     let living = remains.living(&config.cluster.seeds).await;
     if living.is_empty() {
@@ -395,7 +395,7 @@ async fn refuse_living(config: &Config, remains: &Remains) -> Result<()> {
     )
 }
 
-/// Says what is there, and what nobody can know any more.
+/// Prints where the recovered state ends and which later changes are lost.
 fn tell(remains: &Remains, what: &str) {
     let view = remains.view();
     let (index, clock) = (view.applied(), view.clock());
@@ -414,8 +414,8 @@ fn tell(remains: &Remains, what: &str) {
     eprint_line("");
 }
 
-/// The seals of this configuration, whichever can be had: what kept one may be gone like the cluster. Who has
-/// no automatic seal any more gets a new one.
+/// Returns the configured seals that are still usable: an HSM or KMS may be lost with the cluster.
+/// A configured seal that does not exist yet is created.
 fn own_seals(config: &Config, roots: &[SealedRoot]) -> Result<Vec<Seal>> {
     let (mut seals, mut failures) = (Vec::new(), Vec::new());
     for opened in config.seals.open_or_make(roots, true) {

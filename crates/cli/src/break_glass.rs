@@ -1,4 +1,4 @@
-//! `keystead break-glass`: for a key or an account that locked everybody out.
+//! `keystead break-glass`: restores access to a key or an account after a lockout.
 
 use anyhow::Result;
 use clap::Subcommand;

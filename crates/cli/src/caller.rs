@@ -1,4 +1,4 @@
-//! The credentials of the caller, found where AWS's tools find them.
+//! Finds the caller's credentials in the places that AWS tools use.
 
 use std::path::Path;
 
@@ -13,18 +13,16 @@ use crate::web_identity::RoleArguments;
 
 /// An access key and, for a session, its token.
 pub struct Credentials {
-    /// The access key's id.
     pub access_key_id: String,
-    /// Its secret.
     pub secret_access_key: Zeroizing<String>,
     /// The session token; none for the access key of a user or a root.
     pub session_token: Option<Zeroizing<String>>,
 }
 
 impl Credentials {
-    /// The credentials of the environment variables or, without any, those that a token file gives, or
-    /// those of a profile in the shared credentials file. `endpoint` is where roles are assumed, unless
-    /// a variable names another place.
+    /// Finds credentials in environment variables, then by a web identity token file, then in a
+    /// profile of the shared credentials file. Roles are assumed at `endpoint`, unless
+    /// `AWS_ENDPOINT_URL_STS` is set.
     pub async fn find(endpoint: &Uri) -> Result<Self> {
         if let Some(access_key_id) = variable("AWS_ACCESS_KEY_ID") {
             let secret = variable("AWS_SECRET_ACCESS_KEY");
@@ -56,7 +54,7 @@ impl Credentials {
         }
     }
 
-    /// Credentials in the form that `credential_process` has.
+    /// Parses credentials in the output format of `credential_process`.
     fn read(found: &Value) -> Result<Self> {
         let member =
             |name: &str| Some(text(found, name).to_owned()).filter(|text| !text.is_empty());
@@ -70,7 +68,7 @@ impl Credentials {
     }
 }
 
-/// An environment variable that is set and not empty.
+/// Returns an environment variable, unless it is unset or empty.
 fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }

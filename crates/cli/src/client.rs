@@ -15,7 +15,7 @@ use crate::caller::Credentials;
 use crate::exchange::{MAX_ANSWER, ServiceError, exchange, form, text};
 use crate::web_identity;
 
-/// Where and as whom to call, as AWS's tools find it out.
+/// An endpoint, a Region and credentials, found in the same way as AWS tools find them.
 pub struct Client {
     endpoint: Uri,
     region: String,
@@ -23,7 +23,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client for the endpoint, the Region and the credentials of the environment.
+    /// Creates a client with the endpoint, the Region and the credentials of the environment.
     pub async fn from_environment(endpoint: Option<&str>) -> Result<Self> {
         let first = |names: &[&str]| names.iter().find_map(|name| std::env::var(name).ok());
         let endpoint = endpoint
@@ -43,13 +43,13 @@ impl Client {
         Self { region: region.map_or(self.region, str::to_owned), ..self }
     }
 
-    /// Calls one operation of KMS.
+    /// Calls a KMS operation on a new connection.
     pub async fn call(&self, operation: &str, input: &Value) -> Result<Value> {
         let request = self.request(operation, serde_json::to_vec(input)?)?;
         self.output(exchange(&self.endpoint, request).await?)
     }
 
-    /// The same on a connection that is kept, and without a time limit.
+    /// Calls a KMS operation on a pooled connection, without a timeout.
     pub async fn call_by(
         &self,
         pool: &PooledClient,
@@ -83,17 +83,15 @@ impl Client {
         Err(ServiceError { code, message }.into())
     }
 
-    /// The endpoint that it calls.
     pub fn endpoint(&self) -> &Uri {
         &self.endpoint
     }
 
-    /// The credentials that it signs with.
     pub fn credentials(&self) -> &Credentials {
         &self.credentials
     }
 
-    /// Calls one operation of STS.
+    /// Calls an STS operation.
     pub async fn call_sts(&self, action: &str, fields: &[(&str, &str)]) -> Result<Response<Bytes>> {
         let common = [("Action", action), ("Version", "2011-06-15")];
         let body = form(common.into_iter().chain(fields.iter().copied()));

@@ -1,4 +1,4 @@
-//! `keystead cluster` and `keystead account`: making clusters, and what their operators do.
+//! `keystead cluster`: creates and manages clusters.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -165,7 +165,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
     }
 }
 
-/// Seals that people open.
+/// The manual seals (shares, passphrase) that `cluster init` adds.
 struct NewSeals {
     shares: Option<(u8, u8)>,
     passphrase: bool,
@@ -214,7 +214,7 @@ async fn init(
         bail!("no seal for the root key: set seal.path, or use --shares or --passphrase");
     }
     ensure_join_secret(&config)?;
-    // First: a cluster whose shares nobody has could be lost.
+    // The shares are shown first, because a cluster could be lost if they were never handed out.
     let texts: Vec<_> = divided.iter().map(shares::Share::to_text).collect();
     seal::show_shares(texts.iter().map(|text| text.as_str()))?;
     seal::await_entry(new.shares.map_or(0, |(needed, _)| needed), &divided)?;
@@ -232,7 +232,7 @@ async fn init(
     serve::shut_down(&regions, outcome).await
 }
 
-/// Refuses to create a cluster beside the one that this node is meant to join.
+/// Fails if a seed already belongs to a cluster, which this node should join instead.
 async fn refuse_second(config: &Config) -> Result<()> {
     let path = config.cluster.join_secret.as_deref().filter(|path| path.exists());
     let own = path.map(ticket).transpose()?;
@@ -351,12 +351,12 @@ async fn status(node: &NodeArguments, shown: Output) -> Result<()> {
     }
 }
 
-/// How often it is asked how far a new authority is.
+/// The interval at which the progress of a CA rotation is polled.
 const POLL: Duration = Duration::from_millis(500);
-/// A member that is there needs no longer for a step.
+/// A running member finishes a step within this time. Slower members are listed for the operator.
 const NOT_AWAY: Duration = Duration::from_secs(5);
 
-/// Replaces the authority, and waits until all members are through.
+/// Replaces the CA of the members' certificates, and waits until all members have switched.
 async fn rotate_authority(node: &NodeArguments) -> Result<()> {
     let mut client = node.connect().await?;
     let (mut begin, mut waiting, mut told) = (true, (Instant::now(), Vec::new()), false);

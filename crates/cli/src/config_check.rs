@@ -28,7 +28,7 @@ pub fn config(command: ConfigCommand) -> Result<()> {
         ConfigCommand::Check(arguments) => {
             let config = Config::load(arguments.path())?;
             as_service(&config.data_dir);
-            // What a token or another KMS has to do with it shows only with a cluster.
+            // Seals in a PKCS#11 token or another KMS can be checked only with a cluster.
             let missing = |path: &&Path| !path.exists();
             let files = config.seals.files.iter().map(PathBuf::as_path);
             for path in files.clone().chain(config.cluster.join_secret.as_deref()).filter(missing) {
@@ -58,7 +58,7 @@ pub fn config(command: ConfigCommand) -> Result<()> {
     }
 }
 
-/// Goes on as the user of the data directory, if root asks: the service reads its files as that user.
+/// If run by root, re-executes as the data directory's owner, as whom the service reads its files.
 fn as_service(data_dir: &Path) {
     let Ok(folder) = std::fs::metadata(data_dir) else { return };
     let is_root = std::fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);

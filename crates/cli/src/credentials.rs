@@ -1,4 +1,4 @@
-//! `keystead credentials`: temporary credentials for a token of an issuer.
+//! `keystead credentials`: exchanges an OIDC token for temporary credentials.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! The file of `keystead apply`: accounts and their entities of IAM as they shall be.
+//! The file of `keystead apply`, which declares accounts and their IAM entities.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use serde::Deserialize;
 
 use crate::config::duration;
 
-/// Reads a file, and the documents that it names, whose paths are relative to it.
+/// Reads a file and the policy documents that it names. Their paths are relative to the file.
 pub fn read(path: &Path) -> Result<DeclaredState> {
     let failed = || format!("read what {} declares", path.display());
     let text = std::fs::read_to_string(path).with_context(failed)?;
@@ -221,7 +221,7 @@ fn permissions(
     Ok(DeclaredPermissions { inline: inline.collect::<Result<_>>()?, attached })
 }
 
-/// A document that stands in the file, or in one of its own.
+/// Returns a document that is given either inline or as a file name.
 fn either(key: &str, text: Option<String>, file: Option<&Path>, folder: &Path) -> Result<String> {
     match (text, file) {
         (Some(text), None) => Ok(text),

@@ -1,4 +1,4 @@
-//! `keystead key schedule-deletion`: shows when a key was last used and asks before it goes.
+//! `keystead key schedule-deletion`: shows when a key was last used and asks for confirmation.
 
 use std::io::Write;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -11,10 +11,10 @@ use crate::client::Client;
 use crate::exchange::ServiceError;
 use crate::output;
 
-/// A key that was used so short a time ago is likely to be missed.
+/// A key that was used within this time is probably still needed.
 const RECENT_MS: u64 = 30 * UnixMillis::DAY;
 
-/// Schedules the deletion of a key, unless whoever is asked does not agree.
+/// Schedules the deletion of a key. Asks for confirmation unless `agreed` is set.
 pub async fn schedule(
     client: &Client,
     json: bool,
@@ -53,11 +53,11 @@ pub async fn schedule(
     output::text(&format!("{key} cannot be used any more and will be deleted{when}"))
 }
 
-/// What to know of the use of a key before it goes.
+/// Returns messages about the key's last use.
 async fn last_use(client: &Client, input: &Map<String, Value>) -> Result<Vec<String>> {
     let answer = match client.call("GetKeyLastUsage", &Value::Object(input.clone())).await {
         Ok(answer) => answer,
-        // Who may delete a key need not be allowed to ask for its use.
+        // A caller who may delete a key is not necessarily allowed GetKeyLastUsage.
         Err(error) if is_denial(&error) => {
             return Ok(vec![format!("When the key was last used is not known: {error}")]);
         }
@@ -83,7 +83,7 @@ fn is_denial(error: &anyhow::Error) -> bool {
     code == Some("AccessDeniedException")
 }
 
-/// A point in time, in seconds since the epoch.
+/// Parses a timestamp in seconds since the epoch.
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "dates are far below")]
 fn time(value: &Value) -> Option<UnixMillis> {
     Some(UnixMillis((value.as_f64()?.max(0.0) * 1000.0) as u64))

@@ -1,4 +1,4 @@
-//! `keystead key erasure-status`: where copies of lost material may still be.
+//! `keystead key erasure-status`: shows where copies of deleted key material may remain.
 
 use anyhow::Result;
 use clap::Args;
@@ -22,7 +22,7 @@ pub struct ErasureArguments {
     key_id: String,
 }
 
-/// Runs it.
+/// Runs `keystead key erasure-status`.
 pub async fn status(json: bool, arguments: ErasureArguments) -> Result<()> {
     let ErasureArguments { node, region, key_id: key } = arguments;
     let request = proto::ErasureStatusRequest { region, key };

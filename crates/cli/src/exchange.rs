@@ -1,4 +1,4 @@
-//! HTTP calls to a service, as AWS's tools make them.
+//! An HTTP client that behaves like AWS tools.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,15 +19,14 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// The longest answer, in bytes: more than any operation has.
+/// The size limit of a response, which is more than any operation returns.
 pub const MAX_ANSWER: usize = 4 * 1024 * 1024;
 
-/// An error that the service answered.
+/// An error response from the service.
 #[derive(Debug)]
 pub struct ServiceError {
-    /// AWS's code.
+    /// The AWS error code.
     pub code: String,
-    /// What it says.
     pub message: String,
 }
 
@@ -43,13 +42,13 @@ impl std::fmt::Display for ServiceError {
 
 impl std::error::Error for ServiceError {}
 
-/// Sends a request and gives its answer: the status and the body.
+/// Sends a request and returns the status and the body of the response.
 pub async fn exchange(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<(u16, Bytes)> {
     let response = response_to(endpoint, request).await?;
     Ok((response.status().as_u16(), response.into_body()))
 }
 
-/// Sends a request and gives the whole response.
+/// Sends a request and returns the whole response.
 pub async fn response_to(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<Response<Bytes>> {
     tokio::time::timeout(TIMEOUT, unhurried(endpoint, request))
         .await
@@ -66,7 +65,6 @@ async fn unhurried(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<Resp
     }
 }
 
-/// Whether an endpoint has TLS.
 pub fn is_https(endpoint: &Uri) -> bool {
     endpoint.scheme_str() == Some("https")
 }
@@ -83,7 +81,6 @@ async fn connect(endpoint: &Uri) -> Result<TcpStream> {
     Ok(stream)
 }
 
-/// A new connection with TLS.
 pub async fn connect_tls(
     endpoint: &Uri,
     tls: rustls::ClientConfig,
@@ -95,12 +92,11 @@ pub async fn connect_tls(
     })
 }
 
-/// The body of a form with these fields.
+/// Encodes fields as a form body.
 pub fn form<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> String {
     fields.map(|(name, value)| format!("{name}={}", encoded(value))).collect::<Vec<_>>().join("&")
 }
 
-/// A value as forms have it.
 fn encoded(value: &str) -> String {
     let unreserved = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
     let text = |byte: u8| match unreserved(byte) {
@@ -110,7 +106,7 @@ fn encoded(value: &str) -> String {
     value.bytes().map(text).collect()
 }
 
-/// A text of an answer; empty if there is none.
+/// Returns a string member of a JSON object, or an empty string.
 pub fn text<'a>(value: &'a Value, name: &str) -> &'a str {
     value[name].as_str().unwrap_or_default()
 }
@@ -129,7 +125,7 @@ where
     Ok(Response::from_parts(head, body.to_bytes()))
 }
 
-/// Trusts the authorities of `AWS_CA_BUNDLE`, or else those of the system.
+/// Returns a TLS configuration that trusts the CAs in `AWS_CA_BUNDLE`, or else the system's.
 pub fn tls_config() -> Result<rustls::ClientConfig> {
     let mut roots = rustls::RootCertStore::empty();
     match std::env::var_os("AWS_CA_BUNDLE") {

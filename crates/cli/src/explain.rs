@@ -78,7 +78,7 @@ pub struct ReportArguments {
     shown: Shown,
 }
 
-/// Runs `keystead explain`: whether it is allowed.
+/// Runs `keystead explain`, and returns whether the action is allowed.
 pub async fn explain(arguments: ExplainArguments) -> Result<bool> {
     let request = proto::ExplainRequest {
         region: arguments.shown.region.clone(),
@@ -211,7 +211,7 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
     section("Access keys of roots", &access_keys, &root)?;
     output::text("")?;
     section(CORRECTED, &CORRECTED_COLUMNS, &corrected)?;
-    // Older nodes report neither, so "none" could be wrong.
+    // Older nodes report neither section, so printing "none" could be wrong.
     for (title, columns, rows) in [
         ("Published keys", &["KeyArn", "AliasName", "Since"][..], &published),
         ("Warning: these settings are not true on this node", &["Setting", "Risk"][..], &settings),
@@ -229,13 +229,13 @@ fn publishing_alias(alias: &proto::PublishingAlias) -> Value {
     json!({ "KeyArn": alias.key, "AliasName": alias.name, "Since": since })
 }
 
-/// What statements are listed under that are read otherwise than by the first release.
+/// The heading for statements that this release evaluates differently from the first release.
 pub(crate) const CORRECTED: &str = "Statements that the first release read otherwise";
 
 pub(crate) const CORRECTED_COLUMNS: [&str; 5] =
     ["Policy", "Statement", "Sid", "Change", "Principals"];
 
-/// One of them.
+/// Returns the row for a statement whose evaluation has changed.
 pub(crate) fn corrected(
     policy: &str,
     statement: u32,
@@ -272,7 +272,7 @@ impl Asked {
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// Days, as in `90d`, in milliseconds.
+/// Parses a number of days, such as `90d`, and returns milliseconds.
 fn days(text: &str) -> Result<u64> {
     let number = text.strip_suffix('d').and_then(|days| days.parse::<u64>().ok());
     let Some(ms) = number.and_then(|days| days.checked_mul(DAY_MS)) else {
@@ -291,7 +291,7 @@ fn source(source: &proto::Source) -> Value {
     json!({ "Type": source.kind, "Name": name, "Statement": source.statement, "Sid": source.sid })
 }
 
-/// As in `key policy, statement 1 (Enable IAM User Permissions)`.
+/// Describes a source, such as `key policy, statement 1 (Enable IAM User Permissions)`.
 fn named(source: &proto::Source) -> String {
     let proto::Source { kind, name, statement, sid } = source;
     let mut text =

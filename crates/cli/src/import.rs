@@ -1,4 +1,4 @@
-//! `keystead key import`: wraps key material here and hands it to a key that waits for it.
+//! `keystead key import`: wraps key material locally and imports it into a key.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -25,10 +25,10 @@ use crate::client::Client;
 use crate::exchange::text;
 use crate::output;
 
-/// More than any file with one key has.
+/// Larger than any file with one key.
 const LONGEST: usize = 16 * 1024;
 const STANDARD_INPUT: &str = "-";
-/// How every encoding of PKCS#8 begins, in DER and in BER: with a SEQUENCE.
+/// The first byte of PKCS#8 in DER and in BER.
 const SEQUENCE: u8 = 0x30;
 
 /// Arguments of `keystead key import`.
@@ -70,7 +70,7 @@ pub async fn run(client: &Client, json: bool, arguments: &ImportArguments) -> Re
     let algorithm =
         arguments.wrapping_algorithm.unwrap_or_else(|| WrappingAlgorithm::for_material(spec));
 
-    // An alias will do here, but not for the service.
+    // This command accepts an alias, but the import operations do not.
     let key = text(metadata, "Arn");
     let input = json!({
         "KeyId": key,
@@ -103,7 +103,7 @@ pub async fn run(client: &Client, json: bool, arguments: &ImportArguments) -> Re
     if json { output::object(true, &answer) } else { output::text(text(&answer, "KeyId")) }
 }
 
-/// What is in the file, past no buffer that is not erased.
+/// Reads a file without copying it through any buffer that is not erased.
 fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
     let failed = || format!("read {}", path.display());
     let file = if path == Path::new(STANDARD_INPUT) {
@@ -129,8 +129,8 @@ fn warn_of_readers(path: &Path, file: &File) -> io::Result<()> {
     Ok(())
 }
 
-/// The material of a spec that a file has, out of its PEM if it is in one. What is sent is what the
-/// service would take, so that a mistake is told before anything is asked for.
+/// Returns the key material in a file, decoded from PEM if necessary. Validates it as the service
+/// would, so that a mistake is reported before import parameters are requested.
 fn material(spec: KeySpec, content: Zeroizing<Vec<u8>>, name: &str) -> Result<Zeroizing<Vec<u8>>> {
     let has_der = !spec::of(spec).public_key || content.first() == Some(&SEQUENCE);
     let material = if has_der { content } else { out_of_pem(&content, name)? };
@@ -143,7 +143,6 @@ fn material(spec: KeySpec, content: Zeroizing<Vec<u8>>, name: &str) -> Result<Ze
     }
 }
 
-/// PKCS#8 out of PEM.
 fn out_of_pem(content: &[u8], name: &str) -> Result<Zeroizing<Vec<u8>>> {
     let Ok(key) = PrivatePkcs8KeyDer::from_pem_slice(content) else {
         bail!(
@@ -154,7 +153,7 @@ fn out_of_pem(content: &[u8], name: &str) -> Result<Zeroizing<Vec<u8>>> {
     Ok(Zeroizing::new(key.secret_pkcs8_der().to_vec()))
 }
 
-/// What material of a spec must be, beside what there is.
+/// Describes the key material that a spec requires, for an error message.
 fn wanted(spec: KeySpec, len: usize) -> String {
     let raw = |lengths| format!("it must be {lengths} raw bytes, not hex or base64, and has {len}");
     match spec::of(spec).uses {

@@ -1,4 +1,4 @@
-//! `keystead key`: the everyday operations, over the API that everybody uses.
+//! `keystead key`: everyday key operations through the public KMS API.
 
 use std::io::{IsTerminal, Read, Write};
 

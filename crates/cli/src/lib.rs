@@ -47,7 +47,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use keystead_server::build_info;
 use rustix::fs::Mode;
 
-/// Which optional parts are in this build.
+/// The version, with a suffix for optional features of this build.
 #[cfg(feature = "test-clock")]
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+test-clock");
 
@@ -128,28 +128,27 @@ enum Command {
     ManPages(manual::ManPagesArguments),
 }
 
-/// What exit codes mean.
+/// The exit codes.
 mod exit {
-    /// Something failed; standard error says what.
+    /// The command failed; the error is on standard error.
     pub const FAILED: u8 = 1;
-    /// `keystead explain`: it is denied.
+    /// `keystead explain`: the action is denied.
     pub const DENIED: u8 = 1;
-    /// `keystead explain`: there is no answer; standard error says why.
+    /// `keystead explain` failed; the error is on standard error.
     pub const UNANSWERED: u8 = 2;
     /// The service refused the request.
     pub const REFUSED: u8 = 3;
 }
 
-/// Steps of tasks after which a busy thread looks for what has arrived. By default it is 61: for so many
-/// requests of one account that of another would go unseen.
+/// The number of task polls after which a busy thread checks for I/O. With the default of 61, one
+/// account's request could go unnoticed during 61 requests of another.
 const EVENT_INTERVAL: u32 = 8;
 
-/// Runs the command that the arguments of the process name. `commit` is what the program was built
-/// from.
+/// Runs the command in the process's arguments. `commit` is the commit of this build.
 pub fn run(commit: &'static str) -> ExitCode {
-    // Everything that a command or its libraries create is for its user alone, whatever umask it inherits.
+    // Files that a command or its libraries create are private to the user, whatever the umask was.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
-    // Only a node starts this, so it is in no help and no completion.
+    // Only a node starts an HSM worker, so this command is not in the help or the completions.
     if std::env::args_os().nth(1).is_some_and(|first| first == keystead_hsm::WORKER_COMMAND) {
         serve::harden();
         return keystead_hsm::serve().map_or(exit::FAILED.into(), |()| ExitCode::SUCCESS);
@@ -231,7 +230,7 @@ fn arguments(commit: &str) -> Arguments {
     arguments.unwrap_or_else(|error| refuse_arguments(&error))
 }
 
-/// An error with its causes, each once: some errors name theirs themselves.
+/// Formats an error with its causes. Skips a cause that the previous message already ends with.
 fn with_causes(error: &anyhow::Error) -> String {
     error.chain().fold(String::new(), |text, cause| match cause.to_string() {
         cause if text.is_empty() => cause,
@@ -241,7 +240,7 @@ fn with_causes(error: &anyhow::Error) -> String {
 }
 
 fn report(error: &anyhow::Error, failed: u8) -> ExitCode {
-    // Where standard error is gone there is nobody to tell; the exit code still says it.
+    // If standard error is closed, the exit code still reports the failure.
     let _ = writeln!(std::io::stderr(), "keystead: {}", redact::text(&with_causes(error)));
     let refused = error.downcast_ref::<exchange::ServiceError>().is_some();
     ExitCode::from(if refused { exit::REFUSED } else { failed })

@@ -1,4 +1,4 @@
-//! Logs go to standard error, as much as `KEYSTEAD_LOG` asks for.
+//! Logging to standard error, filtered by `KEYSTEAD_LOG`.
 
 use std::io::IsTerminal;
 use std::sync::Mutex;
@@ -8,21 +8,21 @@ use tracing_subscriber::EnvFilter;
 
 use crate::redact;
 
-/// What is logged by default. When a node stops, the library's front reports that its inside is gone.
+/// The default filter. It mutes openraft's errors about its stopped core when a node shuts down.
 const FILTER: &str =
     "info,openraft=error,openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
 
 /// Guards the thread that writes the log of a node. Dropping it waits for the last lines.
 static WRITER: Mutex<Option<WorkerGuard>> = Mutex::new(None);
 
-/// Installs the subscriber; `json` for programs that read logs.
+/// Installs the subscriber. `json` selects the machine-readable format.
 pub fn install(json: bool) {
     let filter = EnvFilter::try_from_env("KEYSTEAD_LOG").unwrap_or_else(|_| EnvFilter::new(FILTER));
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_ansi(std::io::stderr().is_terminal())
         .with_writer(|| redact::Stderr);
-    // A second subscriber in one process changes nothing.
+    // Installation fails only if a subscriber exists, which then stays in place.
     let _ = if json {
         // If the log is not read, lines are dropped: a node must not wait for its reader.
         let (writer, guard) = NonBlocking::new(redact::Stderr);
@@ -35,7 +35,7 @@ pub fn install(json: bool) {
     };
 }
 
-/// Writes the last lines of the log, if it is read.
+/// Flushes the log, provided that its reader still reads.
 pub fn finish() {
     drop(WRITER.lock().ok().and_then(|mut writer| writer.take()));
 }

@@ -33,7 +33,7 @@ pub fn completions(arguments: &CompletionsArguments, mut program: Command) -> Re
 
 /// Runs `keystead man-pages`.
 pub fn man_pages(ManPagesArguments { folder }: &ManPagesArguments, program: Command) -> Result<()> {
-    // All users read man pages.
+    // Man pages must be readable by all users.
     rustix::process::umask(Mode::WGRP | Mode::WOTH);
     std::fs::create_dir_all(folder)
         .and_then(|()| clap_mangen::generate_to(program, folder))

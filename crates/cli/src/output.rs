@@ -1,4 +1,4 @@
-//! What goes to standard output: a table for people, JSON for programs.
+//! Writes results to standard output, as a table or as JSON.
 
 use std::io::Write;
 
@@ -15,23 +15,22 @@ pub enum Output {
     Json,
 }
 
-/// One line.
 pub fn line(text: &str) -> Result<()> {
     writeln!(std::io::stdout(), "{text}")?;
     Ok(())
 }
 
-/// One line of text that others wrote parts of.
+/// Prints a line that may contain untrusted text, with control characters escaped.
 pub fn text(text: &str) -> Result<()> {
     line(printed(text).trim_end())
 }
 
-/// A text whose control characters never reach the terminal.
+/// Escapes control characters, so that they never reach the terminal.
 pub fn printed(text: &str) -> String {
     text.chars().flat_map(printable).collect()
 }
 
-/// One object: as JSON, or one member a line.
+/// Prints an object as JSON, or with one member per line.
 pub fn object(json: bool, value: &Value) -> Result<()> {
     match value {
         Value::Object(members) if !json => {
@@ -44,7 +43,7 @@ pub fn object(json: bool, value: &Value) -> Result<()> {
     }
 }
 
-/// Rows of these columns, aligned.
+/// Prints rows as a table with aligned columns.
 pub fn table(columns: &[&str], rows: &[Value]) -> Result<()> {
     let mut cells: Vec<Vec<String>> = vec![columns.iter().map(|name| (*name).to_owned()).collect()];
     cells.extend(
@@ -61,7 +60,7 @@ pub fn table(columns: &[&str], rows: &[Value]) -> Result<()> {
     Ok(())
 }
 
-/// A value in a table. Control characters in it never reach the terminal.
+/// Formats a value for a table, with control characters escaped.
 fn cell(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
@@ -75,7 +74,7 @@ fn printable(character: char) -> Vec<char> {
     if character.is_control() { character.escape_default().collect() } else { vec![character] }
 }
 
-/// Rows: a table for people, or one object with all of them under a name.
+/// Prints rows as a table, or as a JSON object with the rows under `name`.
 pub fn rows_of(shown: Output, name: &str, columns: &[&str], rows: Vec<Value>) -> Result<()> {
     match shown {
         Output::Table => table(columns, &rows),

@@ -1,5 +1,5 @@
-//! Profiles in the shared credentials file of AWS's tools. All that is in the file beside the profile
-//! stays as it is, byte by byte.
+//! Profiles in the AWS shared credentials file. Writing a profile leaves the rest of the file
+//! unchanged, byte for byte.
 
 use std::fs::{self, OpenOptions};
 use std::io::{ErrorKind, Write};
@@ -15,24 +15,24 @@ use crate::exchange::text;
 /// The first line of a profile that `keystead login` wrote.
 const MARK: &str = "# written by keystead login";
 
-/// Members of a profile, and of what `credential_process` prints.
+/// The name of each credential in a profile and in the output of `credential_process`.
 const MEMBERS: [(&str, &str); 3] = [
     ("aws_access_key_id", "AccessKeyId"),
     ("aws_secret_access_key", "SecretAccessKey"),
     ("aws_session_token", "SessionToken"),
 ];
 
-/// A profile that may be written.
+/// A profile that `keystead login` may write.
 pub struct Profile {
     name: String,
     path: PathBuf,
 }
 
 impl Profile {
-    /// The profile of this name, in the file that AWS's tools read.
+    /// Opens the named profile in the shared credentials file.
     ///
     /// # Errors
-    /// Somebody else wrote a profile of this name, or the file cannot be read.
+    /// The profile exists but `keystead login` did not write it, or the file cannot be read.
     pub fn open(name: &str) -> Result<Self> {
         let allowed = |b: u8| b.is_ascii_alphanumeric() || b"-_.@".contains(&b);
         ensure!(
@@ -40,7 +40,7 @@ impl Profile {
             "invalid profile name {name:?}: use letters, digits and -_.@"
         );
         let path = path()?;
-        // A link stays one: what it points to is replaced.
+        // Resolves a symbolic link, so that its target is replaced and the link remains.
         let path = fs::canonicalize(&path).unwrap_or(path);
         if replaced(&read(&path)?, name, "").is_none() {
             bail!(
@@ -68,7 +68,7 @@ impl Profile {
     }
 }
 
-/// The access key in a profile, as `credential_process` would print it; `None` if there is none.
+/// Returns a profile's access key in the format of `credential_process`, if it has one.
 ///
 /// # Errors
 /// The file cannot be read.
@@ -87,7 +87,7 @@ pub fn read_profile(name: &str) -> Result<Option<Value>> {
     Ok(found.contains_key("AccessKeyId").then_some(Value::Object(found)))
 }
 
-/// Where AWS's tools look for credentials.
+/// Returns the path of the shared credentials file.
 pub fn path() -> Result<PathBuf> {
     if let Some(path) = std::env::var_os("AWS_SHARED_CREDENTIALS_FILE") {
         return Ok(path.into());
@@ -104,8 +104,8 @@ fn read(path: &Path) -> Result<Zeroizing<String>> {
     }
 }
 
-/// The file with this section in the place of the profile's, or at its end; `None` if there is a
-/// profile of this name that `keystead login` did not write.
+/// Returns `file` with the profile replaced by `section`, or with `section` appended. Returns
+/// `None` if the profile exists but `keystead login` did not write it.
 fn replaced(file: &str, name: &str, section: &str) -> Option<Zeroizing<String>> {
     let mut new = Zeroizing::new(String::with_capacity(file.len() + section.len() + 2));
     let mut lines = file.split_inclusive('\n').peekable();
@@ -119,7 +119,7 @@ fn replaced(file: &str, name: &str, section: &str) -> Option<Zeroizing<String>> 
             return None;
         }
         found = true;
-        // Only what stands in the section is replaced, not the lines before the next one.
+        // Only the credential lines are replaced. Other lines before the next section are kept.
         let members = |line: &str| MEMBERS.iter().any(|(member, _)| line.starts_with(member));
         while lines.next_if(|line| members(line)).is_some() {}
         new.push_str(section);
@@ -133,7 +133,7 @@ fn replaced(file: &str, name: &str, section: &str) -> Option<Zeroizing<String>> 
     Some(new)
 }
 
-/// The profile that a line begins.
+/// Returns the profile's name if the line is a section header.
 fn header(line: &str) -> Option<&str> {
     line.trim_start_matches('\u{feff}')
         .trim()
@@ -142,7 +142,7 @@ fn header(line: &str) -> Option<&str> {
         .map(|(name, _)| name.trim())
 }
 
-/// Replaces a file at once, by one that only its owner reads.
+/// Atomically replaces a file by one that only its owner can read.
 fn replace(path: &Path, contents: &str) -> std::io::Result<()> {
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     let folder = folder.unwrap_or(Path::new("."));

@@ -4,14 +4,14 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::{PoisonError, RwLock};
 
-/// What stands in the place of a secret.
+/// The text that replaces a secret.
 pub const REDACTED: &str = "(redacted)";
 
 const PEM_BEGIN: &str = "-----BEGIN";
 const PEM_END: &str = "-----END";
 /// `-----BEGIN` in base64, as in a Kubernetes Secret.
 const ENCODED_PEM_BEGIN: &str = "LS0tLS1CRUdJT";
-/// After these, the PEM parser lists the bytes of a line, which may be a whole key.
+/// Prefixes of PEM parser errors that go on to list the bytes of a line, possibly a whole key.
 const PEM_ERRORS: [&str; 2] = ["illegal section start: [", "missing section end marker: ["];
 
 /// 32 bytes have 43 characters in base64.
@@ -69,7 +69,7 @@ pub fn hide_arguments() {
     }
 }
 
-/// A text without PEM and without the hidden values. JSON stays valid.
+/// Removes PEM and the hidden values from a text. JSON stays valid.
 pub fn text(text: &str) -> String {
     let hidden = HIDDEN.read().unwrap_or_else(PoisonError::into_inner);
     let text = hidden.iter().fold(text.to_owned(), |text, value| text.replace(value, REDACTED));
@@ -83,7 +83,7 @@ pub fn text(text: &str) -> String {
     })
 }
 
-/// Replaces each part that begins with `start`. `length` measures it in the rest of the text.
+/// Redacts each span that begins with `start`. `length` returns the span's length.
 fn cut(mut text: &str, start: &str, length: impl Fn(&str) -> usize) -> String {
     let mut kept = String::new();
     while let Some(at) = text.find(start) {
@@ -93,7 +93,7 @@ fn cut(mut text: &str, start: &str, length: impl Fn(&str) -> usize) -> String {
     kept + text
 }
 
-/// A PEM section ends with its end line or, if it was cut short, where its characters end.
+/// Returns the length of a PEM section: up to its END line or, if truncated, its last character.
 fn pem_length(text: &str) -> usize {
     let length = length_of(text, |letter| {
         is_base64(letter) || letter.is_whitespace() || matches!(letter, '-' | '\\' | ':' | ',')
@@ -103,13 +103,13 @@ fn pem_length(text: &str) -> usize {
     dashes.unwrap_or(length)
 }
 
-/// The length of the start of a text that has only such characters. A last backslash belongs to what follows.
+/// Returns the length of the prefix that `belongs` accepts. A final backslash is left to the rest.
 fn length_of(text: &str, belongs: impl Fn(char) -> bool) -> usize {
     let end = text.find(|letter| !belongs(letter)).unwrap_or(text.len());
     text[..end].trim_end_matches(['\\', '\n']).len()
 }
 
-/// Standard error, for writers that pass one whole message at a time.
+/// Standard error with redaction. Each write must be one whole message.
 pub struct Stderr;
 
 impl Write for Stderr {

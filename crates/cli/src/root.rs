@@ -1,4 +1,4 @@
-//! `keystead root`: the root key, and those between it and key material.
+//! `keystead root`: manages the root key and the domain keys.
 
 use anyhow::{Result, bail};
 use clap::Subcommand;
@@ -81,7 +81,7 @@ async fn rotate(
     yes: bool,
 ) -> Result<()> {
     if !yes {
-        // Before there are shares that would be worth nothing.
+        // Checked first, so that no shares are shown for a rotation that cannot be confirmed.
         can_confirm()?;
     }
     let mut client = region.node.connect().await?;
@@ -101,7 +101,7 @@ async fn rotate(
     let question = if next.shares.is_empty() {
         "Replace the root key?"
     } else {
-        // Were they lost on the way to the terminal, nobody could open the nodes again.
+        // If the shares were lost on their way to the terminal, the nodes could not be unsealed.
         "Does everybody have their share? From now on the old ones open nothing new."
     };
     if !yes && !confirmed(question)? {

@@ -1,4 +1,4 @@
-//! `keystead seal` and `keystead unseal`: what protects the root key.
+//! `keystead seal` and `keystead unseal`: manage the seals that protect the root key.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
@@ -17,7 +17,7 @@ use crate::region::RegionArguments;
 use crate::secret::{SecretArguments, ask, ask_more, ask_new_passphrase, confirmed, eprint_line};
 use crate::status::NodeArguments;
 
-/// How long `keystead unseal` waits for the node to start, and how often it looks.
+/// How long `keystead unseal` waits for the node to start.
 const START: Duration = Duration::from_secs(10);
 const LOOK: Duration = Duration::from_millis(200);
 
@@ -88,7 +88,7 @@ pub struct NewSealArguments {
     shares: Option<(u8, u8)>,
 }
 
-/// How a key is divided, such as 3/5.
+/// Parses the threshold and the number of shares, such as 3/5.
 pub fn division(text: &str) -> Result<(u8, u8), String> {
     let parts = text.split_once('/').and_then(|(needed, count)| {
         Some((needed.trim().parse().ok()?, count.trim().parse().ok()?))
@@ -130,7 +130,7 @@ pub async fn run(command: SealCommand) -> Result<()> {
         SealCommand::Add { region, new } => add(&region, new).await,
         SealCommand::Remove { region, seals } => remove(&region, seals).await,
         SealCommand::Rotate { region, seal, new, yes } => {
-            // Whatever goes wrong before the end leaves one seal too many, never one too few.
+            // The new seal is added first, so a failure leaves one seal too many, never too few.
             add(&region, new).await?;
             let asked = !yes && somebody_types();
             if asked && !confirmed(&format!("Remove {seal}?"))? {
@@ -190,7 +190,7 @@ fn state(not_ready: &str) -> &str {
     if not_ready.is_empty() { "ready" } else { not_ready }
 }
 
-/// Waits until an unsealed node answers commands, or for as long as it takes a node to start as a rule.
+/// Waits until an unsealed node accepts commands, for at most `START_TIMEOUT`.
 async fn await_start(client: &mut AdminClient) {
     let deadline = Instant::now() + START;
     while client.status().await.is_ok_and(|status| status.regions.is_empty())
@@ -249,7 +249,7 @@ async fn add(region: &RegionArguments, new: NewSealArguments) -> Result<()> {
     let mut confirmation =
         proto::ConfirmSealRequest { region: region.name(), seal: made.seal, shares: Vec::new() };
     if !somebody_types() {
-        // Where they cannot be written the seal never counts.
+        // The shares are printed first, so the seal is never activated if printing fails.
         line(&told)?;
         show_shares(shares)?;
         let confirmed = client.root_of_trust().confirm_seal(confirmation).await;
@@ -273,7 +273,7 @@ async fn add(region: &RegionArguments, new: NewSealArguments) -> Result<()> {
     }
 }
 
-/// Whether there is a person who sees what is printed, and can answer.
+/// Whether standard input and standard output are both terminals.
 fn somebody_types() -> bool {
     std::io::stdin().is_terminal() && std::io::stdout().is_terminal()
 }
@@ -295,7 +295,7 @@ async fn remove(region: &RegionArguments, seals: Vec<String>) -> Result<()> {
                 "Only people could open the root key then. Enter the passphrase of a seal that \
                 stays, or as many shares as it needs; an empty line ends them.",
             ),
-            // What was entered is wrong, not what was asked for.
+            // The entered secrets are wrong, not the removal itself, so the operator may retry.
             Err(AdminClientError::Refused(why)) if !request.secrets.is_empty() => eprint_line(&why),
             Err(error) => return Err(error.into()),
         }
@@ -317,8 +317,7 @@ async fn remove(region: &RegionArguments, seals: Vec<String>) -> Result<()> {
     Ok(())
 }
 
-/// Asks for as many of these new shares as are needed until they were entered. Without a terminal it returns at
-/// once.
+/// Makes the operator type `needed` of the new shares. Does nothing without a terminal.
 pub fn await_entry(needed: u8, shares: &[Share]) -> Result<()> {
     if shares.is_empty() || !somebody_types() {
         return Ok(());
@@ -328,7 +327,7 @@ pub fn await_entry(needed: u8, shares: &[Share]) -> Result<()> {
     enter(needed, &shares).map(drop)
 }
 
-/// Asks for as many of these shares as are needed; gives those that were entered.
+/// Prompts until `needed` different ones of `shares` are entered, and returns them.
 fn enter(needed: u8, shares: &[String]) -> Result<Vec<String>> {
     let mut entered = BTreeMap::new();
     while entered.len() < usize::from(needed) {

@@ -24,13 +24,12 @@ impl SecretArguments {
         !self.files.is_empty()
     }
 
-    /// What the files hold.
+    /// Reads the secrets from the files.
     pub fn read(&self) -> impl Iterator<Item = Result<Zeroizing<String>>> {
         self.files.iter().map(|path| read_file(path))
     }
 
-    /// What the files hold or, without any, what is typed: several at a terminal, where each line ends one
-    /// and an empty line all of them.
+    /// Reads the secrets from the files. Without files, prompts until an empty line is entered.
     pub fn read_or_ask(&self) -> Result<Vec<Zeroizing<String>>> {
         let mut given: Vec<_> = self.read().collect::<Result<_>>()?;
         while !self.is_given()
@@ -44,8 +43,8 @@ impl SecretArguments {
         Ok(given)
     }
 
-    /// Opens the root key of a cluster that does not run: by its files, by the seals of the
-    /// configuration, or by whatever is typed.
+    /// Finds a seal that opens the root key of a stopped cluster. Uses the secret files if there
+    /// are any; otherwise tries the configured seals, and then prompts.
     pub fn open(
         &self,
         automatic: &AutomaticSeals,
@@ -92,9 +91,9 @@ impl SecretArguments {
     }
 }
 
-/// A line of text for whoever sits there; standard output may be a file.
+/// Prints a redacted line for the operator to standard error, as standard output may be a file.
 pub fn eprint_line(text: &str) {
-    // Where standard error is gone there is nobody to tell.
+    // If standard error is closed, the failure cannot be reported.
     let _ = writeln!(std::io::stderr(), "{}", crate::redact::text(text));
 }
 
@@ -107,13 +106,13 @@ fn read_file(path: &Path) -> Result<Zeroizing<String>> {
     ))
 }
 
-/// Asks at the terminal, without showing what is typed; else reads a line of standard input.
+/// Prompts for a secret without echo. Without a terminal, reads a line of standard input.
 pub fn ask(prompt: &str) -> Result<Zeroizing<String>> {
     let nothing = "there is neither a terminal nor a line on standard input to read a secret from";
     ask_more(prompt)?.context(nothing)
 }
 
-/// The same; `None` once standard input has ended.
+/// Like [`ask`], but returns `None` at the end of standard input.
 pub fn ask_more(prompt: &str) -> Result<Option<Zeroizing<String>>> {
     if std::io::stdin().is_terminal() {
         let typed = rpassword::prompt_password(prompt).context("ask for a secret")?;
@@ -124,7 +123,7 @@ pub fn ask_more(prompt: &str) -> Result<Option<Zeroizing<String>>> {
     Ok((read > 0).then(|| Zeroizing::new(line.trim_end_matches(['\r', '\n']).to_owned())))
 }
 
-/// Asks for a new passphrase; at the terminal twice.
+/// Prompts for a new passphrase, twice if there is a terminal.
 pub fn ask_new_passphrase() -> Result<Zeroizing<String>> {
     let passphrase = ask("New passphrase: ")?;
     if std::io::stdin().is_terminal() && *ask("Repeat the passphrase: ")? != *passphrase {
@@ -133,7 +132,7 @@ pub fn ask_new_passphrase() -> Result<Zeroizing<String>> {
     Ok(passphrase)
 }
 
-/// Checks that a person at a terminal can be asked.
+/// Checks that there is a terminal for a confirmation prompt.
 ///
 /// # Errors
 /// There is no terminal.
@@ -144,7 +143,7 @@ pub fn can_confirm() -> Result<()> {
     Ok(())
 }
 
-/// Whether the person at the terminal agrees.
+/// Asks a question at the terminal, and returns whether the answer is "yes".
 pub fn confirmed(question: &str) -> Result<bool> {
     can_confirm()?;
     write!(std::io::stderr(), "{question} Enter \"yes\" to continue: ")?;

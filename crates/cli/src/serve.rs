@@ -1,4 +1,4 @@
-//! Running a front until it is told to stop.
+//! Serves requests until a signal arrives, and then shuts down.
 
 use std::borrow::Borrow;
 use std::net::SocketAddr;
@@ -19,7 +19,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// For so long requests are taken after a process said that it is not ready any more.
+/// How long requests are still accepted after the node reports that it is not ready.
 const DRAIN: Duration = Duration::from_millis(300);
 
 /// Prepares the process for holding secrets.
@@ -29,7 +29,7 @@ pub fn harden() {
     }
 }
 
-/// The operations listener: on this address, or any free port of it where that is allowed.
+/// Starts the operations listener. With `any_port`, uses a free port if the address is in use.
 pub async fn operations(
     address: SocketAddr,
     any_port: bool,
@@ -52,7 +52,7 @@ pub async fn operations(
     Ok(address)
 }
 
-/// The signals that ask a process to end.
+/// The signals that stop the process.
 pub struct Signals {
     terminate: Signal,
     interrupt: Signal,
@@ -60,20 +60,20 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// Watches for them from now on: the first thing to do, so that one that comes while the node
-    /// starts ends it well, too.
+    /// Starts watching for the signals. Call this first, so that a signal during startup also leads
+    /// to a clean shutdown.
     pub fn watch() -> Result<Self> {
         let watch = |kind| signal(kind).context("watch for signals");
         let (terminate, interrupt) = (SignalKind::terminate(), SignalKind::interrupt());
         Ok(Self { terminate: watch(terminate)?, interrupt: watch(interrupt)?, order: None })
     }
 
-    /// The same, which an operator's order stands beside.
+    /// Also treats an operator's request on this channel as a signal.
     pub fn or(self, order: watch::Receiver<bool>) -> Self {
         Self { order: Some(order), ..self }
     }
 
-    /// Waits for one of them.
+    /// Waits for a signal or a shutdown request.
     pub async fn received(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => {}
@@ -83,7 +83,7 @@ impl Signals {
     }
 }
 
-/// Opens the audit file again whenever the process gets SIGHUP, for ever.
+/// Reopens the audit file on every SIGHUP.
 pub async fn reopen_at_hangup(mut hangup: Signal, audit: Arc<AuditTrail>) {
     while hangup.recv().await.is_some() {
         match audit.reopen() {
@@ -93,7 +93,7 @@ pub async fn reopen_at_hangup(mut hangup: Signal, audit: Arc<AuditTrail>) {
     }
 }
 
-/// Watches for SIGHUP, which ends the process no more from now on.
+/// Starts watching for SIGHUP, which then no longer terminates the process.
 pub fn hangups() -> Result<Signal> {
     signal(SignalKind::hangup()).context("watch for signals")
 }
@@ -105,8 +105,8 @@ async fn ordered(order: Option<&mut watch::Receiver<bool>>) {
     }
 }
 
-/// Stops the nodes of these Regions, whatever came of serving them: a store that is still open
-/// when the process ends may take it down with an abort.
+/// Stops the nodes of these Regions, even if serving failed: a database that is still open at exit
+/// may abort the process.
 pub async fn shut_down(regions: &[Arc<RegionServer>], outcome: Result<()>) -> Result<()> {
     let mut stopped = Ok(());
     for region in regions {
@@ -117,7 +117,7 @@ pub async fn shut_down(regions: &[Arc<RegionServer>], outcome: Result<()>) -> Re
     outcome.and(stopped)
 }
 
-/// Regions that are served, and their work in the background.
+/// The Regions that are being served, and their background tasks.
 pub struct Running {
     pub front: Arc<Front>,
     pub readiness: Arc<Readiness>,
@@ -133,7 +133,7 @@ impl Running {
         Self { front: Arc::new(front), readiness, tasks }
     }
 
-    /// Stops Regions that others have replaced.
+    /// Stops these Regions after a reset has replaced them.
     pub async fn discard(&self) -> Result<()> {
         self.tasks.iter().for_each(JoinHandle::abort);
         self.readiness.drain();
@@ -141,7 +141,7 @@ impl Running {
     }
 }
 
-/// Waits until a node stops that was not replaced, and returns the reason.
+/// Waits until a current node stops, and returns the reason. Ignores nodes replaced by a reset.
 async fn failure<R: Borrow<Running>>(mut running: watch::Receiver<Arc<R>>) -> String {
     loop {
         let watched = running.borrow_and_update().clone();
@@ -158,8 +158,8 @@ async fn failure<R: Borrow<Running>>(mut running: watch::Receiver<Arc<R>>) -> St
     }
 }
 
-/// Serves until SIGTERM or SIGINT, or until a node fails for good. `stopping` becomes true when
-/// no connection is taken any more, for listeners beside this one.
+/// Serves until SIGTERM or SIGINT, or until a node fails permanently. `stopping` signals to other
+/// listeners that no more connections are accepted.
 pub async fn until_stopped<R: Borrow<Running> + Send + Sync>(
     listener: Listener,
     service: Arc<impl Service>,
@@ -179,8 +179,8 @@ pub async fn until_stopped<R: Borrow<Running> + Send + Sync>(
         let last = current();
         let Running { front, readiness, .. } = R::borrow(&last);
         readiness.drain();
-        // Still taking requests: whoever follows readiness has time to go elsewhere, and the next
-        // leader is there before this one is gone.
+        // Requests are still accepted, so that load balancers have time to react to the readiness
+        // change, and a new leader is in place before this node stops.
         for region in front.regions() {
             region.node().hand_over().await;
         }

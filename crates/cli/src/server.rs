@@ -1,4 +1,4 @@
-//! `keystead server`: a real node.
+//! `keystead server`: runs a production node.
 
 use std::ffi::OsString;
 use std::fs::OpenOptions;
@@ -41,7 +41,7 @@ pub struct ConfigArguments {
 }
 
 impl ConfigArguments {
-    /// The file that is meant.
+    /// Returns the given configuration file, or else the default one.
     pub fn path(&self) -> &Path {
         let default = || [LOCAL_FILE, SYSTEM_FILE].into_iter().find(|file| is_there(file));
         self.config.as_deref().unwrap_or_else(|| Path::new(default().unwrap_or(LOCAL_FILE)))
@@ -52,7 +52,7 @@ impl ConfigArguments {
 pub async fn run(arguments: ConfigArguments) -> Result<()> {
     logging::install(true);
     let signals = serve::Signals::watch()?;
-    // Those that come while it seals itself, and that nobody waits for any more.
+    // Catches signals that arrive while the node seals itself, when `signals` is no longer awaited.
     let mut late = serve::Signals::watch()?;
     let hangups = serve::hangups()?;
     serve::harden();
@@ -81,7 +81,7 @@ pub async fn run(arguments: ConfigArguments) -> Result<()> {
     if *closing.borrow() && !told_to_end { start_again() } else { Ok(()) }
 }
 
-/// Becomes a new process with the same arguments, in which nothing is left of this one's memory.
+/// Re-executes the program with the same arguments, so that none of this process's memory remains.
 fn start_again() -> Result<()> {
     tracing::info!("the node is sealed");
     logging::finish();
@@ -91,7 +91,7 @@ fn start_again() -> Result<()> {
     Err(command.args(arguments).exec()).context("start again, sealed")
 }
 
-/// Runs a node until it is told to stop.
+/// Runs a node until it receives a signal or fails.
 async fn run_node(
     (config, config_file): (&Config, &Path),
     mut signals: serve::Signals,
@@ -153,7 +153,7 @@ async fn run_node(
     Ok(())
 }
 
-/// The audit trail that the configuration names.
+/// Opens the configured audit trail.
 pub fn open_audit(config: &Config) -> Result<Arc<AuditTrail>> {
     let opened = AuditTrail::file(&config.audit);
     let opened = opened.with_context(|| format!("open the audit trail {}", config.audit.display()));
@@ -171,7 +171,7 @@ async fn bind_operators(config: &Config) -> Result<Option<AdminListener>> {
     }
 }
 
-/// How operators on other machines see this node, where they are served.
+/// Loads the TLS configuration of the admin listener for remote operators, if there is one.
 pub fn operator_tls(config: &Config) -> Result<Option<OperatorTls>> {
     let Some(admin) = &config.admin else { return Ok(None) };
     let (certificate, key) = &admin.tls;
@@ -185,8 +185,8 @@ pub fn tls(config: &Config) -> Result<Option<TlsIdentity>> {
     Ok(Some(TlsIdentity::load(chain, key, &config.client_authorities)?))
 }
 
-/// Makes the join secret of a configuration where it is missing: 256 random bits in base 64, for its
-/// owner only.
+/// Creates the configured join secret if its file is missing: 256 random bits in base64, readable
+/// only by the owner.
 pub fn ensure_join_secret(config: &Config) -> Result<()> {
     let path = config.cluster.join_secret.as_deref().filter(|path| !path.exists());
     let Some(path) = path else { return Ok(()) };
@@ -198,21 +198,21 @@ pub fn ensure_join_secret(config: &Config) -> Result<()> {
     writeln!(file, "{secret}").with_context(failed)
 }
 
-/// The join secret or the token in a file.
+/// Reads a join secret or a join token from a file.
 pub fn ticket(path: &Path) -> Result<Ticket> {
     let read = || format!("read the join secret {}", path.display());
     let bytes = std::fs::read(path).with_context(read)?;
     Ticket::read(&bytes).with_context(read)
 }
 
-/// The name of a node of this configuration, and where others reach it.
+/// Returns this node's name and the address at which other members reach it.
 pub fn member(config: &Config, listening: Option<&PeerListener>) -> Member {
     let address = config.cluster.advertise.clone();
     let listening = listening.map(|listener| listener.address().to_string());
     Member { name: config.name.clone(), address: address.or(listening).unwrap_or_default() }
 }
 
-/// What a node of this configuration is started with.
+/// Builds the node's start parameters from the configuration.
 pub fn setup<'a>(
     config: &'a Config,
     place: &'a Place,
@@ -229,7 +229,7 @@ pub fn setup<'a>(
     }
 }
 
-/// The backups that the node makes by itself, each restored on trial by this program.
+/// Builds the backup schedule. `keystead backup rehearse` tests each backup.
 fn schedule(config: &Config, file: &Path) -> Option<Schedule> {
     let BackupConfig { folder, every, keep, copies } = config.backups.clone()?;
     let arguments = ["backup", "rehearse", "--config"].map(OsString::from).into_iter();
@@ -237,13 +237,13 @@ fn schedule(config: &Config, file: &Path) -> Option<Schedule> {
     Some(Schedule { folder, every, keep, copies, rehearsal })
 }
 
-/// The workloads that all authorities vouch for.
+/// Returns the SPIFFE workloads of all client CAs.
 fn workloads(config: &Config) -> Vec<Workload> {
     let authorities = config.client_authorities.iter();
     authorities.flat_map(|authority| authority.workloads.iter().cloned()).collect()
 }
 
-/// Where operators are served, from the moment on that there is something to say.
+/// The admin socket and the listener for remote operators. Both open before the node is unsealed.
 struct AdminListeners {
     operators_at: Option<std::net::SocketAddr>,
     operators: Option<JoinHandle<()>>,
@@ -259,7 +259,7 @@ impl AdminListeners {
     ) -> Result<Self> {
         std::fs::create_dir_all(&config.data_dir)?;
         let socket = AdminSocket::bind(&config.data_dir.join(AdminSocket::NAME)).await?;
-        // It answers as long as the process lives: how a node stops is of interest too.
+        // The socket serves until the process exits, so that operators can also observe a shutdown.
         let (served, trail) = (readiness.clone(), audit.clone());
         tokio::spawn(socket.serve(served, trail, Box::pin(std::future::pending())));
         let stopping = watch::Sender::new(false);
@@ -267,24 +267,24 @@ impl AdminListeners {
         let operators = operators.map(|listener| {
             let (served, trail) = (readiness.clone(), audit.clone());
             let (mut stopped, grace) = (stopping.subscribe(), config.shutdown_grace);
-            // An error means that the sender is gone, which is as good a reason to stop.
+            // An error means that the sender was dropped, which also stops the listener.
             let stop = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
             tokio::spawn(listener.serve(served, trail, Box::pin(stop), grace))
         });
         Ok(Self { operators_at, operators, stopping })
     }
 
-    /// Finishes what was begun for operators on other machines.
+    /// Stops the listener for remote operators, and waits for its running calls.
     async fn close(self) {
         self.stopping.send_replace(true);
         if let Some(operators) = self.operators {
-            // It ends by itself, and a panic there has been told.
+            // The task ends once it is stopped, and a panic in it has already been logged.
             let _ = operators.await;
         }
     }
 }
 
-/// A node on its way from whatever the data folder holds to one that takes part.
+/// A node during startup, before it takes part in the cluster.
 struct Start<'a> {
     config: &'a Config,
     audit: Arc<AuditTrail>,
@@ -292,11 +292,10 @@ struct Start<'a> {
     place: &'a Place,
     transport: Arc<GrpcTransport>,
     peers: Option<PeerListener>,
-    /// What lets new nodes join, or this one.
+    /// The join secret or token, with which this node joins or admits new nodes.
     ticket: Option<Ticket>,
 }
 
-/// A node that has started.
 struct Started {
     exchange: Arc<Exchange>,
     peers: Option<JoinHandle<()>>,
@@ -304,10 +303,11 @@ struct Started {
 }
 
 impl Start<'_> {
-    /// Sees to it that the folder belongs to a cluster. Gives whether this node founds it.
+    /// Ensures that the data directory belongs to a cluster. Returns whether this node bootstraps
+    /// it.
     async fn assemble(&mut self) -> Result<bool> {
         let config = self.config;
-        // One that died while it founded a cluster has the format, and goes on from there.
+        // A node that crashed while bootstrapping already has a format, and resumes from there.
         let founds = config.cluster.expect.is_some() && !cluster::has_identity(&config.data_dir);
         if boot::read_format(self.place)?.is_some() {
             return Ok(founds);
@@ -343,8 +343,8 @@ impl Start<'_> {
         Ok(!joined?)
     }
 
-    /// Waits for a seal that opens the root key; a node without one has all that it will wrap a new
-    /// root key with. Clients are told meanwhile that the node is sealed.
+    /// Waits for a seal that opens the root key, while clients get an error that the node is
+    /// sealed. A node without a root key instead returns all the seals that will wrap the new one.
     async fn unseal(
         &self,
         clients: Listener,
@@ -395,7 +395,7 @@ impl Start<'_> {
         let node = region.clone();
         let taking_part = async {
             if peers.is_none() && config.regions.is_none() {
-                // It has no certificate that an authority would sign.
+                // A node that stays alone has no certificate for a new CA to sign.
                 region.node().go_by_authority(u64::MAX);
                 return Ok(Started { exchange, peers: None, others: None });
             }
@@ -425,14 +425,14 @@ impl Start<'_> {
         };
         let started: Result<Started> = taking_part.await;
         if started.is_err() {
-            // A store that is still open when the process ends may take it down with an abort.
+            // A database that is still open at exit may abort the process.
             drop(node.node().shutdown().await);
         }
         started
     }
 }
 
-/// A node that serves.
+/// A running node and its listeners.
 struct Serving<'a> {
     config: &'a Config,
     exchange: Arc<Exchange>,

@@ -1,4 +1,4 @@
-//! `keystead status`: how a node is, as it says itself; and how commands reach a node.
+//! `keystead status`, and the arguments by which commands connect to a node.
 
 use std::path::{Path, PathBuf};
 
@@ -46,7 +46,7 @@ pub struct NodeArguments {
 }
 
 impl NodeArguments {
-    /// A connection to the node's admin API.
+    /// Connects to the node's admin API.
     pub async fn connect(&self) -> Result<AdminClient> {
         if let Some(node) = self.remote() {
             return Ok(AdminClient::connect_to(&node).await?);
@@ -54,7 +54,7 @@ impl NodeArguments {
         Ok(AdminClient::connect(&self.data_dir()?.join(AdminSocket::NAME)).await?)
     }
 
-    /// The node of --address, which comes with all the others.
+    /// Returns the node of --address, which requires --ca, --cert and --key.
     fn remote(&self) -> Option<RemoteNode> {
         Some(RemoteNode {
             address: self.address.clone()?,
@@ -123,7 +123,7 @@ fn as_json(status: &StatusResponse) -> Value {
     })
 }
 
-/// Nodes before version 0.3.0 do not tell it.
+/// Nodes before version 0.3.0 do not report their commit.
 fn commit(status: &StatusResponse) -> Option<&str> {
     Some(status.commit.as_str()).filter(|commit| !commit.is_empty())
 }
@@ -135,7 +135,7 @@ fn region_as_json(region: &RegionStatus) -> Value {
     Value::Object(members)
 }
 
-/// A column for each Region, a line for each fact.
+/// Builds a table with a column for each Region and a row for each status field.
 fn as_table(status: &StatusResponse) -> (Vec<String>, Vec<Value>) {
     let names = status.regions.iter().map(|region| region.name.clone());
     let columns = std::iter::once("Region".to_owned()).chain(names).collect();
@@ -158,7 +158,7 @@ fn as_table(status: &StatusResponse) -> (Vec<String>, Vec<Value>) {
     (columns, rows)
 }
 
-/// What is said of a Region: the name for programs, the name for people, the value.
+/// Returns a Region's status fields: JSON name, table label and value.
 fn facts(region: &RegionStatus) -> impl Iterator<Item = (&'static str, &'static str, Value)> {
     let role = match region.role() {
         Role::Unspecified => "unknown",

@@ -44,8 +44,8 @@ pub async fn run(arguments: TokenArguments) -> Result<()> {
     print(text(&new, "SessionToken"), text(&new, "SecretAccessKey"), wants_proof(&response))
 }
 
-/// Asks whether the cluster wants a proof. The token of a session needs no node, so a failure is no
-/// error.
+/// Asks whether the cluster expects a token proof. An existing session's token can be printed
+/// without a node, so a failure only causes a warning.
 async fn probe(client: &Client) -> bool {
     let asked =
         tokio::time::timeout(PROBE_TIMEOUT, client.call_sts("GetCallerIdentity", &[])).await;
@@ -64,7 +64,7 @@ fn wants_proof(response: &Response<Bytes>) -> bool {
     response.headers().contains_key(token_proof::HEADER)
 }
 
-/// Older nodes refuse a token with a proof, so their clusters get one without.
+/// Prints the token. Older nodes reject a proof, so it is omitted for their clusters.
 fn print(session_token: &str, secret: &str, with_proof: bool) -> Result<()> {
     if with_proof {
         return output::line(&token_proof::bearer_token(session_token, secret));

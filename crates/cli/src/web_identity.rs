@@ -1,4 +1,4 @@
-//! Temporary credentials of a role, for a token of an issuer.
+//! Exchanges an OIDC token for a role's temporary credentials.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 
 use crate::exchange::{ServiceError, form, response_to};
 
-/// The name of a session for which none is given.
+/// The default role session name.
 const SESSION_NAME: &str = "keystead";
 
 /// A role to assume.
@@ -33,7 +33,7 @@ pub struct RoleArguments {
 }
 
 impl RoleArguments {
-    /// A role of the environment variables, at this endpoint unless they name another one.
+    /// Builds the arguments from the environment. `AWS_ENDPOINT_URL_STS` overrides `endpoint`.
     pub fn from_environment(role_arn: String, endpoint: Uri) -> Result<Self> {
         let named = std::env::var("AWS_ENDPOINT_URL_STS").ok();
         let endpoint = named.map_or(Ok(endpoint), |url| url.parse());
@@ -46,14 +46,14 @@ impl RoleArguments {
         })
     }
 
-    /// Credentials for the token in a file.
+    /// Assumes the role with the token in a file.
     pub async fn assume_by(&self, path: &Path) -> Result<Value> {
         let token = std::fs::read_to_string(path).map(Zeroizing::new);
         let token = token.with_context(|| format!("read the token {}", path.display()))?;
         self.assume(token.trim()).await
     }
 
-    /// Credentials for a token, in the form that `credential_process` of AWS's tools has.
+    /// Assumes the role with a token. Returns credentials in the format of `credential_process`.
     pub async fn assume(&self, token: &str) -> Result<Value> {
         let endpoint = &self.endpoint;
         let authority = endpoint.authority().context("the endpoint has no host")?;
@@ -78,7 +78,7 @@ impl RoleArguments {
     }
 }
 
-/// Sends a request to STS, and gives the response if it is a success.
+/// Sends a request to STS. An error response becomes a [`ServiceError`].
 pub async fn call_sts(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<Response<Bytes>> {
     let response = response_to(endpoint, request).await?;
     let status = response.status().as_u16();
@@ -96,7 +96,7 @@ pub async fn call_sts(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<R
     Err(ServiceError { code, message }.into())
 }
 
-/// The credentials in a response of STS, in the form of `credential_process`.
+/// Converts the credentials in an STS response to the format of `credential_process`.
 pub fn credentials(endpoint: &Uri, response: &Response<Bytes>) -> Result<Value> {
     let answer = std::str::from_utf8(response.body()).context("the answer is not UTF-8 text")?;
     let member = |name: &str| {
@@ -111,7 +111,7 @@ pub fn credentials(endpoint: &Uri, response: &Response<Bytes>) -> Result<Value> 
     }))
 }
 
-/// The text of the first element of this name in a reply of STS, which has no attributes there.
+/// Returns the text of the first element named `name`. These STS elements have no attributes.
 fn element(xml: &str, name: &str) -> Option<String> {
     let (_, rest) = xml.split_once(&format!("<{name}>"))?;
     let (text, _) = rest.split_once(&format!("</{name}>"))?;

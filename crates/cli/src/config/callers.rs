@@ -1,4 +1,4 @@
-//! `[[client_ca]]`: the authorities of gRPC callers, and whom each speaks for.
+//! `[[client_ca]]`: the CAs of gRPC callers, and the accounts that each CA may authenticate.
 
 use anyhow::{Context, Result, bail};
 use keystead_server::{ClientAuthority, Workload};
@@ -7,7 +7,7 @@ use toml::{Table, Value};
 
 use super::read::{Reader, texts};
 
-/// Reads them all.
+/// Reads all `[[client_ca]]` tables.
 pub fn authorities(read: &Reader) -> Result<Vec<ClientAuthority>> {
     read.list("client_ca").map(authority).collect()
 }
@@ -28,7 +28,7 @@ fn authority(table: &Table) -> Result<ClientAuthority> {
     Ok(ClientAuthority { file, accounts, workloads })
 }
 
-/// Reads a list of `{ id = "spiffe://…", role = "arn:…" }`, whose roles are of these accounts.
+/// Reads a list of `{ id = "spiffe://…", role = "arn:…" }`. Each role must be in `accounts`.
 fn workloads(list: &Value, accounts: &[AccountId]) -> Result<Vec<Workload>> {
     let wrong = "it is a list of { id = \"spiffe://…\", role = \"arn:…\" }";
     let workload = |item: &Value| {

@@ -1,4 +1,4 @@
-//! What custom key stores and attested recipients need: `[[xks_proxy]]`, `[[hsm]]` and `[attestation]`.
+//! Settings for custom key stores and attestation: `[[xks_proxy]]`, `[[hsm]]` and `[attestation]`.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ const SECTIONS: [&str; 3] = ["xks_proxy", "hsm", "attestation"];
 const PROXY_TIMEOUT: Duration = Duration::from_millis(250);
 const HSM_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The settings as they are written. Only a node reads the files that they name.
+/// The unparsed settings. Only a node reads the files that they name.
 #[derive(Debug, Clone, PartialEq)]
 pub struct External {
     proxies: Vec<Table>,
@@ -41,7 +41,7 @@ impl External {
         })
     }
 
-    /// Reads variables, and a file that has no other settings than these.
+    /// Reads environment variables and an optional file that contains only these sections.
     pub fn load(path: Option<&Path>) -> Result<Self> {
         let own = |keys: &[Key]| -> Vec<Key> {
             keys.iter().filter(|(section, ..)| SECTIONS.contains(section)).copied().collect()
@@ -50,7 +50,7 @@ impl External {
         Self::read(&Reader::new(&text, &own(KEYS), &own(LISTS), from_environment)?)
     }
 
-    /// The proxies and HSMs for the key stores of a Region.
+    /// Builds the XKS proxies and HSMs for the key stores of a Region.
     pub fn backends(&self, region: &Region) -> Result<Backends> {
         let proxies = self.proxies.iter().map(|table| proxy(&Entry("xks_proxy", table), region));
         let proxies: Vec<_> = proxies.collect::<Result<_>>()?;
@@ -62,7 +62,7 @@ impl External {
         Ok(Backends { proxies, hsms })
     }
 
-    /// The CAs of attestation documents.
+    /// Loads the root CAs of attestation documents.
     pub fn attestation(&self) -> Result<Option<Arc<Roots>>> {
         let Some(path) = &self.attestation else { return Ok(None) };
         Ok(Some(Arc::new(Roots(authorities("attestation.ca_file", path)?.roots))))
@@ -131,7 +131,7 @@ fn once<'a>(setting: &str, values: impl Iterator<Item = &'a String>) -> Result<(
     Ok(())
 }
 
-/// A table, with the name of its list.
+/// The name of an array of tables, and one of its tables.
 struct Entry<'a>(&'static str, &'a Table);
 
 impl Entry<'_> {

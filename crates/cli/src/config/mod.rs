@@ -1,7 +1,7 @@
-//! The configuration of `keystead server`: one TOML file, every key also as a variable.
+//! The configuration of `keystead server`: a TOML file, which environment variables override.
 //!
-//! `[tls] certificate` is `KEYSTEAD_TLS_CERTIFICATE`. Unknown keys are refused with the nearest
-//! valid name. Durations and sizes carry units.
+//! `[tls] certificate` is `KEYSTEAD_TLS_CERTIFICATE`. An unknown key is rejected, and the error
+//! suggests the nearest valid name. Durations and sizes need units.
 
 mod callers;
 mod external;
@@ -37,7 +37,7 @@ pub use redacted::Redacted;
 
 /// Where commands look for the configuration first.
 pub const LOCAL_FILE: &str = "keystead.toml";
-/// Where packages put it.
+/// Where packages install the configuration.
 pub const SYSTEM_FILE: &str = "/etc/keystead/keystead.toml";
 
 const DEFAULT_GRACE: Duration = Duration::from_secs(10);
@@ -47,7 +47,7 @@ const DEFAULT_BACKUP_EVERY: Duration = Duration::from_secs(24 * 3600);
 const DEFAULT_BACKUPS: usize = 7;
 const DEFAULT_BOUND: Duration = Duration::from_millis(100);
 
-/// A checked configuration.
+/// A validated configuration.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Config {
     /// The Region this node serves.
@@ -60,100 +60,98 @@ pub struct Config {
     pub shutdown_grace: Duration,
     /// Address for clients.
     pub clients: SocketAddr,
-    /// Address for operations.
+    /// Address for health, readiness and metrics.
     pub operations: SocketAddr,
-    /// Address for other members; none for a node that stays alone.
+    /// Address for other members; none for a single-node cluster.
     pub peers: Option<SocketAddr>,
-    /// Address for other regions; none for one that no other one calls.
+    /// Address for other Regions; none if no other Region connects.
     pub regions: Option<SocketAddr>,
-    /// How it finds other members.
     pub cluster: ClusterConfig,
-    /// How fresh what a request sees must be.
+    /// The consistency of reads: strict or bounded.
     pub reads: Reads,
-    /// The proxies before it.
+    /// The trusted proxies in front of the node.
     pub proxies: ProxyOptions,
     /// Certificate chain and private key; none for plain HTTP.
     pub tls: Option<(PathBuf, PathBuf)>,
-    /// Authorities of gRPC callers, and whom each speaks for.
+    /// The CAs of gRPC callers, and the accounts that each CA may authenticate.
     pub client_authorities: Vec<ClientAuthority>,
-    /// How operators on other machines are served, if they are.
+    /// The admin listener for remote operators, if there is one.
     pub admin: Option<AdminConfig>,
-    /// The seals that the node opens by itself; none for one that waits for people.
+    /// The seals that the node opens automatically; empty if operators must unseal it.
     pub seals: AutomaticSeals,
-    /// The backups that the node makes by itself.
+    /// The schedule of backups.
     pub backups: Option<BackupConfig>,
-    /// The audit trail.
+    /// The file of the audit trail.
     pub audit: PathBuf,
-    /// How often the state is told when keys were last used.
+    /// How often key usage is reported to the state.
     pub use_interval: Duration,
-    /// Within what time lost key material is off the disk.
+    /// The time within which deleted key material is erased from the disk.
     pub erase_within: Duration,
     /// Free bytes below which changes are refused; none for the default.
     pub min_free: Option<u64>,
-    /// What accounts may have and may ask for.
+    /// Resource quotas and request quotas.
     pub quotas: Quotas,
-    /// Issuers of tokens whose keys come from where it says.
+    /// OIDC issuers with a configured source of keys.
     pub issuers: Vec<IssuerConfig>,
     /// The account whose published keys are at `/.well-known/jwks.json`.
     pub jwks_account: Option<AccountId>,
-    /// The checks that earlier releases did not make.
+    /// Optional security checks, which earlier releases did not have.
     pub security: Security,
     /// The collector of metrics and traces.
     pub otlp: Option<Otlp>,
-    /// Proxies, HSMs and the CAs of attestation documents.
+    /// XKS proxies, HSMs and the CAs of attestation documents.
     pub external: External,
 }
 
-/// The backups that a node makes by itself.
+/// The settings of scheduled backups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupConfig {
-    /// Where they are put.
+    /// The directory for the backups.
     pub folder: PathBuf,
-    /// How much time is between two.
+    /// The interval between backups.
     pub every: Duration,
-    /// How many are kept.
+    /// The number of backups to keep.
     pub keep: usize,
-    /// Where copies go.
+    /// The destinations of copies.
     pub copies: Vec<CopyPlace>,
 }
 
-/// How operators on other machines are served.
+/// The settings of the admin listener for remote operators.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdminConfig {
-    /// Address for them.
     pub listen: SocketAddr,
-    /// The authority whose certificates they show.
+    /// The CA of the operators' certificates.
     pub client_ca: PathBuf,
-    /// The certificate chain that they see, and its private key.
+    /// The listener's certificate chain and private key.
     pub tls: (PathBuf, PathBuf),
 }
 
 /// How a node finds other members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterConfig {
-    /// Host and port at which others reach it; none for the address it listens on.
+    /// Host and port at which other members reach the node; none for its listening address.
     pub advertise: Option<String>,
     /// Hosts and ports at which members may be found.
     pub seeds: Vec<String>,
     /// The file with the join secret.
     pub join_secret: Option<PathBuf>,
-    /// So many new nodes found a cluster by themselves.
+    /// The number of new nodes that bootstrap a cluster automatically.
     pub expect: Option<usize>,
     /// Join without a vote.
     pub learner: bool,
-    /// Give sealed members the root key, where a token says so.
+    /// Allow operators to unseal other members with tokens of this node.
     pub unseal_members: bool,
 }
 
 impl Config {
-    /// Reads a file, overlays the environment, checks everything.
+    /// Reads a file, applies the environment variables and validates the result.
     pub fn load(path: &Path) -> Result<Self> {
         let read = || format!("read configuration {}", path.display());
         let text = std::fs::read_to_string(path).with_context(read)?;
         Self::parse(&text, from_environment).with_context(read)
     }
 
-    /// What may be a mistake, though the node can start with it.
+    /// Returns warnings about likely mistakes that do not prevent the node from starting.
     pub fn doubts(&self) -> Vec<String> {
         let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
         let mut doubts: Vec<_> = misspelt(KEYS, names)
@@ -227,7 +225,7 @@ impl Config {
     }
 }
 
-/// Whether a default path is in use. A broken link counts: the next default may be another node.
+/// Whether a default path exists. A broken link counts, since the next default may be another node.
 pub fn is_there(path: &str) -> bool {
     std::fs::symlink_metadata(path).is_ok()
 }
@@ -289,7 +287,7 @@ fn reads(read: &Reader) -> Result<Reads> {
     }
 }
 
-/// A duration about keys, of so many seconds at least and a day at most.
+/// Reads a duration in `[keys]`, which must be between `least` seconds and one day.
 fn within_a_day(read: &Reader, name: &str, least: u64, default: Duration) -> Result<Duration> {
     let given = read.parsed("keys", name, duration)?.unwrap_or(default);
     if !(Duration::from_secs(least)..=Duration::from_secs(24 * 3600)).contains(&given) {
@@ -298,7 +296,7 @@ fn within_a_day(read: &Reader, name: &str, least: u64, default: Duration) -> Res
     Ok(given)
 }
 
-/// A certificate chain and its key.
+/// Reads the paths of a certificate chain and its private key.
 fn pair(read: &Reader, section: &str) -> Result<Option<(PathBuf, PathBuf)>> {
     match (read.path(section, "certificate")?, read.path(section, "key")?) {
         (Some(certificate), Some(key)) => Ok(Some((certificate, key))),

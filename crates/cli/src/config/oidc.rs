@@ -1,4 +1,4 @@
-//! The issuers of tokens whose keys come from where the operator says: `[[oidc.issuer]]`.
+//! `[[oidc.issuer]]`: OIDC issuers with a configured source of keys.
 
 use std::path::Path;
 
@@ -9,18 +9,18 @@ use toml::Table;
 
 use super::read::Reader;
 
-/// The name of the list.
+/// The name of the array of tables.
 const LIST: &str = "oidc.issuer";
 
-/// What the API server of Kubernetes calls itself, by default.
+/// The default issuer URLs of the Kubernetes API server.
 const KUBERNETES: [&str; 2] =
     ["https://kubernetes.default.svc.cluster.local", "https://kubernetes.default.svc"];
-/// Where its keys are. Its discovery document may name an address that no pod reaches.
+/// The API server's key set. Its discovery document may name an address that pods cannot reach.
 const KUBERNETES_KEYS: &str = "https://kubernetes.default.svc/openid/v1/jwks";
-/// What a pod has from it: `token` and `ca.crt`.
+/// The directory with a pod's `token` and `ca.crt`.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// The issuers of a configuration, none of them twice.
+/// Reads the issuers and rejects duplicates.
 pub fn issuers(read: &Reader) -> Result<Vec<IssuerConfig>> {
     let issuers = read.list(LIST).map(issuer).collect::<Result<Vec<_>>>()?;
     for (at, one) in issuers.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! The collector that gets metrics and traces.
+//! `[otlp]`: the collector of metrics and traces.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::read::{Reader, duration};
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(30);
 const DEFAULT_TRACE_ONE_IN: usize = 100;
 
-/// `[otlp]`, if it has an endpoint.
+/// Reads `[otlp]`. Returns `None` if it has no endpoint.
 pub fn otlp(read: &Reader) -> Result<Option<Otlp>> {
     let (ca_file, headers_file) =
         (read.path("otlp", "ca_file")?, read.path("otlp", "headers_file")?);
@@ -34,7 +34,7 @@ pub fn otlp(read: &Reader) -> Result<Option<Otlp>> {
         headers_file.is_none() || secure_url(endpoint).is_some(),
         "otlp.headers_file requires an otlp.endpoint with https, or http on the loopback address"
     );
-    // Other programs are configured with the URL of one signal.
+    // Other programs take the URL of one signal, so that form is accepted too.
     let endpoint = endpoint.trim_end_matches("/v1/traces").trim_end_matches("/v1/metrics").into();
     Ok(Some(Otlp { endpoint, ca_file, headers_file, interval, trace_one_in }))
 }

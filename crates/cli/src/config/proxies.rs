@@ -1,11 +1,11 @@
-//! The proxies before a node.
+//! `[proxies]`: the proxies in front of a node.
 
 use anyhow::{Context, Result, ensure};
 use keystead_server::ProxyOptions;
 
 use super::read::Reader;
 
-/// The proxies that are trusted; none unless set.
+/// Reads the trusted proxies. By default there are none.
 pub fn proxies(read: &Reader) -> Result<ProxyOptions> {
     let trusted = read.texts("proxies", "trusted")?;
     let trusted = trusted.iter().map(|text| {

@@ -1,4 +1,4 @@
-//! What accounts may have and may ask for.
+//! `[quotas]` and `[[request_quota]]`: the resource quotas and request quotas of accounts.
 
 use std::collections::HashMap;
 
@@ -8,10 +8,10 @@ use toml::{Table, Value};
 
 use super::read::Reader;
 
-/// More keys than this have not been tried.
+/// The largest number of keys that has been tested.
 const MOST_KEYS: usize = 1_000_000;
 
-/// The quotas of a configuration; AWS's of resources, and generous ones of requests, unless set.
+/// Reads the quotas. Resource quotas default to those of AWS, request quotas to generous rates.
 pub fn quotas(read: &Reader) -> Result<Quotas> {
     let aws = ResourceQuotas::default();
     let quota = |name, unless_set, most| {

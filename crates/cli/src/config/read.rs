@@ -1,4 +1,4 @@
-//! Reading a TOML table whose keys may also be variables: texts, units, and what is misspelt.
+//! Reads settings from TOML and environment variables, parses units and detects misspelt names.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -20,19 +20,19 @@ pub const SECRET_FILES: [&str; 7] = [
     "tls.key",
 ];
 
-/// A shorter value in their place is taken for a file name: it may be part of other texts.
+/// A shorter value of such a setting counts as a file name: hiding it could garble other messages.
 const SHORTEST_PASTED: usize = 16;
 const LONGEST_EXTENSION: usize = 8;
 
-/// A key: its section, its name, what it is for.
+/// A setting's section, name and description.
 pub type Key = (&'static str, &'static str, &'static str);
 
-/// A configuration whose keys are all known.
+/// A configuration that contains no unknown settings.
 pub struct Reader(Table);
 
 impl Reader {
-    /// Reads a file's text and lays variables over it. `lists` are arrays of tables, which no
-    /// variable can say.
+    /// Parses a file's text and applies the environment variables. `lists` are the settings in
+    /// arrays of tables, which variables cannot set.
     pub fn new(
         text: &str,
         keys: &[Key],
@@ -50,7 +50,7 @@ impl Reader {
         if section.is_empty() { self.0.get(name) } else { self.0.get(section)?.get(name) }
     }
 
-    /// A text, if it is there.
+    /// Returns an optional string.
     pub fn text(&self, section: &str, name: &str) -> Result<Option<String>> {
         match self.get(section, name) {
             None => Ok(None),
@@ -61,17 +61,17 @@ impl Reader {
         }
     }
 
-    /// A text that must be there.
+    /// Returns a required string.
     pub fn required(&self, section: &str, name: &str) -> Result<String> {
         self.text(section, name)?.with_context(|| format!("{} is missing", full(section, name)))
     }
 
-    /// A path, if it is there.
+    /// Returns an optional path, with `~` expanded.
     pub fn path(&self, section: &str, name: &str) -> Result<Option<PathBuf>> {
         self.text(section, name)?.map(|text| from_home(&text)).transpose()
     }
 
-    /// What a text says, read by `read`.
+    /// Parses an optional string with `read`.
     pub fn parsed<T>(
         &self,
         section: &str,
@@ -83,14 +83,14 @@ impl Reader {
         read.with_context(|| format!("{} = {text:?}", full(section, name))).map(Some)
     }
 
-    /// An address to listen on.
+    /// Returns an optional socket address.
     pub fn address(&self, section: &str, name: &str) -> Result<Option<SocketAddr>> {
         self.parsed(section, name, |text| {
             text.parse().context("expected an address such as 127.0.0.1:9470")
         })
     }
 
-    /// True or false; false where it is not there.
+    /// Returns a boolean, which is false by default.
     pub fn flag(&self, section: &str, name: &str) -> Result<bool> {
         match self.get(section, name) {
             None => Ok(false),
@@ -100,7 +100,7 @@ impl Reader {
         }
     }
 
-    /// A whole number.
+    /// Returns an optional whole number.
     pub fn number(&self, section: &str, name: &str) -> Result<Option<usize>> {
         let wrong = || format!("{} must be a whole number", full(section, name));
         match self.get(section, name) {
@@ -111,7 +111,7 @@ impl Reader {
         }
     }
 
-    /// Texts: an array or, in a variable, separated by commas.
+    /// Returns a list of strings: an array or, in a variable, comma-separated values.
     pub fn texts(&self, section: &str, name: &str) -> Result<Vec<String>> {
         match self.get(section, name) {
             None => Ok(Vec::new()),
@@ -119,7 +119,7 @@ impl Reader {
         }
     }
 
-    /// The tables of a list, which may be in a section: `section.list`.
+    /// Returns the tables of an array of tables. `name` may include a section: `section.list`.
     pub fn list(&self, name: &str) -> impl Iterator<Item = &Table> {
         let (section, name) = name.split_once('.').unwrap_or(("", name));
         let list = self.get(section, name).and_then(Value::as_array);
@@ -127,7 +127,7 @@ impl Reader {
     }
 }
 
-/// The table of a file's text.
+/// Parses TOML, ignoring a byte order mark.
 pub fn table(text: &str) -> Result<Table> {
     let text = text.trim_start_matches('\u{feff}');
     text.parse().map_err(|error: toml::de::Error| {
@@ -139,7 +139,7 @@ pub fn table(text: &str) -> Result<Table> {
     })
 }
 
-/// Refuses PEM in the place of a file name, and keeps other pasted secrets out of errors and logs.
+/// Rejects PEM in place of a file name, and keeps other pasted secrets out of errors and logs.
 fn check_pasted(setting: &str, value: &Value) -> Result<()> {
     match value {
         Value::Table(inner) => {
@@ -159,7 +159,7 @@ fn check_pasted(setting: &str, value: &Value) -> Result<()> {
     }
 }
 
-/// Whether a value is a key, a URL with a password, or no file name where that of a secret belongs.
+/// Whether a value looks like a key, a URL with credentials, or a secret given instead of its file.
 fn looks_secret(setting: &str, text: &str) -> bool {
     let after_scheme = text.split_once("://").map(|(_, rest)| rest);
     let is_file_name = || {
@@ -178,7 +178,7 @@ pub fn is_path(text: &str) -> bool {
     from_home(text).is_ok_and(|path| redact::is_in_directory(&path))
 }
 
-/// A path; `~` stands for the home directory.
+/// Converts a string to a path, and expands `~/` to the home directory.
 pub fn from_home(text: &str) -> Result<PathBuf> {
     let Some(rest) = text.strip_prefix("~/") else { return Ok(text.into()) };
     let home = std::env::var_os("HOME").filter(|home| !home.is_empty());
@@ -186,7 +186,7 @@ pub fn from_home(text: &str) -> Result<PathBuf> {
     Ok(PathBuf::from(home).join(rest))
 }
 
-/// What a variable says: without the quotes that some tools leave around it, and nothing if it is empty.
+/// Returns a variable without the quotes that some tools leave around it, or `None` if it is empty.
 pub fn from_environment(name: &str) -> Option<String> {
     let value = std::env::var(name).ok()?;
     let value = value.trim();
@@ -197,7 +197,7 @@ pub fn from_environment(name: &str) -> Option<String> {
     (!inner.is_empty()).then(|| inner.to_owned())
 }
 
-/// Variables that look like a misspelt setting, each with the right name.
+/// Returns the variables that look like misspelt settings, each with the correct name.
 pub fn misspelt(keys: &[Key], names: impl Iterator<Item = String>) -> Vec<(String, String)> {
     let known: Vec<_> = keys.iter().map(|(section, name, _)| variable(section, name)).collect();
     let nearest = |name: &String| {
@@ -208,12 +208,12 @@ pub fn misspelt(keys: &[Key], names: impl Iterator<Item = String>) -> Vec<(Strin
     own.filter_map(|name| nearest(&name).map(|known| (name, known))).collect()
 }
 
-/// The variable of a setting.
+/// Returns the name of a setting's environment variable.
 fn variable(section: &str, name: &str) -> String {
     format!("KEYSTEAD_{}", full(section, name).replace('.', "_")).to_uppercase()
 }
 
-/// Texts: an array, or one text with commas between them.
+/// Parses an array of strings, or one comma-separated string.
 pub fn texts(value: &Value, name: &str) -> Result<Vec<String>> {
     let wrong = || format!("{name} must be an array of texts");
     match value {
@@ -225,7 +225,7 @@ pub fn texts(value: &Value, name: &str) -> Result<Vec<String>> {
     }
 }
 
-/// The name of a setting with its section.
+/// Returns `section.name`, or only the name for a top-level setting.
 pub fn full(section: &str, name: &str) -> String {
     if section.is_empty() { name.to_owned() } else { format!("{section}.{name}") }
 }
@@ -236,7 +236,7 @@ fn refuse_unknown(table: &Table, keys: &[Key], lists: &[Key]) -> Result<()> {
     check_section("", table, lists, &known)
 }
 
-/// Checks the names in a section, which is none at the top.
+/// Checks the names in a section. `section` is empty at the top level.
 fn check_section(section: &str, table: &Table, lists: &[Key], known: &[String]) -> Result<()> {
     for (name, value) in table {
         let path = full(section, name);
@@ -245,7 +245,7 @@ fn check_section(section: &str, table: &Table, lists: &[Key], known: &[String]) 
         }
         match value {
             Value::Table(inner) => check_section(&path, inner, lists, known)?,
-            // What is in a setting whose value is a list of tables, its reader knows.
+            // The code that reads a known setting checks the tables within it.
             Value::Array(items) if items.iter().all(Value::is_table) && !known.contains(&path) => {
                 let mut tables = items.iter().filter_map(Value::as_table);
                 tables.try_for_each(|inner| check_section(&path, inner, lists, known))?;
@@ -282,7 +282,7 @@ pub fn overlay(table: &mut Table, keys: &[Key], value: impl Fn(&str) -> Option<S
     }
 }
 
-/// Edits between two names (Levenshtein).
+/// Returns the Levenshtein distance between two names.
 fn distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();
@@ -298,13 +298,13 @@ fn distance(a: &str, b: &str) -> usize {
     row[b.len()]
 }
 
-/// A duration with its unit.
+/// Parses a duration with a unit.
 pub fn duration(text: &str) -> Result<Duration> {
     let units = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000)];
     with_unit(text, &units).map(Duration::from_millis)
 }
 
-/// A size with its unit, in bytes.
+/// Parses a size with a unit, and returns bytes.
 pub fn size(text: &str) -> Result<u64> {
     let units = [("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30), ("TiB", 1 << 40), ("B", 1)];
     with_unit(text, &units)

@@ -1,4 +1,4 @@
-//! The seals that a node opens by itself.
+//! `[seal]`: the seals that a node opens automatically.
 
 use std::path::PathBuf;
 
@@ -7,7 +7,7 @@ use keystead_server::{AutomaticSeals, KmsKey, Pkcs11Key, secure_url};
 
 use super::read::Reader;
 
-/// All that are named. An empty variable takes the paths of the file away.
+/// Reads all configured seals. Empty entries in `seal.path` are ignored.
 pub fn seals(read: &Reader) -> Result<AutomaticSeals> {
     let files = read.texts("seal", "path")?.into_iter().filter(|path| !path.is_empty());
     let files = files.map(PathBuf::from).collect();

@@ -36,7 +36,7 @@ impl Service for DevNode {
                 let front = self.current().running.front.clone();
                 return front.answer(request, caller).await;
             }
-            // They take no credentials: so neither a web page nor a node with lasting data may have them.
+            // These routes take no credentials, so web pages and persistent nodes are excluded.
             if is_from_page(request.headers()) {
                 return refusal(StatusCode::FORBIDDEN, "requests from web pages are refused");
             }
@@ -52,7 +52,7 @@ impl Service for DevNode {
     }
 }
 
-/// An error is a mistake in the request.
+/// Handles a control request. An error means that the request is invalid.
 async fn control(node: Arc<DevNode>, mut request: Request<Incoming>) -> Result<Response<Body>> {
     let body = keystead_net::body::read(&mut request, MAX_BODY, BODY_TIMEOUT).await;
     let body = body.map_err(|error| anyhow!("read a body of at most {MAX_BODY} bytes: {error}"))?;
@@ -67,7 +67,7 @@ async fn control(node: Arc<DevNode>, mut request: Request<Incoming>) -> Result<R
         (Method::DELETE, "faults", _) => regions.faults.list().clear(),
         (Method::DELETE, "calls", _) => regions.calls.clear(),
         (Method::POST, "reset", _) => {
-            // In a task, it comes to its end even if the caller leaves.
+            // A separate task finishes the reset even if the caller disconnects.
             let reset = tokio::spawn(node.reset()).await.unwrap_or_else(|error| Err(error.into()));
             if let Err(error) = reset {
                 return Ok(refusal(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error:#}")));

@@ -10,12 +10,12 @@ use anyhow::{Result, bail};
 use keystead_server::boot::DATABASE;
 use keystead_types::Region;
 
-/// The seal file in the directory of a Region.
+/// The name of the seal file in a Region's directory.
 pub const SEAL: &str = "seal.key";
 /// Only a server has these beside its database: the lock of its admin socket, and its certificates.
 const OF_SERVER: [&str; 2] = ["admin.lock", "peer"];
 
-/// Refuses a server's data directory, a directory in it, and the volume around it.
+/// Rejects a directory that is, is inside, or contains a server's data directory.
 pub fn refuse_server(folder: &Path, regions: &[Region]) -> Result<()> {
     let Some(found) = server_in(folder, regions) else { return Ok(()) };
     bail!(
@@ -37,7 +37,7 @@ fn server_in(folder: &Path, regions: &[Region]) -> Option<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let nodes = entries.map(|entry| entry.path()).filter(|path| has_database(path));
     let (development, servers): (Vec<_>, Vec<_>) = nodes.partition(|path| is_development(path));
-    // A directory that development nodes already use may have a server beside them.
+    // If development nodes already use the directory, a server in another subdirectory is allowed.
     let is_served = |path: &Path| regions.iter().any(|region| path.ends_with(region.as_str()));
     servers.into_iter().find(|path| development.is_empty() || is_served(path))
 }

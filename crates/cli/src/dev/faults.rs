@@ -1,4 +1,4 @@
-//! Faults in the JSON of `/_keystead/faults`.
+//! The JSON format of injected faults at `/_keystead/faults`.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -51,7 +51,7 @@ pub fn list(faults: &Faults) -> String {
     json!({ "faults": faults.list().iter().map(written).collect::<Vec<_>>() }).to_string()
 }
 
-/// `None` for `*`. A misspelt name is an error: a test with it would pass for the wrong reason.
+/// Returns `None` for `*`. Rejects unknown names, which would let a test pass for the wrong reason.
 pub fn operation(name: &str) -> Result<Option<&'static str>> {
     let all = operations().iter().chain(iam_operations()).chain(sts_operations());
     let found = all.map(|operation| operation.name).find(|known| *known == name);

@@ -13,7 +13,7 @@ use super::seed::{KeySeed, Seed};
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "PascalCase")]
 struct File {
-    /// By kind, such as `Symmetric` and then `Aes`. The material tells the kind, too.
+    /// Keys by kind, such as `Symmetric` and then `Aes`. The key material also implies the kind.
     keys: BTreeMap<String, BTreeMap<String, Vec<Key>>>,
     aliases: Vec<Alias>,
 }
@@ -49,7 +49,7 @@ pub fn is_yaml(path: &Path) -> bool {
 }
 
 pub fn parse(text: &str) -> Result<Seed> {
-    // The lines around a mistake hold key material.
+    // The error omits the surrounding lines, because they contain key material.
     let file: File =
         serde_saphyr::from_str(text).map_err(|error| anyhow!("{}", error.without_snippet()))?;
     let mut aliases = BTreeMap::<_, Vec<_>>::new();
@@ -70,7 +70,7 @@ pub fn parse(text: &str) -> Result<Seed> {
     Ok(seed)
 }
 
-/// Older backing keys would open only ciphertexts of local-kms, which have another format.
+/// Uses only the last backing key. Older ones decrypt only ciphertexts in the format of local-kms.
 fn material(key: &Key) -> Result<String> {
     match (key.backing_keys.last(), &key.private_key_pem) {
         (Some(digits), None) => {

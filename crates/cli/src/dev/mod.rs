@@ -137,14 +137,14 @@ fn check_address(arguments: &DevArguments) -> Result<()> {
     Ok(())
 }
 
-/// Prints what a shell needs so that none of its calls leaves the machine.
+/// Prints the variables that direct a shell's AWS calls to this node, so none leaves the machine.
 fn announce(
     account: &NewAccount,
     region: &Region,
     mut address: SocketAddr,
     operations: SocketAddr,
 ) -> Result<()> {
-    // In a container it listens on 0.0.0.0, to which not every system can connect.
+    // In a container the node listens on 0.0.0.0, to which not every system can connect.
     if address.ip() == Ipv4Addr::UNSPECIFIED {
         address.set_ip(Ipv4Addr::LOCALHOST.into());
     }
@@ -171,7 +171,7 @@ fn announce(
     ))?;
     line(&format!("# Older tools: aws --endpoint-url {endpoint} kms list-keys"))?;
     line(&format!("# Health and metrics: http://{operations}/readyz /healthz /metrics"))?;
-    // Testcontainers waits for this line. Scripts may have closed the pipe after the one before.
+    // Testcontainers waits for this line. Scripts may already have closed the pipe.
     let _ = line("# Ready.");
     Ok(())
 }

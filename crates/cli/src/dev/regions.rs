@@ -20,7 +20,7 @@ use crate::apply;
 use crate::config::External;
 use crate::serve::{self, Running};
 
-/// What the node starts with. Its files are read once, so each reset gives the same state.
+/// The node's initial state. The files are read once, so each reset gives the same state.
 pub struct Plan {
     /// `None` for an ephemeral node.
     pub folder: Option<PathBuf>,
@@ -31,7 +31,7 @@ pub struct Plan {
     pub external: External,
 }
 
-/// All that a reset replaces. A request from before it changes nothing of the new ones.
+/// Everything that a reset replaces. A request from before a reset cannot affect the new Regions.
 pub struct Regions {
     pub running: Running,
     pub calls: Arc<Recent>,
@@ -47,7 +47,7 @@ impl Borrow<Running> for Regions {
 pub struct DevNode {
     pub plan: Plan,
     pub regions: watch::Sender<Arc<Regions>>,
-    /// That of the current Regions.
+    /// The readiness of the current Regions.
     pub readiness: watch::Sender<Arc<Readiness>>,
     resetting: Mutex<()>,
 }
@@ -77,7 +77,7 @@ impl Plan {
         let mut opened = Vec::new();
         let started = Box::pin(self.start_all(&mut opened)).await;
         if started.is_err() {
-            // The first error is the cause.
+            // Shutdown errors are ignored in favour of the start error.
             let _ = serve::shut_down(&opened, Ok(())).await;
         }
         started.map(Arc::new)
@@ -99,7 +99,7 @@ impl Plan {
         for region in regions.iter() {
             self.fill(region, &audit).await?;
         }
-        // The steps of --apply are no calls of a test.
+        // The steps of --apply must not appear among a test's calls.
         calls.clear();
         let readiness = Arc::new(Readiness::new(regions.clone()));
         let jwks_account = self.accounts.first().map(|first| first.account);
@@ -115,7 +115,7 @@ impl Plan {
                 let folder = all.join(region.as_str());
                 let created = std::fs::create_dir_all(&folder);
                 created.with_context(|| format!("create {}", folder.display()))?;
-                // Beside the data: convenient, and no protection at all.
+                // A seal file beside the data is convenient, but gives no protection.
                 let path = folder.join(SEAL);
                 let seal = if path.exists() { seal::file::open } else { seal::file::create };
                 (Place::Folder(folder), seal(&path)?)
@@ -124,7 +124,7 @@ impl Plan {
         Ok(Setup::alone(region, &place, &[seal]).open_or_initialise().await?)
     }
 
-    /// Creates what is not there yet.
+    /// Creates the accounts and keys that do not exist yet, and applies the declared state.
     async fn fill(&self, region: &Arc<RegionServer>, audit: &Arc<AuditTrail>) -> Result<()> {
         for account in &self.accounts {
             accounts::ensure_account(region, account).await?;

@@ -1,4 +1,4 @@
-//! What a development node begins with: accounts, keys with fixed ids and material, aliases.
+//! The initial data of a development node: accounts, keys with fixed ids and material, and aliases.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
 use serde::Deserialize;
 
-/// The secret of accounts for which none is given.
+/// The default secret access key.
 const DEFAULT_SECRET: &str = "test";
 
 /// A seed file.
@@ -71,12 +71,11 @@ pub fn account(text: &str) -> Result<AccountSeed, String> {
 
 impl AccountSeed {
     fn check(&self) -> Result<(AccountId, AccessKeyId)> {
-        // Where no access key is given the account's id is one, as the AWS emulators have it.
+        // The account id is the default access key id, as in the AWS emulators.
         let access_key_id = self.access_key_id.as_ref().unwrap_or(&self.id);
         Ok((self.id.parse()?, access_key_id.parse()?))
     }
 
-    /// The account to create.
     pub fn to_new(&self) -> Result<NewAccount> {
         let (account, access_key_id) = self.check()?;
         let secret = self.secret_access_key.as_deref().unwrap_or(DEFAULT_SECRET);
@@ -85,7 +84,7 @@ impl AccountSeed {
 }
 
 impl Seed {
-    /// Reads a seed file.
+    /// Reads a seed file with the given parser.
     pub fn read(path: &Path, parse: fn(&str) -> Result<Self>) -> Result<Self> {
         let failed = || format!("read seed file {}", path.display());
         let text = std::fs::read_to_string(path).with_context(failed)?;
@@ -101,7 +100,7 @@ impl Seed {
         })
     }
 
-    /// The keys to create; those without an account belong to `owner`.
+    /// Returns the keys to create. Keys without an account belong to `owner`.
     pub fn to_keys(&self, owner: AccountId) -> Result<Vec<NewKey>> {
         let new = |key: &KeySeed| key.to_new(owner).with_context(|| format!("seed key {}", key.id));
         self.keys.iter().map(new).collect()

@@ -1,4 +1,4 @@
-//! The end of a node's log.
+//! Collects the last lines of a node's log.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -15,16 +15,16 @@ use crate::redact::{self, REDACTED};
 
 const LINES: usize = 1000;
 
-/// How the line before the message of a panic begins.
+/// The prefix of the line before a panic message.
 const PANIC: &str = "thread '";
 
-/// How the lines begin that are not JSON: of a node that fails or panics, and of systemd about it.
+/// Prefixes of the non-JSON lines to keep: fatal errors, panics and systemd's messages.
 const LAST_WORDS: [&str; 3] = ["keystead: ", PANIC, "keystead.service: "];
 
 /// A word of this length may be a secret.
 const LONG_WORD: usize = 24;
 
-/// From a file, or from standard input for `-`.
+/// Reads the log from a file, or from standard input for `-`.
 pub fn of_file(path: &Path) -> Result<Value> {
     let lines = if path == Path::new("-") {
         last_lines(io::stdin().lock())
@@ -34,7 +34,7 @@ pub fn of_file(path: &Path) -> Result<Value> {
     lines.with_context(|| format!("read the log {}", path.display()))
 }
 
-/// From systemd's journal.
+/// Reads the log from systemd's journal.
 pub async fn of_journal() -> Result<Value> {
     let mut command = Command::new("journalctl");
     command.args(["--unit=keystead.service", "--output=cat", &format!("--lines={LINES}")]);
@@ -42,8 +42,8 @@ pub async fn of_journal() -> Result<Value> {
     Ok(last_lines(&text[..])?)
 }
 
-/// Leaves out all that a node did not log: the same file may hold audit records, or the access key that
-/// `cluster init` printed.
+/// Keeps only the node's own log lines, because the file may also hold audit records or the access
+/// key that `cluster init` printed.
 fn last_lines(log: impl BufRead) -> io::Result<Value> {
     let (mut last, mut after_panic) = (VecDeque::new(), false);
     for line in log.split(b'\n') {
@@ -67,7 +67,7 @@ fn is_last_words(line: &str) -> bool {
     LAST_WORDS.iter().any(|start| line.starts_with(start))
 }
 
-/// Compose and syslog put a name before each line.
+/// Removes the name that Docker Compose and syslog put before each line.
 fn without_prefix(line: &str) -> &str {
     if line.starts_with('{') || is_last_words(line) {
         return line;
@@ -76,7 +76,7 @@ fn without_prefix(line: &str) -> &str {
     rests.max_by_key(|rest| rest.len()).unwrap_or(line)
 }
 
-/// An earlier start may have quoted a secret that is no longer in the configuration.
+/// Redacts long words: an earlier start may have quoted a secret that is no longer configured.
 fn without_long_words(line: &str) -> String {
     let is_plain = |word: &str| {
         word.len() < LONG_WORD || word.contains(".rs:") || is_path(word.trim_end_matches(':'))

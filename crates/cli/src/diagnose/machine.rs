@@ -1,4 +1,4 @@
-//! The machine of a node, and the owners and sizes of its files. No file of the node is opened.
+//! Describes a node's machine and the owners and sizes of its files, without opening those files.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 
 use crate::config::Config;
 
-/// Files that are listed of one directory.
+/// The most files that are listed per directory.
 const MOST_FILES: usize = 200;
 
-/// Operating system, processors, memory and clock.
+/// Describes the operating system, processors, memory and clock.
 pub fn facts() -> Value {
     let after = |file: &str, start: &str| {
         let text = fs::read_to_string(file).ok()?;
@@ -35,7 +35,7 @@ pub fn facts() -> Value {
     })
 }
 
-/// One line for each file that the configuration names or that its directories contain.
+/// Returns one line for each file that the configuration names or that its directories contain.
 pub fn files(config: &Config) -> Vec<String> {
     let mut paths = vec![config.audit.clone()];
     paths.extend(config.seals.files.iter().chain(&config.cluster.join_secret).cloned());

@@ -1,5 +1,5 @@
-//! `keystead diagnose`: one JSON document about a node, for a bug report. It is needed most when the node
-//! is down or hangs, so each part fails alone and within a time limit.
+//! `keystead diagnose`: one JSON document about a node, for a bug report. The node may be down or
+//! hang, so each part has a timeout and fails independently.
 
 mod log;
 mod machine;
@@ -34,7 +34,7 @@ pub struct DiagnoseArguments {
 /// Runs `keystead diagnose`.
 pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
     let path = arguments.config.path();
-    // Without it there is nothing to report: the caller is the wrong user or in the wrong place.
+    // An unreadable configuration means the wrong user or directory, so there is nothing to report.
     std::fs::read(path).with_context(|| format!("read configuration {}", path.display()))?;
     let log = match &arguments.log {
         Some(file) => Ok(log::of_file(file)?),
@@ -87,14 +87,14 @@ async fn node(config: &Config) -> Value {
     })
 }
 
-/// What another command of this program prints, so that the report has the form that users know.
+/// Runs another `keystead` command for its JSON, so that the report has the familiar format.
 async fn ask(command: &str, data_dir: &Path) -> Result<Value> {
     let mut own = Command::new("/proc/self/exe");
     own.args(command.split(' ')).args(["--output", "json", "--data-dir"]).arg(data_dir);
     Ok(serde_json::from_slice(&output_of(&mut own).await?)?)
 }
 
-/// The lines of a page of the operations port, without comments.
+/// Fetches a page from the operations port, and returns its lines without comments.
 async fn page(address: SocketAddr, path: &str) -> Result<Value> {
     let endpoint: Uri = format!("http://{address}").parse()?;
     let request = Request::get(path).header(header::HOST, address.to_string());

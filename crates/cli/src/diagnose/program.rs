@@ -8,7 +8,7 @@ use tokio::process::Command;
 /// How long one part of a report may take.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The standard output of a command that succeeds in time.
+/// Returns a command's standard output. Fails if the command fails or times out.
 pub async fn output_of(command: &mut Command) -> Result<Vec<u8>> {
     let output = tokio::time::timeout(TIMEOUT, command.kill_on_drop(true).output()).await;
     let output = output.ok().with_context(|| format!("no answer within {TIMEOUT:?}"))??;

@@ -1,7 +1,7 @@
 //! One call to one node, with an access key or with a certificate.
 //!
-//! An API server makes a few calls a minute. So each call reads its files and opens its own
-//! connection: renewed credentials, new addresses and dead connections need no further care.
+//! An API server makes only a few calls a minute, so each call reads its files and opens its own
+//! connection. Renewed credentials, new addresses and dead connections thus need no handling.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,14 +24,14 @@ use crate::client::Client;
 use crate::exchange::{ServiceError, connect_tls, tls_config};
 
 pub enum Identity {
-    /// Found where AWS's tools find it. The Region is that of the key, if its name has one.
+    /// An access key, found as AWS tools find it. The Region comes from the key's ARN, if given.
     AccessKey { region: Option<Region> },
-    /// Nodes take certificates with gRPC only.
+    /// A client certificate, which nodes accept only with gRPC.
     Certificate { chain: PathBuf, key: PathBuf },
 }
 
 impl Identity {
-    /// An error that the node answered is a [`ServiceError`].
+    /// Calls an operation on one node. An error response becomes a [`ServiceError`].
     pub async fn call<I: Message, O: Message>(&self, node: &Uri, input: I) -> Result<O> {
         let operation = I::NAME.trim_end_matches("Request");
         match self {

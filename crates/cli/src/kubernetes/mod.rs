@@ -74,7 +74,7 @@ pub async fn run(KubernetesCommand::Kms(arguments): KubernetesCommand) -> Result
     let listener = socket::listen(&socket).await;
     let listener = listener.with_context(|| format!("listen on {}", socket.display()))?;
     line(&format!("Serving the KMS v2 plugin API on unix://{}", socket.display()))?;
-    // The log shows a mistake before an API server depends on it.
+    // An early probe logs configuration mistakes before an API server depends on the plugin.
     let probed = plugin.clone();
     tokio::spawn(async move { probed.probe().await });
     socket::serve(listener, plugin.into_service(), signals.received(), timeout).await

@@ -1,4 +1,4 @@
-//! Calls that go on to the next node if one fails or is slow.
+//! Calls that fail over to the next node if one fails or is slow.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use tonic::Status;
 use super::identity::Identity;
 use crate::exchange::ServiceError;
 
-/// After so long without an answer the next node is asked, too. The first may still answer.
+/// The wait before the next node is also called. The earlier attempt keeps running.
 const PATIENCE: Duration = Duration::from_millis(400);
 /// The pause after all nodes have failed.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -31,7 +31,7 @@ impl Nodes {
         Self { urls, identity, preferred: AtomicUsize::new(0) }
     }
 
-    /// Calls an operation that changes nothing, until a node gives a final answer.
+    /// Calls an operation that changes nothing, until it succeeds, fails permanently or times out.
     pub async fn call<I: Message + Clone, O: Message>(
         &self,
         input: &I,
@@ -78,7 +78,7 @@ impl Nodes {
     }
 }
 
-/// An error that every node would answer.
+/// Returns the status for an error that every node would return.
 fn final_refusal(error: &anyhow::Error) -> Option<Status> {
     let ServiceError { code, message } = error.downcast_ref()?;
     let code = ErrorCode::ALL.iter().find(|known| known.as_str() == code && !known.retryable())?;

@@ -1,4 +1,4 @@
-//! Status, Encrypt and Decrypt.
+//! The plugin's operations: Status, Encrypt and Decrypt.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,13 +20,13 @@ mod v2 {
 
 /// Kubernetes' limit for a ciphertext and for a key id.
 const MAX_FIELD: usize = 1024;
-/// With so much, the ciphertext of every kind of key stays below that limit. API servers send 32 bytes.
+/// Keeps the ciphertext of every kind of key below `MAX_FIELD`. API servers send 32 bytes.
 const MAX_PLAINTEXT: usize = 768;
 /// Leaves room for the 32 kB of annotations that Kubernetes allows.
 const MAX_REQUEST: usize = 64 * 1024;
-/// In the encryption context, so that the socket opens no ciphertexts of other applications.
+/// The encryption context key that stops the socket from decrypting other applications' data.
 const CLUSTER: &str = "kubernetes-cluster";
-/// Between the key's ARN and its material in a key id.
+/// Separates the key's ARN from the key material id in a Kubernetes key id.
 const SEPARATOR: char = '#';
 
 pub struct Plugin {
@@ -50,8 +50,8 @@ impl Plugin {
         )
     }
 
-    /// Returns the current key id. It decrypts, too: an API server that could only encrypt would
-    /// write objects that it cannot read after its next start.
+    /// Tests encryption and decryption, and returns the current key id. An API server that could
+    /// only encrypt would write objects that it cannot read after its next start.
     pub async fn probe(&self) -> Result<String, Status> {
         let deadline = self.deadline();
         let probing = async {
@@ -89,7 +89,7 @@ impl Plugin {
         let failed = |status| failed("kms:Encrypt", &self.key, &uid, &status);
         let output: kms::EncryptResponse =
             self.nodes.call(&input, deadline).await.map_err(failed)?;
-        // Taken from the ciphertext, the material is the right one also during a rotation.
+        // The key material id comes from the ciphertext, so it is correct even during a rotation.
         let blob = ParsedBlob::parse(output.ciphertext_blob())
             .map_err(|_| failed(Status::internal("the endpoint is not Keystead")))?;
         let material = hex::encode(blob.material_id_prefix());

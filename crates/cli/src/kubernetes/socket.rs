@@ -12,10 +12,10 @@ use tokio::net::{UnixListener, UnixSocket, UnixStream};
 use tonic::service::Routes;
 use tonic::transport::Server;
 
-/// The limit of Linux.
+/// The longest socket path on Linux.
 const MAX_PATH: usize = 107;
 
-/// Reads a path, also as the API server's configuration has it.
+/// Parses a socket path, with or without the `unix://` of the API server's configuration.
 pub fn path(text: &str) -> Result<PathBuf> {
     let text = text.trim().trim_start_matches("unix://");
     let is_abstract = text.trim_start_matches('/').starts_with('@');
@@ -25,7 +25,7 @@ pub fn path(text: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Listens for this user and root. Replaces a socket that an earlier process has left.
+/// Listens on a socket that only this user and root can use. Replaces a stale socket.
 pub async fn listen(path: &Path) -> Result<UnixListener> {
     if let Ok(found) = fs::symlink_metadata(path) {
         ensure!(

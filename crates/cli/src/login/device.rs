@@ -1,5 +1,5 @@
-//! The device authorization grant (RFC 8628): the person signs in with a browser, anywhere, and this
-//! program asks the issuer until that is done.
+//! The device authorization grant (RFC 8628): the user signs in with a browser on any device, while
+//! this program polls the issuer.
 
 use std::io::Write;
 use std::time::Duration;
@@ -16,22 +16,22 @@ use crate::exchange::{exchange, form, text};
 use crate::output::printed;
 
 const GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
-/// Between two questions, where the issuer says nothing (RFC 8628, section 3.2), and by how much
-/// longer when it is asked too often (section 3.5).
+/// The default polling interval (RFC 8628, section 3.2), and the increase after `slow_down`
+/// (section 3.5).
 const INTERVAL: Duration = Duration::from_secs(5);
-/// The longest wait between two questions, whatever the issuer says.
+/// The longest polling interval, whatever the issuer requests.
 const LONGEST: Duration = Duration::from_secs(60);
-/// How long the person may take, at the longest, whatever the issuer says.
+/// The longest time for the sign-in, whatever the issuer allows.
 const PATIENCE: Duration = Duration::from_secs(30 * 60);
 
-/// An issuer, by its discovery document.
+/// An issuer and the endpoints from its discovery document.
 pub struct Issuer {
     name: String,
     device_authorization: Uri,
     token: Uri,
 }
 
-/// What the issuer answered when it was asked whether the person has signed in.
+/// The result of polling the token endpoint.
 enum Answer {
     SignedIn(Zeroizing<String>),
     NotYet,
@@ -70,7 +70,7 @@ impl Issuer {
         })
     }
 
-    /// Has a person sign in, which takes as long as it takes them, and gives the ID token.
+    /// Waits for the user to sign in, and returns the ID token.
     pub async fn sign_in(
         &self,
         client_id: &str,
@@ -98,7 +98,7 @@ impl Issuer {
                     Answer::NotYet => {}
                     Answer::AskedTooOften => interval += INTERVAL,
                 },
-                // Section 3.5: ask less often where connections fail.
+                // Section 3.5: poll less often after a connection failure.
                 Err(_) => interval = interval.max(INTERVAL) * 2,
             }
         }
@@ -122,7 +122,7 @@ impl Issuer {
     }
 }
 
-/// Says on standard error where to sign in and with which code.
+/// Prints the sign-in URL and the user code to standard error.
 fn announce(device: &Value) -> Result<()> {
     let (at, code) = (required(device, "verification_uri")?, required(device, "user_code")?);
     let mut to = std::io::stderr();
@@ -143,11 +143,11 @@ async fn post<'a>(
         .header("content-type", "application/x-www-form-urlencoded")
         .body(Full::new(Bytes::from(form(parameters))))?;
     let (status, body) = exchange(at, request).await?;
-    // Some errors come as pages for people.
+    // Some error responses are web pages instead of JSON.
     Ok((status, serde_json::from_slice(&body).unwrap_or_default()))
 }
 
-/// A URL that secrets may go to: https, or http on the loopback.
+/// Parses a URL that is safe for secrets: https, or http on the loopback address.
 fn secure(url: &str) -> Result<Uri> {
     match keystead_server::secure_url(url) {
         Some(url) => Ok(url),
@@ -167,7 +167,7 @@ fn required<'a>(answer: &'a Value, name: &str) -> Result<&'a str> {
     answer[name].as_str().with_context(|| format!("the issuer's answer has no {name}"))
 }
 
-/// What an issuer's error says (RFC 6749, section 5.2).
+/// Formats an issuer's error response (RFC 6749, section 5.2).
 fn told(answer: &Value) -> String {
     match (text(answer, "error"), text(answer, "error_description")) {
         ("", _) => "it does not say why".into(),

@@ -1,5 +1,4 @@
-//! `keystead login`: a person signs in at an issuer, and a profile of AWS's tools gets credentials of a
-//! role.
+//! `keystead login`: signs a user in at an OIDC issuer and saves a role's credentials to a profile.
 
 mod device;
 
@@ -38,7 +37,7 @@ pub struct LoginArguments {
 
 /// Runs `keystead login`.
 pub async fn run(arguments: LoginArguments) -> Result<()> {
-    // What is in the way of keeping them is told before anybody signs in.
+    // The profile is checked first, so that a problem is reported before the user signs in.
     let profile = Profile::open(&arguments.profile)?;
     let secret = match &arguments.client_secret_file {
         Some(path) => {

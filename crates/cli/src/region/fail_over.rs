@@ -1,4 +1,4 @@
-//! `keystead region fail-over` and `keystead region report`: what to do when a Region is lost.
+//! `keystead region fail-over` and `keystead region report`: recovery from the loss of a Region.
 
 use anyhow::{Result, bail};
 use clap::Args;
@@ -30,7 +30,7 @@ pub struct Arguments {
     output: Output,
 }
 
-/// Shows what a failover changes and what may be lost by it, and carries it out once that is confirmed.
+/// Shows what a failover changes and may lose, and performs it after confirmation.
 pub(super) async fn run(arguments: Arguments) -> Result<()> {
     let Arguments { region, lost, keys, yes, output } = arguments;
     let request = proto::FailOverRequest {
@@ -103,7 +103,7 @@ fn show(plan: &proto::FailOverResponse, lost: &Region) -> Result<()> {
     Ok(())
 }
 
-/// Lists what went wrong with keys that are shared with other Regions.
+/// Lists the incidents of multi-Region keys: refused replicas and discarded changes.
 pub(super) async fn report(region: RegionArguments, format: Output) -> Result<()> {
     let request = proto::ReportRegionsRequest { region: region.name() };
     let answer = region.node.connect().await?.api().report_regions(request).await;
@@ -126,7 +126,7 @@ pub(super) async fn report(region: RegionArguments, format: Output) -> Result<()
     output::rows_of(format, "Events", &columns, rows.collect())
 }
 
-/// What a former primary key had, and has no more.
+/// Describes the changes that a former primary key discarded.
 fn details(given_up: proto::GivenUp, format: Output) -> Value {
     let proto::GivenUp { key_material_ids, rotation_period_in_days, replicas } = given_up;
     if format == Output::Json {

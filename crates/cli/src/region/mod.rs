@@ -1,4 +1,4 @@
-//! `keystead region`: regions that share multi-Region keys.
+//! `keystead region`: manages the Regions that share multi-Region keys.
 
 mod fail_over;
 
@@ -87,13 +87,13 @@ pub struct RegionArguments {
 }
 
 impl RegionArguments {
-    /// Its name; empty for the only one.
+    /// Returns the Region's name. An empty name means the node's only Region.
     pub(crate) fn name(&self) -> String {
         self.region.as_ref().map(ToString::to_string).unwrap_or_default()
     }
 }
 
-/// A card in its file.
+/// The file format of a Region's connection card.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
 struct Card {

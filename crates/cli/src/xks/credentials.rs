@@ -21,7 +21,7 @@ impl Credentials {
         Ok(Self { known: RwLock::new(read(&path)?), path })
     }
 
-    /// Reads the file again; if it is wrong, the former credentials stay.
+    /// Reads the file again. If it is invalid, the current credentials are kept.
     pub fn reload(&self) {
         match read(&self.path) {
             Ok(new) => {
@@ -38,12 +38,12 @@ impl Credentials {
         }
     }
 
-    /// Whether one of them signed the request. AWS may call from any Region.
+    /// Whether one of the credentials signed the request. AWS may call from any Region.
     pub fn signed(&self, request: &sigv4::Request<'_>) -> bool {
         let Ok(claim) = sigv4::parse(request) else { return false };
         let regions = [claim.region];
         let expect = Expect::new(&regions, &[keystead_xks::SERVICE]);
-        // Unlike in IAM, the first letters of an id say nothing about a session.
+        // Unlike in IAM, the prefix of an access key id does not indicate a session.
         let without_id = sigv4::Authorization { access_key_id: "", ..claim };
         let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
         known.iter().filter(|(id, _)| id == claim.access_key_id).any(|(_, secret)| {
@@ -53,7 +53,7 @@ impl Credentials {
     }
 }
 
-/// Neither the path nor a line is shown: either may be a secret in the wrong place.
+/// Errors show neither the path nor a line, because either may be a misplaced secret.
 fn read(path: &Path) -> Result<Vec<Credential>> {
     let text =
         Zeroizing::new(std::fs::read_to_string(path).context("read the file of --credentials")?);
@@ -78,7 +78,7 @@ fn parse(line: &str) -> Result<Credential> {
     );
     let is_base64 =
         secret.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte));
-    // Key stores have 43 to 64 characters; IAM issues 40.
+    // Secrets of key stores have 43 to 64 characters; those from IAM have 40.
     ensure!(
         is_base64 && (40..=64).contains(&secret.len()),
         "a secret has 40 to 64 characters of base64"

@@ -130,7 +130,7 @@ async fn read(request: &mut Request<Incoming>) -> Result<Bytes, ErrorResponse> {
     })
 }
 
-/// The parser's own message is not passed on: it may quote plaintext.
+/// Parses JSON. The parser's message is not returned, because it may quote plaintext.
 fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorResponse> {
     serde_json::from_slice(body).map_err(|error| match error.is_data() {
         true => {

@@ -33,7 +33,7 @@ pub struct Keys {
 }
 
 impl Keys {
-    /// Refuses keys of the wrong kind. A cluster that is away, or one revoked key, must not stop the start.
+    /// Rejects keys of the wrong spec. An outage or a revoked key must not prevent startup.
     pub async fn check(&self) -> Result<()> {
         for key in self.names.values() {
             match self.describe(key).await {
@@ -104,7 +104,7 @@ impl Keys {
             initialization_vector: Blob(iv),
             authentication_tag: Blob(tag),
         };
-        // In this order: the integrity value promises that what it covers can be decrypted.
+        // Decrypt last: the integrity value promises that the data it covers can be decrypted.
         let integrity = integrity.map(|_| Blob(parts.integrity_value(&aad).into()));
         open(&aes, &aad, &parts).filter(|opened| *opened == plaintext).ok_or(InternalException)?;
         Ok(xks::Encrypted { parts, ciphertext_data_integrity_value: integrity })
@@ -128,7 +128,7 @@ impl Keys {
         Ok(described.map_err(|error| error_name(&error))?["KeyMetadata"].clone())
     }
 
-    /// The AES key of one message. It is never kept, so a key that is disabled stops working at once.
+    /// Derives one message's AES key. It is never cached, so a disabled key stops working at once.
     async fn derive(&self, key: &str, metadata: &[u8]) -> Answer<Zeroizing<Vec<u8>>> {
         let message = Blob([LABEL, metadata].concat());
         let input = json!({ "KeyId": key, "MacAlgorithm": "HMAC_SHA_256", "Message": message });
@@ -158,7 +158,7 @@ fn open(aes: &[u8], aad: &[u8], parts: &xks::Ciphertext) -> Option<Vec<u8>> {
     gcm::decrypt(aes, &aad, iv, &parts.ciphertext.0, tag.try_into().ok()?).ok()
 }
 
-/// As the specification prescribes it. Both lengths were checked.
+/// Builds the AAD as the XKS specification prescribes. The caller has checked both lengths.
 fn gcm_aad(aad: &[u8], metadata: &[u8]) -> Vec<u8> {
     [&(aad.len() as u16).to_be_bytes()[..], aad, &[metadata.len() as u8], metadata].concat()
 }

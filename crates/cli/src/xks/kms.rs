@@ -1,4 +1,4 @@
-//! The proxy's calls to the cluster, and their errors in the words of the XKS API.
+//! The proxy's calls to the cluster, and the mapping of their errors to XKS errors.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +30,7 @@ impl Kms {
         Ok(Self { endpoint, client, pool: PooledClient::new(tls_config()?, None) })
     }
 
-    /// Calls an operation that changes nothing. Looks for new credentials if the last ones have ended.
+    /// Calls an operation that changes nothing. Reloads stale credentials and retries once.
     pub async fn call(&self, operation: &str, input: Value) -> Result<Value> {
         let calling = async {
             let client = self.client.lock().await.clone();
@@ -43,7 +43,7 @@ impl Kms {
         tokio::time::timeout(TIMEOUT, calling).await.context("no answer from the cluster")?
     }
 
-    /// Of all requests that failed with the same credentials, only the first looks for new ones.
+    /// Reloads the credentials, unless another request has already replaced the failed ones.
     async fn renew(&self, failed: &Arc<Client>) -> Result<Arc<Client>> {
         let mut current = self.client.lock().await;
         if Arc::ptr_eq(&current, failed) {
@@ -53,7 +53,7 @@ impl Kms {
     }
 }
 
-/// What AWS is told about a failed call. Logs what the operator has to mend.
+/// Maps a failed call to the XKS error for AWS. Logs the failures that an operator must fix.
 pub fn error_name(error: &anyhow::Error) -> ErrorName {
     let name = match code(error) {
         Some("DisabledException" | "KMSInvalidStateException") => {
