@@ -1,12 +1,12 @@
 //! Finds the commit that the program is built from. No other crate knows it at compile time, so a
-//! new commit compiles only this one again.
+//! new commit rebuilds only this crate.
 
 use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 
 const ROOT: &str = "../..";
-/// A fixed number: the length of Git's abbreviation depends on the clone.
+/// The length of the abbreviated commit. It is fixed, because Git's own depends on the clone.
 const DIGITS: usize = 12;
 
 fn main() {
@@ -44,7 +44,7 @@ fn of_checkout() -> Option<String> {
     abbreviate(&git(&["rev-parse", "HEAD"])?)
 }
 
-/// Tells Cargo about a file of Git if it exists. A missing one would cause a build every time.
+/// Makes Cargo watch a Git file if it exists. Watching a missing file would rebuild every time.
 fn watch(name: &str) -> bool {
     let path = git(&["rev-parse", "--git-path", name]).map(|path| Path::new(ROOT).join(path));
     let path = path.filter(|path| path.exists());

@@ -1,10 +1,10 @@
-//! The program. Link-time optimisation takes its level from this crate, so the commands, which are
-//! optimised for size, are in another one.
+//! The `keystead` binary. Link-time optimisation takes its level from this crate, so the commands,
+//! which are optimised for size, are in a separate crate.
 
 use keystead_crypto::allocator::ZeroingAllocator;
 use mimalloc::MiMalloc;
 
-/// Memory is erased when it is given back.
+/// Erases memory when it is freed.
 #[global_allocator]
 static ALLOCATOR: ZeroingAllocator<MiMalloc> = ZeroingAllocator::over(MiMalloc);
 
