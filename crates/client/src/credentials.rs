@@ -1,4 +1,4 @@
-//! Tokens for gRPC calls, and where new ones come from.
+//! Bearer tokens for gRPC calls, and their renewal.
 
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -13,12 +13,12 @@ use crate::sts::AssumeRoleWithWebIdentityRequest;
 use crate::sts::security_token_service_client::SecurityTokenServiceClient;
 use crate::token::{TokenMetadata, bearer_token};
 
-/// How long a token of a command is used; it must be valid for longer.
+/// How long a token from `keystead token` is used. The token must be valid for longer.
 const COMMAND_INTERVAL: Duration = Duration::from_secs(900);
 /// How long to wait after a failure.
 const RETRY: Duration = Duration::from_secs(10);
 
-/// What a client says who it is with.
+/// The credentials with which a client authenticates.
 #[derive(Clone)]
 pub enum Credentials {
     /// A token from `keystead token` or [`bearer_token`], until it expires.
@@ -48,7 +48,7 @@ impl std::fmt::Debug for Credentials {
     }
 }
 
-/// Why there is no token.
+/// Why a token could not be obtained.
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialsError {
     /// The file with the OIDC token cannot be read.
@@ -57,10 +57,10 @@ pub enum CredentialsError {
     /// `keystead` is not on the PATH, or ended with an error.
     #[error("cannot run `keystead token`: {0}")]
     Command(String),
-    /// STS refused.
+    /// The call to STS failed.
     #[error("cannot assume the role: {0}")]
     Sts(#[from] Box<Status>),
-    /// What came is no token.
+    /// The response contains no valid token.
     #[error("the answer contains no valid token")]
     Malformed,
 }
@@ -83,7 +83,7 @@ impl Interceptor for Bearer {
 }
 
 impl Credentials {
-    /// Gets a token, and new ones for as long as a client has the first.
+    /// Gets a token, and renews it in the background until all clients that use it are dropped.
     pub(super) async fn start(
         self,
         mut sts: SecurityTokenServiceClient<Nodes>,
@@ -100,7 +100,7 @@ impl Credentials {
                         *current.write().unwrap_or_else(PoisonError::into_inner) = token;
                         next
                     }
-                    // The old one may still be good.
+                    // The current token may still be valid.
                     Err(_) => Some(RETRY),
                 };
             }
@@ -108,7 +108,7 @@ impl Credentials {
         Ok(bearer)
     }
 
-    /// A token, and when to get the next one.
+    /// Gets a token. Also returns the time after which it must be renewed.
     async fn get(
         &self,
         sts: &mut SecurityTokenServiceClient<Nodes>,

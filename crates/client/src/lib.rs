@@ -1,4 +1,4 @@
-//! A client for Keystead's gRPC services, with credentials that renew themselves.
+//! A client for Keystead's gRPC services, with automatic renewal of credentials.
 //!
 //! [`Connection`] reaches all nodes of a Region. Each clone of a client shares its connections.
 
@@ -36,7 +36,6 @@ pub mod sts {
 /// A client of KMS.
 pub type Kms = KeyManagementServiceClient<InterceptedService<Nodes, Bearer>>;
 
-/// How long a connection may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
 
@@ -45,9 +44,10 @@ const KEEP_ALIVE: Duration = Duration::from_secs(10);
 pub struct Connection(Nodes);
 
 impl Connection {
-    /// Connects to nodes by their URLs, such as `https://kms-0.example:9470`, when they are first called.
-    /// Calls go to each in turn, and to the next one if a node cannot serve them. Their certificates must be signed by a CA of the system or
-    /// by the given one (PEM).
+    /// Creates connections to nodes by their URLs, such as `https://kms-0.example:9470`. Each
+    /// connects on first use. Calls use the nodes in round-robin order, and fail over if a node
+    /// cannot serve them. The nodes' certificates must be signed by `ca` (PEM) or, without it, by a
+    /// system CA.
     ///
     /// # Errors
     /// A URL or the CA is malformed.
@@ -69,16 +69,16 @@ impl Connection {
         Ok(Self(Nodes::new(channels.collect::<Result<_, _>>()?)))
     }
 
-    /// A client of KMS that calls with these credentials and renews them before they expire.
+    /// Returns a KMS client that uses these credentials and renews them before they expire.
     ///
     /// # Errors
-    /// There is no token to begin with.
+    /// The first token cannot be obtained.
     pub async fn kms(&self, credentials: Credentials) -> Result<Kms, CredentialsError> {
         let bearer = credentials.start(self.sts()).await?;
         Ok(KeyManagementServiceClient::with_interceptor(self.0.clone(), bearer))
     }
 
-    /// A client of STS without credentials, which `AssumeRoleWithWebIdentity` does not need.
+    /// Returns an STS client without credentials, which suffices for `AssumeRoleWithWebIdentity`.
     pub fn sts(&self) -> SecurityTokenServiceClient<Nodes> {
         SecurityTokenServiceClient::new(self.0.clone())
     }

@@ -1,4 +1,4 @@
-//! Calls that go to another node when one cannot serve them.
+//! Calls that fail over to another node.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -14,11 +14,11 @@ use tonic::codegen::Service;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-/// How often each node is asked.
+/// The most attempts per node.
 const ROUNDS: usize = 4;
-/// The pause after the first round; it doubles.
+/// The pause after the first round. It doubles after each further round.
 const PAUSE: Duration = Duration::from_millis(200);
-/// By it, the attempts of one call are carried out once.
+/// The header that makes the retries of a call idempotent.
 const REQUEST_ID: &str = "keystead-request-id";
 
 /// The nodes of a Region, each with a connection of its own.
@@ -33,7 +33,7 @@ impl Nodes {
         Self { channels: channels.into(), next: Arc::default() }
     }
 
-    /// Sends a request to one node after the other, until one serves it.
+    /// Tries the nodes in turn until one serves the request.
     async fn send(self, request: Request<Body>) -> Result<Response<Body>, Status> {
         let (mut parts, body) = request.into_parts();
         let body = body.collect().await?.to_bytes();
@@ -71,7 +71,7 @@ async fn call(mut node: Channel, request: Request<Body>) -> Result<Response<Body
     node.call(request).await.map_err(failed)
 }
 
-/// Whether another node may serve what this one did not, or the same one later.
+/// Whether the call can be retried, on another node or later.
 fn is_elsewhere(status: &Status) -> bool {
     matches!(status.code(), Code::Unavailable | Code::ResourceExhausted)
 }

@@ -10,7 +10,7 @@ const SEPARATOR: char = '~';
 const MESSAGE: &[u8] = b"keystead bearer token";
 const PROOF_METADATA: &str = "keystead-token-proof";
 
-/// The bearer token for credentials that STS returned, for [`Credentials::Token`](crate::Credentials).
+/// Builds the bearer token for [`Credentials::Token`](crate::Credentials) from STS credentials.
 #[must_use]
 pub fn bearer_token(session_token: &str, secret_access_key: &str) -> String {
     format!("{session_token}{SEPARATOR}{}", proof(secret_access_key))
