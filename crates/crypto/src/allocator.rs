@@ -1,8 +1,8 @@
-//! A global allocator that erases what is given back.
+//! A global allocator that erases memory when it is freed.
 //!
-//! Buffers that once held a plaintext or a credential pass through code that knows nothing of
-//! secrets: parsers, HTTP bodies, copies on growth. With this allocator none of them stays behind
-//! in free memory. It covers memory that Rust allocates, not that of C and C++ libraries.
+//! Plaintexts and credentials pass through code that does not erase its buffers: parsers, HTTP
+//! bodies, and copies made when a buffer grows. This allocator keeps them out of free memory. It
+//! covers memory that Rust allocates, not that of C and C++ libraries.
 #![allow(unsafe_code)]
 
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -16,29 +16,29 @@ pub struct ZeroingAllocator<A = System> {
 }
 
 impl ZeroingAllocator {
-    /// Over the system's allocator.
+    /// Wraps the system allocator.
     pub const fn new() -> Self {
         Self::over(System)
     }
 }
 
 impl<A> ZeroingAllocator<A> {
-    /// Over another allocator.
+    /// Wraps another allocator.
     pub const fn over(inner: A) -> Self {
         Self { inner }
     }
 }
 
-// SAFETY: every block comes from and returns to `inner` with the layout it was asked for; blocks
-// are written only within their layout and before they are given back.
+// SAFETY: every block is allocated and freed by `inner` with the requested layout; blocks are
+// written only within their layout and before they are freed.
 unsafe impl<A: GlobalAlloc> GlobalAlloc for ZeroingAllocator<A> {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: the caller's promises are passed on.
+        // SAFETY: the caller upholds the contract of `alloc`.
         unsafe { self.inner.alloc(layout) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: the caller's promises are passed on.
+        // SAFETY: the caller upholds the contract of `alloc_zeroed`.
         unsafe { self.inner.alloc_zeroed(layout) }
     }
 
@@ -50,7 +50,7 @@ unsafe impl<A: GlobalAlloc> GlobalAlloc for ZeroingAllocator<A> {
         }
     }
 
-    /// Never in place: the inner allocator could move the block and leave its old bytes behind.
+    /// Always copies: the inner allocator could move the block and leave the old bytes behind.
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
         // SAFETY: the caller promises that `new_size`, rounded up to the alignment, does not
         // overflow, and that it is not zero; the new block does not overlap the old one.
@@ -70,8 +70,8 @@ unsafe impl<A: GlobalAlloc> GlobalAlloc for ZeroingAllocator<A> {
 /// # Safety
 /// `block` must be valid for writes of `len` bytes.
 unsafe fn erase(block: *mut u8, len: usize) {
-    // SAFETY: the caller's promise. The empty assembly gets the address and may, for all that the
-    // compiler knows, read the block: the zeros must be there.
+    // SAFETY: the caller guarantees that the block is writable. The compiler must assume that the
+    // empty assembly reads the block, so it cannot remove the write.
     unsafe {
         ptr::write_bytes(block, 0, len);
         asm!("/* {0} */", in(reg) block, options(nostack, preserves_flags));
@@ -85,7 +85,7 @@ mod tests {
 
     use super::*;
 
-    /// Looks at each block before it goes back to the system.
+    /// Checks whether each block is zeroed before it is freed.
     #[derive(Default)]
     struct Inspector {
         freed: AtomicUsize,
@@ -95,7 +95,7 @@ mod tests {
     // SAFETY: passes everything on to `System`.
     unsafe impl GlobalAlloc for Inspector {
         unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-            // SAFETY: the caller's promises are passed on; zeroed, so that reading is defined.
+            // SAFETY: the caller upholds the contract. The block is zeroed, so reading is defined.
             unsafe { System.alloc_zeroed(layout) }
         }
 
@@ -104,7 +104,7 @@ mod tests {
             let bytes = unsafe { slice::from_raw_parts(block, layout.size()) };
             self.freed.fetch_add(1, Ordering::Relaxed);
             self.dirty.fetch_add(usize::from(bytes.iter().any(|&b| b != 0)), Ordering::Relaxed);
-            // SAFETY: the caller's promises are passed on.
+            // SAFETY: the caller upholds the contract of `dealloc`.
             unsafe { System.dealloc(block, layout) }
         }
     }

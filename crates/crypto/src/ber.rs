@@ -1,8 +1,8 @@
-//! PKCS#8 from BER to DER (X.690), for keys that somebody else encoded.
+//! Converts imported PKCS#8 keys from BER to DER (X.690).
 //!
-//! BER leaves to the writer what DER decides: how a length is written, whether it is written at all,
-//! and whether a string comes in pieces. Only that is undone here. What the elements mean, and whether
-//! they make a key, is for those who read the DER; it is the input itself where that is DER already.
+//! Unlike DER, BER allows several encodings of a length, indefinite lengths, and strings in pieces.
+//! This module normalises only those. The code that parses the DER checks whether the elements form
+//! a key. Input that is already DER is returned unchanged.
 
 #[cfg(test)]
 mod tests;
@@ -11,9 +11,9 @@ use std::slice;
 
 use zeroize::Zeroizing;
 
-/// More than any key that can be imported has: AWS's limit for what is wrapped.
+/// AWS's limit for wrapped key material, in bytes. Every importable key is smaller.
 const MAX_LEN: usize = 6144;
-/// More levels than there are in any key: PKCS#8 has five.
+/// The nesting limit. PKCS#8 has five levels.
 const MAX_DEPTH: usize = 16;
 const BIT_STRING: u8 = 0x03;
 const OCTET_STRING: u8 = 0x04;
@@ -21,14 +21,14 @@ const SEQUENCE: u8 = 0x30;
 const SET: u8 = 0x31;
 const CONSTRUCTED: u8 = 0x20;
 const CLASS: u8 = 0xc0;
-/// A tag with this number goes on in the next byte.
+/// The tag number which means that the tag continues in the next byte.
 const LONG_TAG: u8 = 0x1f;
 
 const END_OF_CONTENTS: [u8; 2] = [0, 0];
 
-/// The `PrivateKeyInfo` (RFC 5208) that these bytes are and nothing else, in DER, and in it the
-/// private key, which is an encoding of its own in an OCTET STRING. `None` if it is no BER, or
-/// larger or deeper than a key.
+/// Converts a `PrivateKeyInfo` (RFC 5208) to DER, including the private key that is encoded inside
+/// its OCTET STRING. Returns `None` if the input is not BER, has trailing bytes, or is larger or
+/// more deeply nested than a key can be.
 pub(crate) fn pkcs8_to_der(bytes: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     if bytes.len() > MAX_LEN {
         return None;
@@ -48,7 +48,7 @@ pub(crate) fn pkcs8_to_der(bytes: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     Some(encoded(SEQUENCE, &joined(&contents)))
 }
 
-/// An element as it was written.
+/// A parsed BER element.
 struct Element<'a> {
     tag: u8,
     contents: Contents<'a>,
@@ -60,13 +60,13 @@ enum Contents<'a> {
 }
 
 impl<'a> Element<'a> {
-    /// The element that is all of the bytes.
+    /// Parses one element, and rejects trailing bytes.
     fn whole(bytes: &'a [u8]) -> Option<Self> {
         let (element, rest) = Self::read(bytes, MAX_DEPTH)?;
         rest.is_empty().then_some(element)
     }
 
-    /// The first element of the bytes, and what comes after it.
+    /// Parses the first element, and returns it with the remaining bytes.
     fn read(bytes: &'a [u8], depth: usize) -> Option<(Self, &'a [u8])> {
         let depth = depth.checked_sub(1)?;
         let (&tag, rest) = bytes.split_first()?;
@@ -92,7 +92,7 @@ impl<'a> Element<'a> {
         Some((Self { tag, contents }, rest))
     }
 
-    /// The elements that the bytes are.
+    /// Parses all of `bytes` as a series of elements.
     fn all(mut bytes: &'a [u8], depth: usize) -> Option<Vec<Self>> {
         let mut elements = Vec::new();
         while !bytes.is_empty() {
@@ -103,7 +103,7 @@ impl<'a> Element<'a> {
         Some(elements)
     }
 
-    /// The elements up to the mark of an end, and what comes after it.
+    /// Parses elements up to the end-of-contents marker. Also returns the remaining bytes.
     fn until_end(mut bytes: &'a [u8], depth: usize) -> Option<(Vec<Self>, &'a [u8])> {
         let mut elements = Vec::new();
         loop {
@@ -116,7 +116,7 @@ impl<'a> Element<'a> {
         }
     }
 
-    /// The element in DER.
+    /// Encodes the element in DER.
     fn der(&self) -> Option<Zeroizing<Vec<u8>>> {
         let parts = match &self.contents {
             Contents::Bytes(bytes) => return Some(encoded(self.tag, bytes)),
@@ -132,12 +132,13 @@ impl<'a> Element<'a> {
         }
     }
 
-    /// What an OCTET STRING holds, whose pieces may be in pieces themselves.
+    /// Returns the contents of an OCTET STRING, whose pieces may be nested.
     fn octets(&self) -> Option<Zeroizing<Vec<u8>>> {
         Some(Zeroizing::new(self.pieces(OCTET_STRING)?.concat()))
     }
 
-    /// What a BIT STRING holds, its count of unused bits first: only its last piece may have some.
+    /// Returns a BIT STRING's count of unused bits, then its bits. Only the last piece may have
+    /// unused bits.
     fn bits(&self) -> Option<Zeroizing<Vec<u8>>> {
         let (mut unused, mut bits) = (0, vec![&[][..]]);
         for piece in self.pieces(BIT_STRING)? {
@@ -152,7 +153,7 @@ impl<'a> Element<'a> {
         Some(Zeroizing::new(bits.concat()))
     }
 
-    /// The pieces of a string of this type, in their order.
+    /// Returns the pieces, in order, of a string whose tag must be `string`.
     fn pieces(&self, string: u8) -> Option<Vec<&'a [u8]>> {
         if self.tag & !CONSTRUCTED != string {
             return None;
@@ -167,8 +168,8 @@ impl<'a> Element<'a> {
     }
 }
 
-/// Whether it is a tag of one byte whose form fits its type. Of the universal types only these come
-/// in elements, and the number 0 is no type.
+/// Whether the tag has one byte and a valid form. Universal type 0 is invalid. Of the universal
+/// types, SEQUENCE and SET must be constructed, the two string types may be, and no other is.
 fn is_known(tag: u8) -> bool {
     if tag & LONG_TAG == LONG_TAG {
         return false;
@@ -184,7 +185,7 @@ fn is_known(tag: u8) -> bool {
     }
 }
 
-/// The length at the front of the bytes, `None` if it is left open, and what comes after it.
+/// Parses a length (`None` if indefinite), and returns it with the remaining bytes.
 fn length(bytes: &[u8]) -> Option<(Option<usize>, &[u8])> {
     let (&first, rest) = bytes.split_first()?;
     match first {
@@ -202,12 +203,12 @@ fn length(bytes: &[u8]) -> Option<(Option<usize>, &[u8])> {
     }
 }
 
-/// An element in DER.
+/// Encodes an element in DER.
 fn encoded(tag: u8, contents: &[u8]) -> Zeroizing<Vec<u8>> {
     let header = match contents.len().to_be_bytes() {
         [.., 0, len @ 0..=0x7f] => vec![tag, len],
         [.., 0, len] => vec![tag, 0x81, len],
-        // Never more than two bytes: nothing is much longer than `MAX_LEN`.
+        // Two bytes are enough: no element is much longer than `MAX_LEN`.
         [.., high, low] => vec![tag, 0x82, high, low],
     };
     Zeroizing::new([&header, contents].concat())

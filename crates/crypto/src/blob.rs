@@ -27,31 +27,30 @@ pub use crate::spec::{MAX_PLAINTEXT, OVERHEAD};
 const LABEL: &str = "keystead.v1.sym";
 const VERSION: u8 = 0x4B;
 const SUITE: u8 = 0x01;
-/// The suite of [`double`](crate::double).
+/// The suite of [`double_encryption`](crate::double_encryption).
 pub(crate) const DOUBLE: u8 = 0x02;
 const MULTI_REGION: u8 = 0x01;
 pub(crate) const HEADER_LEN: usize = 36;
 const _: () = assert!(OVERHEAD == HEADER_LEN + committing::OVERHEAD);
-/// The fewest and the most bytes that the second layer of that suite adds.
+/// The minimum and maximum number of bytes that the outer layer of double encryption adds.
 const OUTER_LEN: (usize, usize) = (78, 102);
 const ID_LEN: usize = 16;
 
 /// Why a plaintext was not encrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EncryptError {
-    /// It is empty or longer than [`MAX_PLAINTEXT`].
+    /// The plaintext is empty or longer than [`MAX_PLAINTEXT`].
     #[error("a plaintext must have 1 to {MAX_PLAINTEXT} bytes")]
     Length,
     /// The key is not symmetric.
     #[error("the key material is not symmetric")]
     NotSymmetric,
-    /// The machinery failed.
+    /// An internal cryptographic failure.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
 }
 
-/// A ciphertext whose form is right. Whether it is genuine shows when it is opened; until then
-/// the ids are only what it says of itself.
+/// A well-formed ciphertext. Its ids are not authenticated until it is decrypted.
 #[derive(Debug, Clone, Copy)]
 pub struct ParsedBlob<'a> {
     bytes: &'a [u8],
@@ -63,7 +62,7 @@ impl<'a> ParsedBlob<'a> {
     /// Reads the header.
     ///
     /// # Errors
-    /// [`OpenError`] if this is no ciphertext of version 1.
+    /// [`OpenError`] if `bytes` is not a ciphertext of version 1.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, OpenError> {
         let (flags, ids, (least, most)) = match bytes {
             [VERSION, SUITE, flags @ (0 | MULTI_REGION), 0, ids @ ..] => (flags, ids, (0, 0)),
@@ -79,18 +78,18 @@ impl<'a> ParsedBlob<'a> {
         Ok(Self { bytes, key_id, material_id_prefix })
     }
 
-    /// The key that it names.
+    /// Returns the key id in the header.
     pub fn key_id(&self) -> KeyId {
         self.key_id
     }
 
-    /// The first half of the id of the material that it names.
+    /// Returns the first half of the key material id, as stored in the header.
     pub fn material_id_prefix(&self) -> &'a [u8; 16] {
         self.material_id_prefix
     }
 }
 
-/// Encrypts `plaintext` under `material`, which is the one of these ids.
+/// Encrypts `plaintext` under `material`, and writes `key_id` and `material_id` to the header.
 ///
 /// # Errors
 /// [`EncryptError`].
@@ -117,10 +116,10 @@ pub(crate) fn header(suite: u8, key_id: &KeyId, material_id: &MaterialId) -> [u8
     header
 }
 
-/// Opens a ciphertext with the material that it names.
+/// Decrypts a ciphertext with the key material that its header names.
 ///
 /// # Errors
-/// [`OpenError`], whatever is wrong: another key, another context, a changed bit.
+/// [`OpenError`] for every failure: a wrong key, a wrong context or a changed bit.
 pub fn decrypt(
     material: &KeyMaterial,
     blob: &ParsedBlob<'_>,

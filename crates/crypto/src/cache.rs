@@ -1,7 +1,7 @@
-//! Unwrapped key material that is kept for the next use.
+//! A cache of unwrapped key material.
 //!
-//! That material is in here says nothing on whether it may be used: that is for the state and the
-//! policies, on each request.
+//! Being cached does not mean that key material may be used. The key state and the policies decide
+//! that on each request.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,23 +11,23 @@ use quick_cache::sync::Cache;
 
 use crate::material::KeyMaterial;
 
-/// At most a fixed number of materials, in locked memory; what falls out is erased as soon as the
-/// last request that uses it is done.
+/// A bounded cache of key material in locked memory. An evicted entry is erased as soon as the last
+/// request that uses it ends.
 pub struct MaterialCache {
     materials: Cache<(KeyId, MaterialId), Arc<KeyMaterial>>,
 }
 
 impl MaterialCache {
-    /// A cache of at most `capacity` materials.
+    /// Creates a cache of at most `capacity` entries.
     pub fn new(capacity: usize) -> Self {
         Self { materials: Cache::new(capacity) }
     }
 
-    /// The material, unwrapped by `unwrap` if it is not here. Threads that ask for the same one
-    /// at once wait for a single unwrapping.
+    /// Returns the cached key material, or calls `unwrap` on a miss. Concurrent callers for one
+    /// entry wait for a single call of `unwrap`.
     ///
     /// # Errors
-    /// Those of `unwrap`; nothing is kept then.
+    /// The error of `unwrap`, which is not cached.
     pub fn get_or_insert_with<E>(
         &self,
         key_id: KeyId,
@@ -37,27 +37,27 @@ impl MaterialCache {
         self.materials.get_or_insert_with(&(key_id, material_id), || unwrap().map(Arc::new))
     }
 
-    /// Forgets one material, for instance because it was deleted.
+    /// Removes one entry, for example because the key material was deleted.
     pub fn remove(&self, key_id: KeyId, material_id: MaterialId) {
         self.materials.remove(&(key_id, material_id));
     }
 
-    /// Forgets all materials but these.
+    /// Removes the entries for which `keep` returns false.
     pub fn retain(&self, keep: impl Fn(&KeyId, &MaterialId) -> bool) {
         self.materials.retain(|(key_id, material_id), _| keep(key_id, material_id));
     }
 
-    /// Forgets everything.
+    /// Removes all entries.
     pub fn clear(&self) {
         self.materials.clear();
     }
 
-    /// How many materials are here.
+    /// Returns the number of entries.
     pub fn len(&self) -> usize {
         self.materials.len()
     }
 
-    /// Whether nothing is here.
+    /// Whether the cache is empty.
     pub fn is_empty(&self) -> bool {
         self.materials.is_empty()
     }
@@ -94,7 +94,7 @@ mod tests {
         assert!(Arc::ptr_eq(&first, &second));
         cache.remove(key, material);
         assert!(cache.get_or_insert_with(key, material, || Err(())).is_err());
-        // A request that is under way keeps what it has.
+        // A running request keeps its key material after the entry is removed.
         assert!(first.symmetric().is_some());
     }
 

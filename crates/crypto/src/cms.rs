@@ -60,7 +60,7 @@ impl RecipientKey {
     }
 }
 
-/// `EncryptedContentInfo`.
+/// Encrypts `secret` and returns the `EncryptedContentInfo`.
 fn content(key: &[u8], secret: &[u8]) -> Result<Vec<u8>, CryptoError> {
     let mut text = Zeroizing::new(secret.to_vec());
     let context = UnboundCipherKey::new(&AES_256, key)

@@ -1,10 +1,10 @@
-//! The one committing encryption under the blob and the envelope.
+//! The key-committing encryption that ciphertext blobs and envelopes share.
 //!
 //! `sealed = header ‖ salt (24) ‖ commitment (32) ‖ IV (12) ‖ ciphertext ‖ tag (16)`
 //!
-//! AES-256-GCM alone commits to neither key nor associated data: a ciphertext can be made that
-//! opens under two keys. Here each message has its own key, derived together with a commitment to
-//! the long-lived key, the header, the salt and what the message is bound to.
+//! AES-256-GCM alone commits to neither key nor associated data: a ciphertext can be crafted that
+//! decrypts under two keys. So each message has its own key, derived together with a commitment to
+//! the long-lived key, the header, the salt and the message's binding.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, Nonce, RandomizedNonceKey};
 use zeroize::Zeroizing;
@@ -20,11 +20,11 @@ const IV_LEN: usize = 12;
 const TAG_LEN: usize = 16;
 const KEY_LEN: usize = 32;
 
-/// Seals `plaintext` under `key`, bound to `header` (which is sent along) and `bound` (which is
-/// not).
+/// Encrypts `plaintext` under `key`. Authenticates `header`, which is part of the output, and
+/// `bound`, which is not.
 ///
 /// # Errors
-/// Only those of the random generator and the library.
+/// The random generator or the library failed.
 pub(crate) fn seal(
     key: &[u8; KEY_LEN],
     label: &str,
@@ -50,7 +50,7 @@ pub(crate) fn seal(
     Ok(sealed)
 }
 
-/// Opens what [`seal`] made with the same key, label and binding and a header of `header_len`.
+/// Decrypts the output of [`seal`], given the same key, label, binding and header length.
 pub(crate) fn open(
     key: &[u8; KEY_LEN],
     label: &str,
@@ -69,7 +69,7 @@ pub(crate) fn open(
     let iv = Nonce::try_assume_unique_for_key(iv).map_err(|_| OpenError)?;
     let mut plaintext = Zeroizing::new(rest.to_vec());
 
-    // Both checks always run, so that timing does not tell which of them failed.
+    // Both checks always run, so that timing does not reveal which one failed.
     let committed = constant_time_eq(message.commitment(), commitment);
     let opened = message
         .cipher()
@@ -83,7 +83,7 @@ pub(crate) fn open(
     Ok(plaintext)
 }
 
-/// The AES key and the commitment of one message; on the heap, where moves leave no copies.
+/// The AES key and the commitment of one message. Kept on the heap, so that moves leave no copies.
 struct MessageKeys(Zeroizing<Vec<u8>>);
 
 impl MessageKeys {

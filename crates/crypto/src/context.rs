@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-/// Characters that all keys and values of a context may have together.
+/// The maximum total number of characters in the keys and values of an encryption context.
 pub const MAX_CHARACTERS: usize = 8192;
 
 /// An encryption context as bytes: `u32 count ‖ (u16 length ‖ key ‖ u16 length ‖ value)*`,
 /// big-endian, the pairs ordered by the bytes of their keys.
 ///
 /// Two contexts have the same bytes only if they are the same set of pairs; nothing is normalised.
-/// An empty context and none at all are the same.
+/// An empty context equals an absent one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CanonicalContext(Vec<u8>);
 
@@ -22,7 +22,7 @@ pub struct CanonicalContext(Vec<u8>);
 pub struct ContextTooLong;
 
 impl CanonicalContext {
-    /// The canonical form of `pairs`.
+    /// Returns the canonical form of `pairs`.
     ///
     /// # Errors
     /// [`ContextTooLong`].
@@ -43,7 +43,7 @@ impl CanonicalContext {
         Ok(Self(bytes))
     }
 
-    /// The context of a request that has none.
+    /// Returns the context of a request without an encryption context.
     pub fn empty() -> Self {
         Self(0u32.to_be_bytes().to_vec())
     }
@@ -78,7 +78,7 @@ mod tests {
         assert!(CanonicalContext::from_map(&map(&[("", &widest)])).is_ok());
     }
 
-    /// Reads the canonical form back, strictly.
+    /// Parses the canonical form strictly.
     fn parse(mut bytes: &[u8]) -> Option<BTreeMap<String, String>> {
         fn take<'a>(bytes: &mut &'a [u8], len: usize) -> Option<&'a [u8]> {
             let (head, tail) = bytes.split_at_checked(len)?;
@@ -97,7 +97,7 @@ mod tests {
         bytes.is_empty().then_some(pairs)
     }
 
-    /// Texts that look like parts of the form or differ in what somebody might normalise away.
+    /// Generates strings that resemble the encoding, or that normalisation would make equal.
     fn edgy_text(rng: &mut fastrand::Rng) -> String {
         const PARTS: [&str; 16] = [
             "",
@@ -133,7 +133,7 @@ mod tests {
     }
 
     proptest! {
-        /// A form that can be read back is injective.
+        /// An encoding that can be decoded is injective.
         #[test]
         fn the_form_is_injective(pairs: BTreeMap<String, String>) {
             let context = CanonicalContext::from_map(&pairs);

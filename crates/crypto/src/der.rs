@@ -1,6 +1,6 @@
-//! The little that is read of DER here: the library takes more than AWS does.
+//! A minimal DER reader, needed because the cryptographic library accepts more than AWS does.
 
-/// What is in the SEQUENCE that these bytes are, if they are one and nothing else.
+/// Returns the contents of a SEQUENCE, if `bytes` is exactly one SEQUENCE.
 pub(crate) fn sequence(bytes: &[u8]) -> Option<&[u8]> {
     let (len, contents) = match bytes {
         [0x30, len @ 0..=0x7f, contents @ ..] => (usize::from(*len), contents),
@@ -13,7 +13,7 @@ pub(crate) fn sequence(bytes: &[u8]) -> Option<&[u8]> {
     (contents.len() == len).then_some(contents)
 }
 
-/// The first element of these bytes, its tag and its contents, and what comes after it.
+/// Returns the tag and the contents of the first element, and the remaining bytes.
 pub(crate) fn element(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (len, rest) = match bytes {
         [_, len @ 0..=0x7f, rest @ ..] => (usize::from(*len), rest),

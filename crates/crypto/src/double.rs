@@ -18,11 +18,11 @@ use crate::{committing, constant_time_eq, kbkdf, random};
 
 const LABEL: &str = "keystead.v1.store";
 const MAC_LABEL: &str = "keystead.v1.store-mac";
-/// The nonce makes the additional data of each request unique, so no earlier reply of the store fits.
+/// The nonce makes each request's additional data unique, so a store's response cannot be replayed.
 const NONCE_LEN: usize = 16;
 const MAC_LEN: usize = 32;
 
-/// The outer layer: what a key store made with AES-GCM.
+/// The outer layer: the output of a key store's AES-GCM encryption.
 #[derive(Debug)]
 #[expect(missing_docs, reason = "the names say it")]
 pub struct Outer {
@@ -32,16 +32,16 @@ pub struct Outer {
     pub tag: [u8; TAG_LEN],
 }
 
-/// One ciphertext, while the store works on it.
+/// The state of one encryption or decryption while the key store processes the outer layer.
 pub struct Layers<'a> {
     key: &'a Key32,
-    /// With the nonce.
+    /// The header, including the nonce.
     header: Vec<u8>,
     context: &'a CanonicalContext,
 }
 
 impl<'a> Layers<'a> {
-    /// Begins an encryption. Returns the inner layer for the store, too.
+    /// Begins an encryption. Also returns the inner layer, which the store must encrypt.
     ///
     /// # Errors
     /// [`EncryptError`].
@@ -77,10 +77,10 @@ impl<'a> Layers<'a> {
         Ok(blob)
     }
 
-    /// Begins a decryption. Returns the outer layer for the store, too.
+    /// Verifies the MAC and begins a decryption. Also returns the outer layer for the store.
     ///
     /// # Errors
-    /// [`OpenError`], whatever is wrong: another key, another context, a changed bit.
+    /// [`OpenError`] for every failure: a wrong key, a wrong context or a changed bit.
     pub fn verify(
         material: &'a KeyMaterial,
         blob: &[u8],
@@ -99,7 +99,7 @@ impl<'a> Layers<'a> {
     /// Ends a decryption with the inner layer that the store returned.
     ///
     /// # Errors
-    /// It is not the inner layer of this ciphertext.
+    /// `inner` is not the inner layer of this ciphertext.
     pub fn decrypt(self, inner: &[u8]) -> Result<Zeroizing<Vec<u8>>, OpenError> {
         let sealed = [&self.header[..], inner].concat();
         committing::open(self.key.expose(), LABEL, self.header.len(), self.context.bytes(), &sealed)

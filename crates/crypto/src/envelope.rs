@@ -1,4 +1,4 @@
-//! The envelope: how everything is encrypted that Keystead itself stores or hands out sealed.
+//! The envelope: the encryption format of Keystead's own stored data and sealed tokens.
 //!
 //! | offset | bytes | field |
 //! |---|---|---|
@@ -12,7 +12,7 @@
 //! | 76 | n | ciphertext |
 //! | 76+n | 16 | tag |
 //!
-//! What an envelope is bound to (the place where it stands) is not in it: whoever opens it says.
+//! An envelope does not contain its binding, such as where it is stored. The caller supplies it.
 
 use zeroize::Zeroizing;
 
@@ -20,13 +20,13 @@ use crate::committing;
 use crate::error::{CryptoError, OpenError};
 use crate::secret::Key32;
 
-/// Bytes that an envelope has more than its plaintext.
+/// The number of bytes that an envelope adds to its plaintext.
 pub const OVERHEAD: usize = HEADER_LEN + committing::OVERHEAD;
 const VERSION: u8 = 0x57;
 const SUITE: u8 = 0x01;
 const HEADER_LEN: usize = 8;
 
-/// What kind of thing an envelope holds; one kind never opens as another.
+/// The kind of content of an envelope. An envelope decrypts only with its own label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Label {
     /// The root key under a seal.
@@ -50,10 +50,10 @@ impl Label {
     }
 }
 
-/// Seals `plaintext` under `key`, which is the one of `epoch`, bound to `binding`.
+/// Encrypts `plaintext` under `key`, bound to `binding`. `epoch` is the epoch of `key`.
 ///
 /// # Errors
-/// Only those of the random generator and the library.
+/// The random generator or the library failed.
 pub fn seal(
     label: Label,
     key: &Key32,
@@ -66,10 +66,10 @@ pub fn seal(
     committing::seal(key.expose(), label.text(), &header, binding, plaintext)
 }
 
-/// Opens an envelope that must be of this label, key and binding.
+/// Decrypts an envelope that was sealed with the same label, key and binding.
 ///
 /// # Errors
-/// [`OpenError`], whatever is wrong.
+/// [`OpenError`] for every failure.
 pub fn open(
     label: Label,
     key: &Key32,
@@ -80,11 +80,11 @@ pub fn open(
     committing::open(key.expose(), label.text(), HEADER_LEN, binding, envelope)
 }
 
-/// The epoch that an envelope names, which says which key to open it with. Until the envelope is
-/// opened, nothing vouches for it.
+/// Returns the epoch in the header, which selects the key. The epoch is not authenticated until the
+/// envelope is decrypted.
 ///
 /// # Errors
-/// [`OpenError`] if this is no envelope.
+/// [`OpenError`] if the bytes are not an envelope.
 pub fn epoch(envelope: &[u8]) -> Result<u32, OpenError> {
     if envelope.len() < OVERHEAD {
         return Err(OpenError);

@@ -2,63 +2,62 @@
 
 use keystead_types::KeySpec;
 
-/// A failure of the machinery, not of the input.
+/// An internal failure that the input did not cause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CryptoError {
-    /// The system's random generator gave nothing.
+    /// The system's random generator failed.
     #[error("the random generator failed")]
     Random,
-    /// The cryptographic library refused an operation.
+    /// An operation of the cryptographic library failed.
     #[error("the cryptographic library failed")]
     Library,
-    /// No memory for a secret, or the secret is larger than any should be.
+    /// There is no memory for a secret, or the secret is too large.
     #[error("no protected memory for a secret")]
     Memory,
 }
 
-/// Why there is no such material.
+/// Why key material could not be generated or imported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum MaterialError {
-    /// Keys of this spec have no material, or it cannot be made or imported in this way.
+    /// The key spec does not support key material, or this way of creating it.
     #[error("keys of spec {0} are not supported")]
     Unsupported(KeySpec),
-    /// What was given is no material of this spec. It deliberately does not say why.
+    /// The input is not key material of this spec. The reason is deliberately omitted.
     #[error("this is no key material of this spec")]
     Malformed,
-    /// The machinery failed.
+    /// An internal cryptographic failure.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
 }
 
-/// Something could not be opened. It deliberately does not say why.
+/// Decryption or unwrapping failed. The reason is deliberately omitted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("cannot be opened")]
 pub struct OpenError;
 
-/// Why an operation with a key gave no result.
+/// Why a cryptographic operation with a key failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum OperationError {
-    /// Keys of this spec do not have the algorithm, or it does not take the message type;
-    /// [`spec`](crate::spec) says what they have.
+    /// The key spec does not support the algorithm, or the algorithm does not accept the message
+    /// type. See [`spec`](crate::spec).
     #[error("the key does not have this algorithm")]
     Unsupported,
-    /// The plaintext is too long, or the digest does not have the length that
-    /// [`spec`](crate::spec) says.
+    /// The plaintext is too long, or the digest has the wrong length. See [`spec`](crate::spec).
     #[error("the input does not have the length that the algorithm requires")]
     Length,
-    /// This is not the signature of this message under this key.
+    /// The signature does not match the message and the key.
     #[error("the signature is invalid")]
     InvalidSignature,
-    /// This is not the MAC of this message under this key.
+    /// The MAC does not match the message and the key.
     #[error("the MAC is invalid")]
     InvalidMac,
-    /// The ciphertext does not decrypt. It deliberately does not say why.
+    /// The ciphertext does not decrypt. The reason is deliberately omitted.
     #[error("the ciphertext is invalid")]
     InvalidCiphertext,
-    /// This is not a public key of the kind that is needed.
+    /// The public key is malformed or of the wrong kind.
     #[error("the public key is invalid")]
     InvalidPublicKey,
-    /// The machinery failed.
+    /// An internal cryptographic failure.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
 }

@@ -1,4 +1,4 @@
-//! What AWS-LC can do and `aws-lc-rs` does not offer: Ed25519ph, ML-DSA from the message
+//! Bindings to AWS-LC functions that `aws-lc-rs` does not offer: Ed25519ph, ML-DSA from the message
 //! representative, and ML-KEM keys from their seed.
 #![allow(unsafe_code)]
 
@@ -18,7 +18,7 @@ use crate::error::CryptoError;
 /// Bytes of an Ed25519 signature.
 pub(crate) const ED25519_SIGNATURE: usize = 64;
 
-/// A parsed key of AWS-LC, which erases its memory when it frees it.
+/// A key parsed by AWS-LC, which erases the key's memory when it is freed.
 pub(crate) struct Pkey(NonNull<EVP_PKEY>);
 
 // SAFETY: AWS-LC allows concurrent use of an EVP_PKEY by functions that do not change it, on any
@@ -65,8 +65,8 @@ impl Pkey {
         if result == 1 && written == len { Ok(raw) } else { Err(CryptoError::Library) }
     }
 
-    /// Signs what stands for a message, without hashing it: for ML-DSA, mu. The signature must
-    /// have `len` bytes.
+    /// Signs a message representative (mu for ML-DSA) without hashing it. The signature must have
+    /// `len` bytes.
     pub(crate) fn sign(&self, input: &[u8], len: usize) -> Result<Vec<u8>, CryptoError> {
         let context = Context::new(self)?;
         let mut signature = vec![0; len];
@@ -88,7 +88,7 @@ impl Pkey {
         if result == 1 && written == len { Ok(signature) } else { Err(CryptoError::Library) }
     }
 
-    /// Whether this is the signature of what stands for a message, as in [`sign`](Self::sign).
+    /// Verifies the signature of a message representative; see [`sign`](Self::sign).
     pub(crate) fn verify(&self, input: &[u8], signature: &[u8]) -> Result<bool, CryptoError> {
         let context = Context::new(self)?;
         // SAFETY: the context is valid; both slices are only read.
@@ -106,7 +106,7 @@ impl Pkey {
         }
     }
 
-    /// Takes over what a function of AWS-LC returned.
+    /// Takes ownership of a key that AWS-LC returned.
     fn owned(key: *mut EVP_PKEY) -> Result<Self, CryptoError> {
         NonNull::new(key).map(Self).ok_or(CryptoError::Library)
     }
@@ -125,7 +125,7 @@ impl fmt::Debug for Pkey {
     }
 }
 
-/// One operation with a key.
+/// The AWS-LC context of one operation with a key.
 struct Context(NonNull<EVP_PKEY_CTX>);
 
 impl Context {
@@ -143,8 +143,8 @@ impl Drop for Context {
     }
 }
 
-/// The Ed25519ph signature of `message`, which is hashed, without a context (RFC 8032, section
-/// 5.1). `key` is the seed, then the public key.
+/// Signs `message` with Ed25519ph, which hashes it, and an empty context (RFC 8032, section 5.1).
+/// `key` is the seed followed by the public key.
 pub(crate) fn ed25519ph_sign(
     key: &[u8; 64],
     message: &[u8],
@@ -186,7 +186,7 @@ pub(crate) fn ed25519ph_verify(
     result == 1
 }
 
-/// AWS-LC's view of a slice, valid as long as that.
+/// Wraps a slice for AWS-LC. The result is valid only as long as the slice.
 fn cbs(bytes: &[u8]) -> CBS {
     let mut view = CBS { data: ptr::null(), len: 0 };
     // SAFETY: only the pointer and the length are stored.

@@ -19,10 +19,10 @@ pub fn encrypt(key: &[u8], aad: &[u8], text: &mut [u8]) -> Result<(Vec<u8>, Vec<
     Ok((iv.to_vec(), tag.or(Err(CryptoError::Library))?.as_ref().to_vec()))
 }
 
-/// Decrypts what [`encrypt`] made.
+/// Decrypts the output of [`encrypt`].
 ///
 /// # Errors
-/// [`OpenError`], whatever is wrong.
+/// [`OpenError`] for every failure.
 pub fn decrypt(
     key: &[u8],
     aad: &[u8],

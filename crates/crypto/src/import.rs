@@ -1,8 +1,8 @@
-//! Wrapping keys: what material is wrapped with elsewhere, so that it can be imported here.
+//! Wrapping keys, with which clients encrypt key material for import.
 //!
-//! A wrapping key is an RSA key that serves nothing else. RSAES-OAEP wraps the material itself; the
-//! `RSA_AES_KEY_WRAP` algorithms (`CKM_RSA_AES_KEY_WRAP` of PKCS#11) wrap a fresh AES-256 key with
-//! OAEP, and with that the material, by AES-KWP.
+//! A wrapping key is an RSA key that has no other use. RSAES-OAEP wraps the key material directly.
+//! The `RSA_AES_KEY_WRAP` algorithms (`CKM_RSA_AES_KEY_WRAP` of PKCS#11) wrap a fresh AES-256 key
+//! with OAEP, and the key material with that AES key and AES-KWP.
 
 use std::fmt;
 use std::str::FromStr;
@@ -31,7 +31,7 @@ pub enum WrappingAlgorithm {
 }
 
 impl WrappingAlgorithm {
-    /// All that there are.
+    /// All wrapping algorithms.
     pub const ALL: [Self; 4] = [Self::OaepSha1, Self::OaepSha256, Self::AesSha1, Self::AesSha256];
 
     /// AWS's name.
@@ -44,8 +44,8 @@ impl WrappingAlgorithm {
         }
     }
 
-    /// Whether material of a spec fits: OAEP takes no RSA keys, and of a key of 2048 bits not the
-    /// private keys of the largest curve.
+    /// Whether this algorithm and wrapping key spec can wrap key material of a spec. OAEP alone
+    /// cannot wrap RSA keys, nor P-521 keys under an RSA-2048 wrapping key.
     pub fn takes(self, wrapping: KeySpec, material: KeySpec) -> bool {
         match (self, material) {
             (Self::AesSha1 | Self::AesSha256, _) => true,
@@ -55,8 +55,7 @@ impl WrappingAlgorithm {
         }
     }
 
-    /// The one to take for material of a spec if nobody says which: OAEP alone as long as the
-    /// material is short.
+    /// Returns the default algorithm for a key spec: OAEP alone if the key material is short.
     pub fn for_material(material: KeySpec) -> Self {
         if spec::of(material).public_key { Self::AesSha256 } else { Self::OaepSha256 }
     }
@@ -81,11 +80,11 @@ impl FromStr for WrappingAlgorithm {
     }
 }
 
-/// Wraps material for whoever has the private half of a wrapping key.
+/// Wraps key material with the public half of a wrapping key.
 ///
 /// # Errors
-/// [`OperationError::Length`] if the material does not fit, [`OperationError::Unsupported`] if the
-/// key is none of RSA, or [`OperationError::Crypto`].
+/// [`OperationError::Length`] if the material is too long, [`OperationError::Unsupported`] if the
+/// key is not an RSA key, or [`OperationError::Crypto`].
 pub fn wrap(
     public: &PublicKey,
     algorithm: WrappingAlgorithm,
@@ -104,7 +103,7 @@ pub fn wrap(
 pub struct WrappingKey(RsaKey);
 
 impl WrappingKey {
-    /// A new key of 2048, 3072 or 4096 bits. This takes from tenths of seconds to seconds.
+    /// Generates a key of 2048, 3072 or 4096 bits. Takes from tenths of a second to seconds.
     ///
     /// # Errors
     /// [`MaterialError::Unsupported`] for other specs, or [`MaterialError::Crypto`].
@@ -112,10 +111,10 @@ impl WrappingKey {
         RsaKey::generate(spec).map(Self)
     }
 
-    /// The key whose [`secret`](Self::secret) this is.
+    /// Restores a key from the output of [`secret`](Self::secret).
     ///
     /// # Errors
-    /// [`OpenError`], whatever is wrong.
+    /// [`OpenError`] for every failure.
     pub fn from_secret(spec: KeySpec, secret: &[u8]) -> Result<Self, OpenError> {
         RsaKey::from_stored(spec, secret).map(Self).map_err(|_| OpenError)
     }
@@ -130,10 +129,10 @@ impl WrappingKey {
         self.0.public().der()
     }
 
-    /// What is wrapped in this.
+    /// Unwraps key material.
     ///
     /// # Errors
-    /// [`OpenError`], whatever is wrong: nothing tells which of the steps failed.
+    /// [`OpenError`] for every failure, without revealing which step failed.
     pub fn unwrap(
         &self,
         algorithm: WrappingAlgorithm,

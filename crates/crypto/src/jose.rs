@@ -1,5 +1,5 @@
-//! Public keys of token issuers: RSA and ECDSA signatures as JSON Web Algorithms have them
-//! (RFC 7518), where an ECDSA signature is `r ‖ s` at fixed width.
+//! Public keys of token issuers, which verify the RSA and ECDSA signatures of JSON Web Algorithms
+//! (RFC 7518). There, an ECDSA signature is `r ‖ s` at fixed width.
 
 use std::fmt;
 
@@ -7,14 +7,14 @@ use aws_lc_rs::signature::{
     self, EcdsaVerificationAlgorithm, ParsedPublicKey, RsaParameters, RsaPublicKeyComponents,
 };
 
-/// Bytes of a modulus: from 2048 to 8192 bits, which is what the library takes.
+/// The modulus lengths that the library accepts, in bytes: 2048 to 8192 bits.
 const MODULUS: std::ops::RangeInclusive<usize> = 256..=1024;
-/// Bytes of a public exponent at most; larger ones only cost time.
+/// The maximum length of a public exponent, in bytes. Larger exponents only cost time.
 const EXPONENT: usize = 4;
-/// What an uncompressed point begins with.
+/// The first byte of an uncompressed point.
 const UNCOMPRESSED: u8 = 4;
 
-/// The signature algorithms that tokens may have. Those with a shared secret are none of them.
+/// The signature algorithms that tokens may use. Algorithms with a shared secret are excluded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names say it")]
 pub enum JwsAlgorithm {
@@ -28,7 +28,7 @@ pub enum JwsAlgorithm {
 }
 
 impl JwsAlgorithm {
-    /// The algorithm with this `alg`, whose case counts.
+    /// Parses an `alg` value, which is case-sensitive.
     pub fn from_name(name: &str) -> Option<Self> {
         match name {
             "RS256" => Some(Self::Rs256),
@@ -62,8 +62,8 @@ enum Kind {
 }
 
 impl JwsKey {
-    /// An RSA key by its modulus and its public exponent, big-endian. `None` if it is shorter than
-    /// 2048 bits, longer than 8192, or has an exponent that no sound key has.
+    /// Creates an RSA key from its big-endian modulus and public exponent. Returns `None` if the
+    /// key is shorter than 2048 bits, longer than 8192, or has an invalid exponent.
     pub fn rsa(modulus: &[u8], exponent: &[u8]) -> Option<Self> {
         let (modulus, exponent) = (without_zeros(modulus), without_zeros(exponent));
         let odd = |number: &[u8]| number.last().is_some_and(|byte| byte & 1 == 1);
@@ -76,8 +76,8 @@ impl JwsKey {
         sound.then_some(Self(Kind::Rsa { modulus, exponent }))
     }
 
-    /// A key on a curve (`P-256`, `P-384` or `P-521`) by the coordinates of its point, at full width.
-    /// `None` for other curves, other widths, and points that are not on the curve.
+    /// Creates a `P-256`, `P-384` or `P-521` key from the full-width coordinates of its point.
+    /// Returns `None` for other curves, other widths, and points that are not on the curve.
     pub fn ec(curve: &str, x: &[u8], y: &[u8]) -> Option<Self> {
         let (algorithm, verification, width): (_, &EcdsaVerificationAlgorithm, _) = match curve {
             "P-256" => (JwsAlgorithm::Es256, &signature::ECDSA_P256_SHA256_FIXED, 32),
@@ -93,7 +93,7 @@ impl JwsKey {
         Some(Self(Kind::Ec { algorithm, key }))
     }
 
-    /// Whether signatures of an algorithm can be of this key.
+    /// Whether this key can verify signatures of `algorithm`.
     pub fn fits(&self, algorithm: JwsAlgorithm) -> bool {
         match &self.0 {
             Kind::Rsa { .. } => algorithm.rsa().is_some(),
@@ -101,7 +101,7 @@ impl JwsKey {
         }
     }
 
-    /// Whether a signature of a message is this key's, by an algorithm that fits it.
+    /// Whether `signature` is valid for `message`, under this key and a supported algorithm.
     pub fn verifies(&self, algorithm: JwsAlgorithm, message: &[u8], signature: &[u8]) -> bool {
         match &self.0 {
             Kind::Rsa { modulus, exponent } => algorithm.rsa().is_some_and(|parameters| {

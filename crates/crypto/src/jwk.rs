@@ -1,11 +1,11 @@
-//! The numbers of a public key, as a JSON Web Key has them (RFC 7518, RFC 8037 and RFC 8812).
+//! Converts a public key to the members of a JSON Web Key (RFC 7518, RFC 8037 and RFC 8812).
 
 use keystead_types::KeySpec;
 
 use crate::der;
 use crate::public::PublicKey;
 
-/// The members of a JWK that follow from the key.
+/// The members of a JWK that are derived from the key.
 #[derive(Debug)]
 pub struct Jwk<'a> {
     /// `kty`, and for curves `crv` and `alg`. An RSA key signs with several algorithms.
@@ -15,7 +15,7 @@ pub struct Jwk<'a> {
 }
 
 impl<'a> Jwk<'a> {
-    /// `None` for ML-DSA and ML-KEM.
+    /// Returns the JWK members of a key, or `None` for ML-DSA and ML-KEM.
     pub fn of(key: &'a PublicKey) -> Option<Self> {
         let (_, _algorithm, rest) = der::element(der::sequence(key.der())?)?;
         // A BIT STRING starts with the number of its unused bits.

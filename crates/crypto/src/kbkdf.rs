@@ -1,8 +1,8 @@
 //! KBKDF in counter mode with HMAC-SHA-512 (NIST SP 800-108r1, section 4.1).
 //!
-//! Every derivation of Keystead has fixed input data of one shape, so that no two of different
-//! meaning can coincide: `label ‖ 0x00 ‖ context ‖ u32(bits of output)`. A label holds no zero
-//! byte; the counter is 32 bits, big-endian, before the fixed input.
+//! All derivations use one layout of the fixed input data, so that derivations for different
+//! purposes cannot collide: `label ‖ 0x00 ‖ context ‖ u32(bits of output)`. A label contains no
+//! zero byte. The counter is 32 bits, big-endian, and precedes the fixed input.
 
 use aws_lc_rs::kdf::{
     KbkdfCtrHmacAlgorithmId, get_kbkdf_ctr_hmac_algorithm, kbkdf_ctr_hmac as derive_from_info,
@@ -10,10 +10,10 @@ use aws_lc_rs::kdf::{
 
 use crate::error::CryptoError;
 
-/// Fills `output` from `key`, for the use that `label` names, on the joined parts of `context`.
+/// Derives `output` from `key`, `label` and the concatenated parts of `context`.
 ///
 /// # Errors
-/// [`CryptoError::Library`] if `key` or `output` is empty or the output absurdly long.
+/// [`CryptoError::Library`] if `key` or `output` is empty, or `output` is far too long.
 pub fn derive(
     key: &[u8],
     label: &str,

@@ -5,8 +5,8 @@
 //!         └─► domain keys (random, one per epoch, wrapped) ─► key material (wrapped)
 //! ```
 //!
-//! Another root key may come while the node runs. Those before it stay, to open what was written under
-//! them; nothing new is.
+//! The root key can be rotated while the node runs. Earlier root keys are kept to decrypt old data,
+//! but encrypt nothing new.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -30,12 +30,12 @@ const SESSION_SECRET_LABEL: &str = "keystead.v1.session-secret";
 const JOIN_SECRET_LABEL: &str = "keystead.v1.join-secret";
 /// Bytes of the secret access key of a session, before base64.
 pub const SESSION_SECRET_LEN: usize = 30;
-/// How many next root keys are kept until one comes into use.
+/// The maximum number of announced root keys that are kept until one takes effect.
 const MAX_HEIRS: usize = 8;
-/// The purpose that is no [`Purpose`]: wrapping domain keys is for the keyring alone.
+/// The purpose that wraps domain keys. It is not a [`Purpose`], as only the keyring may use it.
 const DOMAIN_KEY_PURPOSE: &str = "domain-key";
 
-/// What a purpose key is for. The names are part of the format.
+/// The use of a purpose key. The names are part of the format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     /// Payloads of log entries.
@@ -44,7 +44,7 @@ pub enum Purpose {
     StateValue,
     /// Records of snapshots.
     Snapshot,
-    /// Session tokens and other things handed out sealed.
+    /// Session tokens and other encrypted values that are given to clients.
     Token,
     /// Secret access keys.
     Credential,
@@ -84,7 +84,7 @@ pub struct DomainKey {
 }
 
 impl DomainKey {
-    /// A new random key of this epoch; the first epoch is 1.
+    /// Generates a random key for `epoch`. The first epoch is 1.
     ///
     /// # Errors
     /// [`CryptoError::Random`] or [`CryptoError::Memory`].
@@ -104,33 +104,33 @@ pub enum WrapError {
     /// No domain key has been added to the keyring.
     #[error("there is no domain key yet")]
     NoDomainKey,
-    /// The machinery failed.
+    /// An internal cryptographic failure.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
 }
 
 /// The keys of a running node. Share it by `Arc`.
 pub struct Keyring {
-    /// By the epoch of the root key; never empty.
+    /// The root keys, indexed by epoch. Never empty.
     roots: RwLock<Vec<Arc<RootKeys>>>,
     domain: RwLock<BTreeMap<u32, Arc<DomainKey>>>,
     succession: Mutex<Succession>,
 }
 
-/// A root key and what is derived from it.
+/// A root key and the keys derived from it.
 struct RootKeys {
     root: Key32,
     purposes: [Key32; Purpose::ALL.len()],
     domain_wrap: Key32,
 }
 
-/// How the keyring comes to the next root key.
+/// The sources from which the keyring can get the next root key.
 #[derive(Default)]
 struct Succession {
-    /// Seals that are open here: the next root key may be under one of them, too.
+    /// The seals that are open on this node. One of them may also wrap the next root key.
     seals: Vec<Seal>,
-    /// What was told before it came into use, with what it is under; the newest last. One that nobody
-    /// waits for any more may come nevertheless.
+    /// Announced root keys that are not in effect yet, each with its sealed forms, newest last. A
+    /// rotation may still take effect after its caller has stopped waiting.
     heirs: VecDeque<(Arc<RootKey>, Vec<SealedRoot>)>,
 }
 
@@ -148,7 +148,7 @@ impl Keyring {
         })
     }
 
-    /// The same, which follows to any next root key that is under one of these seals.
+    /// Adds seals with which the keyring can unwrap later root keys.
     ///
     /// # Errors
     /// [`CryptoError::Memory`].
@@ -158,7 +158,7 @@ impl Keyring {
         Ok(self)
     }
 
-    /// Follows by these seals, too.
+    /// Adds more open seals with which the keyring can unwrap later root keys.
     pub fn keep_open(&self, seals: Vec<Seal>) {
         let kept = &mut self.succession().seals;
         for seal in seals {
@@ -168,7 +168,7 @@ impl Keyring {
         }
     }
 
-    /// The root key under one more seal.
+    /// Wraps the root key with `seal`.
     ///
     /// # Errors
     /// [`CryptoError`].
@@ -176,7 +176,7 @@ impl Keyring {
         seal.wrap(&self.root()?, cluster)
     }
 
-    /// The root key in a letter to the node with these keys.
+    /// Encrypts the root key in a sealed message to the node whose public keys are `receiver`.
     ///
     /// # Errors
     /// [`OperationError`].
@@ -188,7 +188,7 @@ impl Keyring {
         seal_letter(receiver, bound, &self.root()?.encode())
     }
 
-    /// A random root key that may replace the one there is.
+    /// Generates the next root key, without putting it into effect.
     ///
     /// # Errors
     /// [`CryptoError`].
@@ -198,8 +198,8 @@ impl Keyring {
         Ok(next)
     }
 
-    /// The keyring as it was with the root keys up to this epoch: what it seals, their seals open. A View from
-    /// before a succession belongs with the seals of then.
+    /// Returns a copy without the root keys after `epoch`. A View from before a root key rotation
+    /// contains the seals of that time, and they must be able to open what the copy encrypts.
     pub fn until_epoch(&self, epoch: u32) -> Self {
         let mut roots = self.roots.read().unwrap_or_else(PoisonError::into_inner).clone();
         roots.truncate((epoch as usize).saturating_add(1));
@@ -211,8 +211,8 @@ impl Keyring {
         }
     }
 
-    /// This root key under the seals of these that are open here. Not under those of people, who get new
-    /// ones: with the old ones nobody shall open it.
+    /// Wraps `root` with each seal of `current` that is open on this node. Skips passphrases and
+    /// shares: they are replaced, so that the old ones cannot open the new root key.
     ///
     /// # Errors
     /// [`CryptoError`].
@@ -228,12 +228,12 @@ impl Keyring {
         staying.map(|seal| seal.wrap(root, cluster)).collect()
     }
 
-    /// Whether the seal is open here under which this is.
+    /// Whether the seal that wrapped `sealed` is open on this node.
     pub fn has_open(&self, sealed: &SealedRoot) -> bool {
         self.succession().seals.iter().any(|seal| seal.made(sealed))
     }
 
-    /// Keeps a root key that is about to come into use under these seals.
+    /// Stores an announced root key, with its sealed forms, until it takes effect.
     pub fn expect_root(&self, root: Arc<RootKey>, sealed: Vec<SealedRoot>) {
         let heirs = &mut self.succession().heirs;
         heirs.push_back((root, sealed));
@@ -242,11 +242,11 @@ impl Keyring {
         }
     }
 
-    /// Follows the cluster to the root key that is under these seals: what is sealed from now on is sealed
-    /// by it. Nothing happens where it is the one there is.
+    /// Switches to the root key that `sealed` wraps, which then encrypts all new data. Does nothing
+    /// if that key is not newer than the current one.
     ///
     /// # Errors
-    /// [`OpenError`]: the node has not been told of it and has none of its seals open.
+    /// [`OpenError`] if the key was not announced to this node and none of its seals is open.
     pub fn follow(&self, sealed: &[SealedRoot], cluster: ClusterId) -> Result<(), OpenError> {
         if seal::newest_epoch(sealed) <= self.root_epoch() {
             return Ok(());
@@ -272,16 +272,16 @@ impl Keyring {
         Ok(())
     }
 
-    /// How many root keys the one there is has replaced.
+    /// Returns the epoch of the current root key, which is the number of rotations.
     pub fn root_epoch(&self) -> u32 {
         let replaced = self.roots.read().unwrap_or_else(PoisonError::into_inner).len() - 1;
         u32::try_from(replaced).unwrap_or(u32::MAX)
     }
 
-    /// Seals a value under the key of `purpose`, bound to the place where it will stand.
+    /// Encrypts a value under the key of `purpose`. `binding` identifies where it will be stored.
     ///
     /// # Errors
-    /// Only those of the random generator and the library.
+    /// The random generator or the library failed.
     pub fn seal_value(
         &self,
         purpose: Purpose,
@@ -292,11 +292,11 @@ impl Keyring {
         envelope::seal(Label::Value, keys.purpose(purpose), epoch, binding, plaintext)
     }
 
-    /// Opens a value sealed for this purpose and place. Tokens end with the root key that sealed them:
-    /// whoever knows an older one could make any.
+    /// Decrypts a value that was sealed with this purpose and binding. Tokens of earlier root keys
+    /// are rejected, because anyone who knows such a key could forge them.
     ///
     /// # Errors
-    /// [`OpenError`], whatever is wrong.
+    /// [`OpenError`] for every failure.
     pub fn open_value(
         &self,
         purpose: Purpose,
@@ -314,8 +314,7 @@ impl Keyring {
         envelope::open(Label::Value, keys.purpose(purpose), binding, sealed)
     }
 
-    /// The secret access key that belongs to a sealed session token. It is stored nowhere: whoever
-    /// has the keyring and the token derives it.
+    /// Derives the secret access key of a sealed session token. The secret is never stored.
     ///
     /// # Errors
     /// [`CryptoError::Library`].
@@ -330,7 +329,7 @@ impl Keyring {
         Ok(secret)
     }
 
-    /// The secret of a join token that says this about itself. Like that of a session it is stored nowhere.
+    /// Derives the secret of a join token from its public part, `about`. It is never stored.
     ///
     /// # Errors
     /// [`CryptoError::Library`].
@@ -342,25 +341,25 @@ impl Keyring {
         Ok(secret)
     }
 
-    /// The form in which a domain key is stored and replicated.
+    /// Wraps a domain key for storage and replication.
     ///
     /// # Errors
-    /// Only those of the random generator and the library.
+    /// The random generator or the library failed.
     pub fn wrap_domain_key(&self, key: &DomainKey) -> Result<Vec<u8>, CryptoError> {
         let (_, keys) = self.newest();
         envelope::seal(Label::DomainKey, &keys.domain_wrap, key.epoch, &[], key.key.expose())
     }
 
-    /// Unwraps a domain key and keeps it; the one of the greatest epoch wraps from now on.
+    /// Unwraps a domain key and adds it. The domain key with the highest epoch wraps key material.
     ///
     /// # Errors
-    /// [`OpenError`] if it is not a wrapped domain key of this epoch under this root key.
+    /// [`OpenError`] if `wrapped` is not a domain key of this epoch under a known root key.
     pub fn add_domain_key(&self, epoch: u32, wrapped: &[u8]) -> Result<(), OpenError> {
         if envelope::epoch(wrapped)? != epoch {
             return Err(OpenError);
         }
         let roots = self.roots.read().unwrap_or_else(PoisonError::into_inner).clone();
-        // Its envelope tells its own epoch, not that of the root key.
+        // The envelope has the domain key's epoch, not the root key's, so try every root key.
         let opened = roots.iter().rev().find_map(|keys| {
             envelope::open(Label::DomainKey, &keys.domain_wrap, &[], wrapped).ok()
         });
@@ -372,17 +371,17 @@ impl Keyring {
         Ok(())
     }
 
-    /// All domain keys that were added, in the form in which they are stored, by epoch.
+    /// Returns all domain keys in wrapped form, ordered by epoch.
     ///
     /// # Errors
-    /// Only those of the random generator and the library.
+    /// The random generator or the library failed.
     pub fn wrapped_domain_keys(&self) -> Result<Vec<(u32, Vec<u8>)>, CryptoError> {
         let domain = self.domain.read().unwrap_or_else(PoisonError::into_inner);
         let wrap = |(epoch, key): (&u32, &Arc<DomainKey>)| Ok((*epoch, self.wrap_domain_key(key)?));
         domain.iter().map(wrap).collect()
     }
 
-    /// The epoch of the domain key that wraps now; `None` before the first was added.
+    /// Returns the epoch of the current domain key, or `None` if none has been added.
     pub fn current_epoch(&self) -> Option<u32> {
         self.current_domain_key().map(|key| key.epoch)
     }
@@ -407,10 +406,10 @@ impl Keyring {
         )?)
     }
 
-    /// Unwraps key material, which must be of exactly this key.
+    /// Unwraps key material that was wrapped with the same binding.
     ///
     /// # Errors
-    /// [`OpenError`], whatever is wrong; an unknown epoch too, which [`envelope::epoch`] shows.
+    /// [`OpenError`] for every failure, including an unknown epoch (see [`envelope::epoch`]).
     pub fn unwrap_material(
         &self,
         binding: &MaterialBinding,
@@ -428,7 +427,7 @@ impl Keyring {
         Ok(RootKey { keys: keys.collect::<Result<_, _>>()? })
     }
 
-    /// The root key that seals, and its epoch.
+    /// Returns the epoch and the keys of the current root key.
     fn newest(&self) -> (u32, Arc<RootKeys>) {
         let roots = self.roots.read().unwrap_or_else(PoisonError::into_inner);
         let newest = roots.last().expect("invariant: a keyring has a root key");
@@ -462,7 +461,7 @@ impl RootKeys {
     }
 
     fn purpose(&self, purpose: Purpose) -> &Key32 {
-        // `purposes` follows the order of `Purpose::ALL`, which is that of the declaration.
+        // `purposes` is in the order of `Purpose::ALL`, which is the order of the variants.
         &self.purposes[purpose as usize]
     }
 }

@@ -1,8 +1,7 @@
 //! Algorithms, key material, ciphertext formats and seals. No async, no clock.
 //!
-//! The formats are written out byte by byte in `docs/cryptography.md`. All secrets are erased when
-//! dropped, none shows its contents in `Debug`, and every failure to open something is one and the
-//! same error.
+//! The formats are specified byte by byte in `docs/cryptography.md`. Secrets are erased when
+//! dropped and hidden from `Debug`. All decryption failures return the same error.
 #![deny(unsafe_code)]
 
 pub mod allocator;

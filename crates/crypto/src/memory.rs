@@ -1,4 +1,4 @@
-//! Memory for secrets: kept out of swap and core dumps, erased when given back.
+//! Memory for secrets: kept out of swap and core dumps, and erased when freed.
 //!
 //! Secrets are small and many while the limit on locked memory is often 8 MiB, so pages are shared:
 //! 64 KiB chunks are mapped and locked once and cut into slots of four sizes. Chunks are kept for
@@ -20,7 +20,7 @@ use crate::error::CryptoError;
 /// Bytes of one chunk.
 const CHUNK: usize = 64 * 1024;
 
-/// Sizes of slots; the last one is the largest secret there can be.
+/// The slot sizes in bytes. The last one is the maximum size of a secret.
 const SLOTS: [usize; 4] = [64, 256, 1024, 4096];
 
 static ARENA: Mutex<Arena> = Mutex::new(Arena::new());
@@ -39,7 +39,7 @@ unsafe impl Send for LockedBytes {}
 unsafe impl Sync for LockedBytes {}
 
 impl LockedBytes {
-    /// `len` zero bytes, to be filled.
+    /// Allocates `len` zero bytes.
     ///
     /// # Errors
     /// [`CryptoError::Memory`] if `len` is above 4096 or the system has no memory left.
@@ -49,7 +49,7 @@ impl LockedBytes {
         Ok(Self { start, len, class })
     }
 
-    /// A copy of these bytes; whoever has the original erases it.
+    /// Copies `bytes` into locked memory. The caller must erase the original.
     ///
     /// # Errors
     /// As [`zeroed`](Self::zeroed).
@@ -59,13 +59,13 @@ impl LockedBytes {
         Ok(copy)
     }
 
-    /// The secret itself. Copies of it are the caller's to erase.
+    /// Returns the secret. The caller must erase any copies.
     pub fn expose(&self) -> &[u8] {
         // SAFETY: the slot has at least `len` initialised bytes and is this value's alone.
         unsafe { slice::from_raw_parts(self.start.as_ptr(), self.len) }
     }
 
-    /// The secret itself, to be written.
+    /// Returns the secret for writing.
     pub fn expose_mut(&mut self) -> &mut [u8] {
         // SAFETY: as in `expose`, and `&mut self` makes the access exclusive.
         unsafe { slice::from_raw_parts_mut(self.start.as_ptr(), self.len) }
@@ -85,23 +85,23 @@ impl fmt::Debug for LockedBytes {
     }
 }
 
-/// How much memory there is for secrets.
+/// The amount of memory that is allocated for secrets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Usage {
     /// Bytes set aside for secrets.
     pub mapped_bytes: usize,
-    /// Those of them that the system keeps out of swap. Less than `mapped_bytes` means that the
-    /// limit on locked memory is too low.
+    /// Bytes that are locked against swapping. A value below `mapped_bytes` means that the limit on
+    /// locked memory is too low.
     pub locked_bytes: usize,
 }
 
-/// How much memory there is for secrets now, in the whole process.
+/// Returns the amount of memory that the process has allocated for secrets.
 pub fn usage() -> Usage {
     let arena = arena();
     Usage { mapped_bytes: arena.mapped_bytes, locked_bytes: arena.locked_bytes }
 }
 
-/// A protection that this system did not grant. The process can run without it; say so in the log.
+/// A protection that could not be enabled. The process can run without it, but should log this.
 #[derive(Debug, thiserror::Error)]
 #[error("{what}: {cause}; {remedy}")]
 pub struct HardeningFailure {
@@ -110,8 +110,8 @@ pub struct HardeningFailure {
     cause: io::Error,
 }
 
-/// Switches core dumps off, forbids other processes of the same user to attach, and tries to lock
-/// memory. To be called first thing in `main`. Returns what could not be had.
+/// Disables core dumps, forbids other processes of the same user to attach, and tries to lock
+/// memory. Call this first in `main`. Returns the protections that could not be enabled.
 pub fn harden_process() -> Vec<HardeningFailure> {
     let no_core = Rlimit { current: Some(0), maximum: Some(0) };
     let probe = Chunk::map().map(|chunk| arena().add(0, chunk));
@@ -149,8 +149,8 @@ pub fn harden_process() -> Vec<HardeningFailure> {
     failures.collect()
 }
 
-/// Raises the limit on open files as far as the process may. Where it cannot be raised, connections are
-/// limited instead.
+/// Raises the soft limit on open files to the hard limit. If that fails, the number of connections
+/// is limited instead.
 fn raise_open_files() {
     let limit = getrlimit(Resource::Nofile);
     if limit.current != limit.maximum {
@@ -165,14 +165,14 @@ struct Arena {
     locked_bytes: usize,
 }
 
-/// The start of a slot that nobody owns and that holds only zeros.
+/// The address of a free slot, which holds only zeros.
 struct Slot(NonNull<u8>);
 
-// SAFETY: an address without an owner; whoever takes it out of the arena is the only one to use it.
+// SAFETY: a free slot has no owner, and only the thread that takes it from the arena uses it.
 unsafe impl Send for Slot {}
 
 fn arena() -> MutexGuard<'static, Arena> {
-    // Nothing under the lock leaves the arena half-changed.
+    // A poisoned lock is harmless: no code under the lock leaves the arena half-changed.
     ARENA.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -184,19 +184,19 @@ impl Arena {
     fn take(&mut self, class: usize) -> Result<NonNull<u8>, CryptoError> {
         if self.free[class].is_empty() {
             let chunk = Chunk::map().map_err(|_| CryptoError::Memory)?;
-            // An unlocked chunk still serves; `usage` tells.
+            // A chunk that could not be locked is still used; `usage` reports it.
             self.add(class, chunk);
         }
         self.free[class].pop().map(|slot| slot.0).ok_or(CryptoError::Memory)
     }
 
-    /// Cuts a chunk into slots; returns why it could not be locked, if so.
+    /// Splits a chunk into free slots. Returns the error if the chunk could not be locked.
     fn add(&mut self, class: usize, chunk: Chunk) -> Option<io::Error> {
         self.mapped_bytes += CHUNK;
         if chunk.lock_failure.is_none() {
             self.locked_bytes += CHUNK;
         }
-        // Slots are taken from the end: the lowest address first.
+        // Slots are popped from the end, so this order uses the lowest address first.
         for offset in (0..CHUNK).step_by(SLOTS[class]).rev() {
             // SAFETY: `offset` is below `CHUNK`, the length of the mapping.
             self.free[class].push(Slot(unsafe { chunk.start.add(offset) }));
@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn slots_are_disjoint_and_erased_between_owners() {
-        // Nothing but dropping erases a slot, and the lengths share sizes of slots.
+        // Only `drop` erases a slot, and some of these lengths share a slot size.
         for len in [0, 1, 64, 65, 1000, 4096] {
             let mut held: Vec<LockedBytes> = (0..100u8)
                 .map(|i| {

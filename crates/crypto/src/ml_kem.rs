@@ -17,7 +17,7 @@ pub(crate) struct Parameters {
     pub(crate) decapsulation_key: usize,
 }
 
-/// The parameters of this spec, if it is one of ML-KEM.
+/// Returns the parameters of an ML-KEM spec, or `None` for other specs.
 pub(crate) fn parameters(spec: KeySpec) -> Option<Parameters> {
     let (algorithm, arc, encapsulation_key, decapsulation_key) = match spec {
         KeySpec::MlKem512 => (&kem::ML_KEM_512, 1, 800, 1632),
@@ -29,14 +29,14 @@ pub(crate) fn parameters(spec: KeySpec) -> Option<Parameters> {
 }
 
 impl Parameters {
-    /// The encapsulation key in a SubjectPublicKeyInfo.
+    /// Parses the encapsulation key from a SubjectPublicKeyInfo.
     pub(crate) fn parse_spki(self, der: &[u8]) -> Option<EncapsulationKey> {
         let raw = der.strip_prefix(self.spki(&[]).as_slice())?;
         EncapsulationKey::new(self.algorithm, raw).ok()
     }
 
-    /// RFC 9935, section 4: `SEQUENCE { SEQUENCE { OID }, BIT STRING raw }`. The lengths are those
-    /// of a whole key, even if `raw` is empty: then this is what all keys begin with.
+    /// Encodes `SEQUENCE { SEQUENCE { OID }, BIT STRING raw }` (RFC 9935, section 4). The lengths
+    /// are always those of a whole key, so an empty `raw` gives the prefix that all keys share.
     pub(crate) fn spki(self, raw: &[u8]) -> Vec<u8> {
         let bits = self.encapsulation_key + 1;
         let all = bits + 4 + self.algorithm_identifier().len();

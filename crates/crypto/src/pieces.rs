@@ -1,13 +1,13 @@
-//! Long plaintexts, such as backups, sealed piece by piece.
+//! Chunked encryption of long plaintexts, such as backups.
 //!
 //! ```text
 //! ( last (1) ‖ u32 length ‖ envelope )*
 //! ```
 //!
-//! Each piece holds up to 64 KiB in an envelope for one purpose, bound to what the whole is bound to, to
-//! the piece's number and to whether it is the last (after Hoang and others, "Online
-//! Authenticated-Encryption and its Nonce-Reuse Misuse-Resistance", 2015, section 7: STREAM). Pieces that
-//! are missing, exchanged, altered or of another whole do not open.
+//! Each chunk is an envelope with up to 64 KiB under one purpose key. It is bound to the stream's
+//! binding, to its own number and to whether it is the last chunk (STREAM in Hoang and others,
+//! "Online Authenticated-Encryption and its Nonce-Reuse Misuse-Resistance", 2015, section 7).
+//! Decryption fails if chunks are missing, reordered, altered or taken from another stream.
 
 use std::io::{self, Read, Write};
 
@@ -16,18 +16,18 @@ use zeroize::Zeroizing;
 use crate::envelope;
 use crate::keyring::{Keyring, Purpose};
 
-/// Bytes of plaintext in each piece but the last.
+/// Bytes of plaintext in each chunk except the last.
 const PIECE_LEN: usize = 64 * 1024;
 const HEAD_LEN: usize = 5;
 
-/// What pieces are sealed with.
+/// The keys and the binding that all chunks of a stream share.
 #[derive(Debug, Clone, Copy)]
 pub struct Whole<'a> {
-    /// The keys.
+    /// The keyring that holds the purpose key.
     pub keyring: &'a Keyring,
-    /// What it is for.
+    /// Selects the purpose key.
     pub purpose: Purpose,
-    /// What the whole is bound to; whoever reads it says.
+    /// The associated data of the stream. It is not stored, so the reader must supply it.
     pub binding: &'a [u8],
 }
 
@@ -37,7 +37,7 @@ impl Whole<'_> {
     }
 }
 
-/// Seals what is written. Without [`SealingWriter::finish`] it cannot be read.
+/// Encrypts a stream. The output is unreadable until [`SealingWriter::finish`] is called.
 pub struct SealingWriter<'a, W> {
     whole: Whole<'a>,
     inner: W,
@@ -46,15 +46,15 @@ pub struct SealingWriter<'a, W> {
 }
 
 impl<'a, W: Write> SealingWriter<'a, W> {
-    /// Writes pieces to `inner`.
+    /// Creates a writer that writes chunks to `inner`.
     pub fn new(whole: Whole<'a>, inner: W) -> Self {
         Self { whole, inner, number: 0, piece: Zeroizing::new(Vec::with_capacity(PIECE_LEN)) }
     }
 
-    /// Writes the last piece, and gives back what it was written to.
+    /// Writes the last chunk and returns the inner writer.
     ///
     /// # Errors
-    /// Those of the writer below, and of the cryptographic library.
+    /// The inner writer or the cryptographic library failed.
     pub fn finish(mut self) -> io::Result<W> {
         self.write_piece(true)?;
         Ok(self.inner)
@@ -77,7 +77,7 @@ impl<'a, W: Write> SealingWriter<'a, W> {
 
 impl<W: Write> Write for SealingWriter<'_, W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        // The last piece is not known before `finish`, so a full one waits for more.
+        // Only `finish` knows which chunk is last, so a full chunk is written when more data comes.
         if self.piece.len() == PIECE_LEN {
             self.write_piece(false)?;
         }
@@ -91,8 +91,8 @@ impl<W: Write> Write for SealingWriter<'_, W> {
     }
 }
 
-/// Opens what a [`SealingWriter`] wrote. It ends where the last piece ends; without one, or with more
-/// behind it, reading fails.
+/// Decrypts the output of a [`SealingWriter`]. Reading fails if the last chunk is missing or is
+/// followed by more data.
 pub struct OpeningReader<'a, R> {
     whole: Whole<'a>,
     inner: R,
@@ -103,7 +103,7 @@ pub struct OpeningReader<'a, R> {
 }
 
 impl<'a, R: Read> OpeningReader<'a, R> {
-    /// Reads pieces from `inner`.
+    /// Creates a reader that reads chunks from `inner`.
     pub fn new(whole: Whole<'a>, inner: R) -> Self {
         Self { whole, inner, number: 0, piece: Zeroizing::default(), at: 0, ended: false }
     }

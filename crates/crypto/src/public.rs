@@ -1,4 +1,4 @@
-//! Public keys, and what they can do without the private ones.
+//! Public keys, and the operations that need no private key.
 
 use std::fmt;
 
@@ -25,7 +25,7 @@ pub struct PublicKey {
     parsed: Parsed,
 }
 
-/// A shared secret, and what conveys it to who has the private key.
+/// A shared secret, and the ciphertext from which the private key recovers it.
 pub struct Encapsulated {
     /// The ciphertext.
     pub ciphertext: Vec<u8>,
@@ -35,14 +35,14 @@ pub struct Encapsulated {
 
 enum Parsed {
     Rsa(OaepPublicEncryptingKey),
-    /// ECDSA, Ed25519 and ML-DSA: there is one algorithm that the library parses the key for.
+    /// An ECDSA, Ed25519 or ML-DSA key, which the library parses for a single algorithm.
     Signing(ParsedPublicKey),
     MlKem(EncapsulationKey),
 }
 
 impl PublicKey {
-    /// Reads a SubjectPublicKeyInfo (RFC 5280) of this spec, in DER and in the form that
-    /// [`der`](Self::der) gives: a named curve, the point uncompressed.
+    /// Parses a DER SubjectPublicKeyInfo (RFC 5280) of this spec. Accepts only the form that
+    /// [`der`](Self::der) returns: a named curve and an uncompressed point.
     ///
     /// # Errors
     /// [`OperationError::InvalidPublicKey`].
@@ -58,7 +58,7 @@ impl PublicKey {
         Ok(Self { spec, der: der.to_vec(), parsed })
     }
 
-    /// The kind of key.
+    /// Returns the key spec.
     pub fn spec(&self) -> KeySpec {
         self.spec
     }
@@ -68,7 +68,7 @@ impl PublicKey {
         &self.der
     }
 
-    /// Checks a signature of a message, or of what of it the message type says.
+    /// Verifies the signature of a message, a digest or mu, depending on `message_type`.
     ///
     /// # Errors
     /// [`OperationError::InvalidSignature`]; [`Unsupported`](OperationError::Unsupported) and
@@ -121,7 +121,7 @@ impl PublicKey {
         Ok(ciphertext)
     }
 
-    /// Makes a shared secret for the holder of the private key and oneself (ML-KEM only).
+    /// Generates a shared secret and its ciphertext (ML-KEM only).
     ///
     /// # Errors
     /// [`OperationError::InvalidPublicKey`] if a coefficient of the key is out of range (FIPS 203,
@@ -170,7 +170,7 @@ impl fmt::Debug for Encapsulated {
     }
 }
 
-/// What the library calls the OAEP of an encryption algorithm.
+/// Returns the library's OAEP variant for an encryption algorithm.
 pub(crate) fn oaep(algorithm: EncryptionAlgorithm) -> Option<&'static OaepAlgorithm> {
     match algorithm {
         EncryptionAlgorithm::RsaesOaepSha1 => Some(&rsa::OAEP_SHA1_MGF1SHA1),
@@ -193,7 +193,7 @@ fn rsa_bits(spec: KeySpec) -> Option<usize> {
     Some(8 * oaep.max_ciphertext)
 }
 
-/// The library takes other forms too, such as bare points; only the one that it gives is taken here.
+/// Accepts only the library's own encoding, not other forms that it parses, such as bare points.
 fn parse_signing(spec: KeySpec, der: &[u8]) -> Option<Parsed> {
     let algorithm: &dyn VerificationAlgorithm = match spec {
         KeySpec::EccNistP256 => &signature::ECDSA_P256_SHA256_ASN1,
@@ -222,7 +222,7 @@ fn rsa_parameters(algorithm: SigningAlgorithm) -> Option<&'static RsaParameters>
     }
 }
 
-/// A digest that somebody else computed, with the hash of the algorithm.
+/// Wraps a digest that the client computed with the hash of `algorithm`.
 pub(crate) fn import_digest(
     algorithm: SigningAlgorithm,
     message: &[u8],

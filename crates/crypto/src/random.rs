@@ -2,7 +2,7 @@
 
 use crate::error::CryptoError;
 
-/// Fills `bytes`.
+/// Fills `bytes` with random data.
 ///
 /// # Errors
 /// [`CryptoError::Random`]; `bytes` must then not be used.
@@ -10,7 +10,7 @@ pub fn fill(bytes: &mut [u8]) -> Result<(), CryptoError> {
     aws_lc_rs::rand::fill(bytes).map_err(|_| CryptoError::Random)
 }
 
-/// `N` bytes, for what is not secret; a key is made by [`Key32::generate`](crate::Key32::generate).
+/// Returns `N` random bytes. For keys, use [`Key32::generate`](crate::Key32::generate) instead.
 ///
 /// # Errors
 /// [`CryptoError::Random`].

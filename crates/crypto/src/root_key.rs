@@ -1,20 +1,20 @@
-//! The key over all keys of a cluster.
+//! The root key, which protects all other keys of a cluster.
 
 use zeroize::Zeroizing;
 
 use crate::error::{CryptoError, OpenError};
 use crate::secret::Key32;
 
-/// The key over all keys of a cluster, in locked memory, with those that it replaced. It leaves a node
-/// only wrapped by a [`Seal`](crate::seal::Seal), or in a letter that one other node can read.
+/// The root key of a cluster and all earlier ones, in locked memory. It leaves a node only wrapped
+/// by a [`Seal`](crate::seal::Seal), or in a sealed message to one other node.
 #[derive(Debug)]
 pub struct RootKey {
-    /// Oldest first; never empty. The epoch of each is its place.
+    /// The keys, oldest first, indexed by epoch. Never empty.
     pub(crate) keys: Vec<Key32>,
 }
 
 impl RootKey {
-    /// A new random root key.
+    /// Generates a random root key.
     ///
     /// # Errors
     /// [`CryptoError::Random`] or [`CryptoError::Memory`].
@@ -22,14 +22,14 @@ impl RootKey {
         Ok(Self { keys: vec![Key32::generate()?] })
     }
 
-    /// How many it replaced.
+    /// Returns the epoch, which is the number of earlier root keys.
     pub fn epoch(&self) -> u32 {
         u32::try_from(self.keys.len() - 1).unwrap_or(u32::MAX)
     }
 
-    /// 32 bytes for each key, oldest first.
+    /// Encodes the keys as 32 bytes each, oldest first.
     pub fn encode(&self) -> Zeroizing<Vec<u8>> {
-        // Of the final length from the start: growing would leave copies.
+        // Allocate the final length at once, because growing would leave copies of the keys.
         let mut bytes = Zeroizing::new(Vec::with_capacity(32 * self.keys.len()));
         self.keys.iter().for_each(|key| bytes.extend_from_slice(key.expose()));
         bytes
@@ -38,7 +38,7 @@ impl RootKey {
     /// Reads an [`encode`](Self::encode)d root key.
     ///
     /// # Errors
-    /// [`OpenError`] if it is none.
+    /// [`OpenError`] if `bytes` is not an encoded root key.
     pub fn decode(bytes: &[u8]) -> Result<Self, OpenError> {
         let (keys, []) = bytes.as_chunks::<32>() else { return Err(OpenError) };
         if keys.is_empty() {

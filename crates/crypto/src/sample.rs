@@ -1,5 +1,5 @@
-//! Samples of key material: by one, another copy of the material shows later that it is good. The copy in a
-//! backup, say.
+//! Samples of key material. A sample can later verify another copy of the key material, such as the
+//! one in a backup.
 
 use keystead_types::{KeyId, MaterialId};
 
@@ -10,14 +10,14 @@ use crate::material::KeyMaterial;
 use crate::public::PublicKey;
 use crate::spec::{self, Use};
 
-/// What is encrypted, and what MACs are of.
+/// The message that samples encrypt or compute a MAC of.
 const MESSAGE: [u8; 32] = *b"a sample of keystead, 32 bytes..";
 
 impl KeyMaterial {
-    /// A sample of the material with these ids: a ciphertext, a MAC, or the public key, in DER.
+    /// Returns a sample of this key material: a ciphertext, a MAC, or the public key in DER.
     ///
     /// # Errors
-    /// [`OperationError`], of the library.
+    /// [`OperationError`] if the library failed.
     pub fn sample(&self, key: &KeyId, id: &MaterialId) -> Result<Vec<u8>, OperationError> {
         if let Some(public) = self.public_key() {
             return Ok(public.der().to_vec());
@@ -31,11 +31,11 @@ impl KeyMaterial {
         }
     }
 
-    /// Whether this is the material that a sample is of: it opens the ciphertext, makes the same MAC, or is
-    /// the private key to the public one.
+    /// Whether `sample` was made from this key material: the material decrypts the ciphertext,
+    /// verifies the MAC, or matches the public key.
     ///
     /// # Errors
-    /// [`OperationError`]: it cannot be used at all.
+    /// [`OperationError`] if the sample or the key material cannot be used at all.
     pub fn opens(&self, sample: &[u8]) -> Result<bool, OperationError> {
         let spec = spec::of(self.spec());
         let public = || PublicKey::parse(self.spec(), sample);

@@ -10,7 +10,7 @@ use crate::{kbkdf, random};
 pub struct Key32(LockedBytes);
 
 impl Key32 {
-    /// A random key.
+    /// Generates a random key.
     ///
     /// # Errors
     /// [`CryptoError::Random`] or [`CryptoError::Memory`].
@@ -18,7 +18,7 @@ impl Key32 {
         Self::filled_by(random::fill)
     }
 
-    /// A copy of these bytes; whoever has the original erases it.
+    /// Copies `bytes` into locked memory. The caller must erase the original.
     ///
     /// # Errors
     /// [`CryptoError::Memory`].
@@ -29,7 +29,7 @@ impl Key32 {
         })
     }
 
-    /// The key derived from this one for the use that `label` names.
+    /// Derives a key from this one for the purpose that `label` names.
     ///
     /// # Errors
     /// [`CryptoError::Library`] or [`CryptoError::Memory`].
@@ -37,7 +37,7 @@ impl Key32 {
         Self::filled_by(|key| kbkdf::derive(self.expose(), label, context, key))
     }
 
-    /// A key written straight into its protected place.
+    /// Creates a key that `fill` writes directly into locked memory.
     pub(crate) fn filled_by<E: From<CryptoError>>(
         fill: impl FnOnce(&mut [u8]) -> Result<(), E>,
     ) -> Result<Self, E> {
@@ -46,7 +46,7 @@ impl Key32 {
         Ok(Self(bytes))
     }
 
-    /// The secret itself. Copies of it are the caller's to erase.
+    /// Returns the secret. The caller must erase any copies.
     pub fn expose(&self) -> &[u8; 32] {
         self.0.expose().first_chunk().expect("invariant: a Key32 has 32 bytes")
     }

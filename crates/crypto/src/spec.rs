@@ -1,8 +1,7 @@
-//! The table of key specs: what a key of each spec is for, with which algorithms, and how long
-//! everything is.
+//! The table of key specs: the key usages, algorithms and lengths of each spec.
 //!
-//! It is the only such list. Validation, `DescribeKey`, `GetPublicKey`, the operations below and the
-//! table in `docs/cryptography.md` read it. Lengths are in bytes.
+//! This is the only such table. Validation, `DescribeKey`, `GetPublicKey`, the cryptographic
+//! operations and the table in `docs/cryptography.md` read it. Lengths are in bytes.
 
 use keystead_types::{
     EncapsulationAlgorithm, EncryptionAlgorithm, KeyAgreementAlgorithm, KeySpec, KeyUsage,
@@ -13,22 +12,22 @@ use crate::error::OperationError;
 
 /// The longest plaintext of a `SYMMETRIC_DEFAULT` key.
 pub const MAX_PLAINTEXT: usize = 4096;
-/// What its ciphertext has more than its plaintext.
+/// The number of bytes that a `SYMMETRIC_DEFAULT` ciphertext adds to its plaintext.
 pub const OVERHEAD: usize = 120;
 
-/// What there is to know of a key spec.
+/// The properties of a key spec.
 #[derive(Debug)]
 pub struct Spec {
     /// The spec.
     pub key_spec: KeySpec,
-    /// What a key of it may be for: one of these, for ever. Empty if the spec is known by name only.
+    /// The possible key usages. A key has one, which never changes. Empty for an unsupported spec.
     pub uses: &'static [Use],
-    /// Whether there is a public key, so that `GetPublicKey` answers.
+    /// Whether keys have a public key that `GetPublicKey` can return.
     pub public_key: bool,
     /// Whether `GenerateDataKeyPair` makes pairs of this spec.
     pub data_key_pair: bool,
-    /// Whether making and using private keys takes milliseconds or more, too long for a thread on
-    /// which others wait.
+    /// Whether generating and using private keys takes milliseconds or more, which is too long for
+    /// a thread that serves other requests.
     pub slow: bool,
 }
 
@@ -54,7 +53,7 @@ pub struct Encryption {
     pub algorithm: EncryptionAlgorithm,
     /// The longest plaintext.
     pub max_plaintext: usize,
-    /// The ciphertext; of the longest plaintext, if it depends on that.
+    /// The ciphertext length, or its maximum if it depends on the plaintext.
     pub max_ciphertext: usize,
 }
 
@@ -63,18 +62,18 @@ pub struct Encryption {
 pub struct Signing {
     /// The algorithm.
     pub algorithm: SigningAlgorithm,
-    /// What of a message can be given.
+    /// The message types that the algorithm accepts.
     pub messages: &'static [Message],
-    /// The signature; the longest, if the length varies.
+    /// The signature length, or its maximum if it varies.
     pub max_signature: usize,
 }
 
-/// What of a message can be given to a signing algorithm.
+/// A message type that a signing algorithm accepts, with its length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Message {
-    /// The message itself, or what of it.
+    /// The raw message, its digest, or mu.
     pub message_type: MessageType,
-    /// How long it must be; `None` if that is free.
+    /// The required length, or `None` if any length is allowed.
     pub length: Option<usize>,
 }
 
@@ -83,9 +82,9 @@ pub struct Message {
 pub struct Mac {
     /// The algorithm.
     pub algorithm: MacAlgorithm,
-    /// A generated key, and the shortest that can be imported.
+    /// The length of a generated key, and the minimum length of an imported one.
     pub key: usize,
-    /// The MAC.
+    /// The length of the MAC.
     pub mac: usize,
 }
 
@@ -94,7 +93,7 @@ pub struct Mac {
 pub struct Agreement {
     /// The algorithm.
     pub algorithm: KeyAgreementAlgorithm,
-    /// The shared secret.
+    /// The length of the shared secret.
     pub shared_secret: usize,
 }
 
@@ -103,16 +102,16 @@ pub struct Agreement {
 pub struct Encapsulation {
     /// The algorithm.
     pub algorithm: EncapsulationAlgorithm,
-    /// The ciphertext.
+    /// The length of the ciphertext.
     pub ciphertext: usize,
-    /// The shared secret.
+    /// The length of the shared secret.
     pub shared_secret: usize,
 }
 
 /// The longest HMAC key that can be imported.
 pub const MAX_HMAC_KEY: usize = 128;
 
-/// The line of the table for this spec.
+/// Returns the table entry of a key spec.
 pub fn of(key_spec: KeySpec) -> &'static Spec {
     match key_spec {
         KeySpec::SymmetricDefault => &SYMMETRIC_DEFAULT,
@@ -139,12 +138,12 @@ pub fn of(key_spec: KeySpec) -> &'static Spec {
 }
 
 impl Spec {
-    /// Whether there can be keys of this spec at all.
+    /// Whether keys of this spec can be created.
     pub fn supported(&self) -> bool {
         !self.uses.is_empty()
     }
 
-    /// What there is to know of one usage; `None` if keys of this spec cannot have it.
+    /// Returns the algorithms of a key usage, or `None` if this spec does not allow the usage.
     pub fn usage(&self, usage: KeyUsage) -> Option<&'static Use> {
         self.uses.iter().find(|one| one.usage() == usage)
     }
@@ -165,7 +164,7 @@ impl Spec {
         })
     }
 
-    /// Whether keys of this spec sign so much of a message with this algorithm.
+    /// Checks that this spec can sign a message of this type and length with `algorithm`.
     ///
     /// # Errors
     /// [`OperationError::Unsupported`], or [`OperationError::Length`] if `len` is not the length
@@ -240,12 +239,12 @@ impl Use {
 }
 
 impl Signing {
-    /// What can be given as this message type; `None` if the algorithm does not take it.
+    /// Returns the entry for a message type, or `None` if the algorithm does not accept it.
     pub fn message(&self, message_type: MessageType) -> Option<Message> {
         self.messages.iter().copied().find(|one| one.message_type == message_type)
     }
 
-    /// How long a digest of the message must be; `None` if the algorithm takes none.
+    /// Returns the required digest length, or `None` if the algorithm does not accept digests.
     pub fn digest(&self) -> Option<usize> {
         self.message(MessageType::Digest)?.length
     }
@@ -273,7 +272,7 @@ const SHA_256: &[Message] = &[RAW, digest(32)];
 const SHA_384: &[Message] = &[RAW, digest(48)];
 const SHA_512: &[Message] = &[RAW, digest(64)];
 
-/// The line of an RSA spec with a modulus of `$modulus` bytes.
+/// Builds the entry of an RSA spec with a modulus of `$modulus` bytes.
 macro_rules! rsa {
     ($spec:ident, $modulus:literal) => {
         Spec {
@@ -318,8 +317,8 @@ static RSA_3072: Spec = rsa!(Rsa3072, 384);
 
 static RSA_4096: Spec = rsa!(Rsa4096, 512);
 
-/// The line of a NIST curve. `$signature` is the longest DER form of two integers below the order,
-/// `$secret` the x coordinate.
+/// Builds the entry of a NIST curve. `$signature` is the maximum DER length of two integers below
+/// the order, and `$secret` is the length of the x coordinate.
 macro_rules! nist_curve {
     ($spec:ident, $algorithm:ident, $messages:ident, $signature:literal, $secret:literal) => {
         Spec {
@@ -363,7 +362,7 @@ static ECC_NIST_EDWARDS25519: Spec = Spec {
     slow: false,
 };
 
-/// The line of an HMAC spec; key and MAC are as long as the hash.
+/// Builds the entry of an HMAC spec. The key and the MAC are as long as the hash.
 macro_rules! hmac {
     ($spec:ident, $algorithm:ident, $hash:literal) => {
         Spec {
@@ -390,7 +389,7 @@ static HMAC_512: Spec = hmac!(Hmac512, HmacSha512, 64);
 
 const EXTERNAL_MU: Message = Message { message_type: MessageType::ExternalMu, length: Some(64) };
 
-/// The line of an ML-DSA spec (FIPS 204, table 2).
+/// Builds the entry of an ML-DSA spec (FIPS 204, table 2).
 macro_rules! ml_dsa {
     ($spec:ident, $signature:literal) => {
         Spec {
@@ -413,7 +412,7 @@ static ML_DSA_65: Spec = ml_dsa!(MlDsa65, 3309);
 
 static ML_DSA_87: Spec = ml_dsa!(MlDsa87, 4627);
 
-/// The line of an ML-KEM spec (FIPS 203, table 3).
+/// Builds the entry of an ML-KEM spec (FIPS 203, table 3).
 macro_rules! ml_kem {
     ($spec:ident, $ciphertext:literal) => {
         Spec {

@@ -11,12 +11,12 @@ const MAX_WRAPPED: usize = 6144;
 /// Unwraps a key that was wrapped with AES-256-KWP (RFC 5649), as in `RSA_AES_KEY_WRAP_SHA_256`.
 ///
 /// # Errors
-/// [`OpenError`], whatever is wrong.
+/// [`OpenError`] for every failure.
 pub fn unwrap_padded(
     wrapping_key: &[u8; 32],
     wrapped: &[u8],
 ) -> Result<Zeroizing<Vec<u8>>, OpenError> {
-    // The shortest is 16 bytes, which hold a key of 1 to 8.
+    // The shortest wrapped key has 16 bytes, and holds a key of 1 to 8 bytes.
     if wrapped.len() < 16 || wrapped.len() > MAX_WRAPPED || !wrapped.len().is_multiple_of(8) {
         return Err(OpenError);
     }
@@ -27,13 +27,13 @@ pub fn unwrap_padded(
     Ok(key)
 }
 
-/// Wraps a key, of at least one byte, so that [`unwrap_padded`] has it again.
+/// Wraps a key of at least one byte. The inverse of [`unwrap_padded`].
 ///
 /// # Errors
 /// [`CryptoError::Library`].
 pub(crate) fn wrap_padded(wrapping_key: &[u8; 32], key: &[u8]) -> Result<Vec<u8>, CryptoError> {
     let kek = AesKek::new(&AES_256, wrapping_key).map_err(|_| CryptoError::Library)?;
-    // A block more than the key, which is filled up to whole blocks.
+    // The output is the key, padded to whole blocks, plus one block.
     let mut wrapped = vec![0; key.len() + 16];
     let len = kek.wrap_with_padding(key, &mut wrapped).map_err(|_| CryptoError::Library)?.len();
     wrapped.truncate(len);

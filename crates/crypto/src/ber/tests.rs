@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// An element by what it is, so that it can be written in the one way of DER and in any of BER.
+/// An abstract ASN.1 element, which can be encoded in DER or in any form of BER.
 #[derive(Debug, Clone)]
 enum Tree {
     Primitive(u8, Vec<u8>),
@@ -23,7 +23,7 @@ impl Tree {
         }
     }
 
-    /// One of the many ways of BER.
+    /// Returns a randomly chosen BER encoding.
     fn ber(&self, rng: &mut fastrand::Rng) -> Vec<u8> {
         match self {
             Self::Primitive(tag, bytes) => definite(*tag, bytes, rng),
@@ -81,7 +81,7 @@ fn definite(tag: u8, contents: &[u8], rng: &mut fastrand::Rng) -> Vec<u8> {
     [&header, contents].concat()
 }
 
-/// DER by another way than the one that is tested.
+/// Encodes an element in DER, independently of the code under test.
 fn tlv(tag: u8, contents: &[u8]) -> Vec<u8> {
     let len = u16::try_from(contents.len()).unwrap().to_be_bytes();
     let header = match contents.len() {
@@ -107,7 +107,7 @@ fn tree() -> impl Strategy<Value = Tree> {
     })
 }
 
-/// The three parts of a `PrivateKeyInfo` and what may follow, and the private key within.
+/// Generates the fields of a `PrivateKeyInfo` and, separately, its private key.
 fn parts() -> impl Strategy<Value = (Vec<Tree>, Tree)> {
     (prop::collection::vec(tree(), 2..4), tree())
 }
@@ -130,7 +130,7 @@ proptest! {
         prop_assert!(pkcs8_to_der(&ber[..ber.len() - 1]).is_none());
     }
 
-    /// Whatever is taken of what is hardly BER any more, it comes out in DER.
+    /// If damaged BER is accepted at all, the output is DER.
     #[test]
     fn what_comes_out_stays_as_it_is(
         (mut parts, key) in parts(),
@@ -156,7 +156,7 @@ proptest! {
     }
 }
 
-/// A private key in which the second part is this.
+/// Returns a `PrivateKeyInfo` with the given second field.
 fn with(second: &[u8]) -> Vec<u8> {
     tlv(SEQUENCE, &[&[0x02, 1, 0], second, &[OCTET_STRING, 2, 0x30, 0]].concat())
 }

@@ -24,7 +24,7 @@ pub struct EcKey {
     public: PublicKey,
 }
 
-/// What the library calls the algorithms of a curve.
+/// The library's algorithms for one curve.
 struct Curve {
     signing: &'static EcdsaSigningAlgorithm,
     agreement: Option<&'static agreement::Algorithm>,
@@ -33,29 +33,28 @@ struct Curve {
 }
 
 impl EcKey {
-    /// A new key.
     pub(crate) fn generate(spec: KeySpec) -> Result<Self, MaterialError> {
         let curve = curve(spec).ok_or(MaterialError::Unsupported(spec))?;
         let pair = EcdsaKeyPair::generate(curve.signing).map_err(|_| CryptoError::Library)?;
         Self::in_our_form(spec, curve, pair)
     }
 
-    /// A key that somebody else encoded, in PKCS#8 around an `ECPrivateKey` (RFC 5915), on the
-    /// curve of this spec, by its name. A public key in it must belong to the private key.
+    /// Imports PKCS#8 that contains an `ECPrivateKey` (RFC 5915) on the named curve of `spec`. If a
+    /// public key is included, it must match the private key.
     pub(crate) fn import(spec: KeySpec, der: &[u8]) -> Result<Self, MaterialError> {
         let curve = curve(spec).ok_or(MaterialError::Unsupported(spec))?;
         let pair = parse(&curve, der)?;
         Self::in_our_form(spec, curve, pair)
     }
 
-    /// A key in PKCS#8, or a bare `ECPrivateKey`.
+    /// Parses PKCS#8 or a bare `ECPrivateKey`.
     pub(crate) fn from_any_der(spec: KeySpec, der: &[u8]) -> Result<Self, MaterialError> {
         let curve = curve(spec).ok_or(MaterialError::Unsupported(spec))?;
         let pair = EcdsaKeyPair::from_private_key_der(curve.signing, der);
         Self::in_our_form(spec, curve, pair.map_err(|_| MaterialError::Malformed)?)
     }
 
-    /// A key as it is stored, in PKCS#8; its form is kept, whatever the library would make of it.
+    /// Parses stored PKCS#8 and keeps its bytes, even if the library would encode them differently.
     pub(crate) fn from_stored(spec: KeySpec, der: &[u8]) -> Result<Self, MaterialError> {
         let curve = curve(spec).ok_or(MaterialError::Unsupported(spec))?;
         let pair = parse(&curve, der)?;
@@ -101,7 +100,7 @@ impl EcKey {
         Ok(signature.map_err(|_| CryptoError::Library)?.as_ref().to_vec())
     }
 
-    /// The x coordinate of the shared point, as long as the field. `peer` is a
+    /// Returns the x coordinate of the shared point, padded to the field size. `peer` is a
     /// SubjectPublicKeyInfo.
     pub(crate) fn agree(&self, peer: &[u8]) -> Result<Zeroizing<Vec<u8>>, OperationError> {
         let algorithm = self.curve.agreement.ok_or(OperationError::Unsupported)?;
@@ -109,7 +108,7 @@ impl EcKey {
             agreement::PrivateKey::from_private_key_der(algorithm, self.pkcs8.expose())
                 .map_err(|_| CryptoError::Library)
         })?;
-        // The library takes bare points too, and curves that are described instead of named.
+        // The library also accepts bare points and explicit curve parameters, so reject them here.
         let named =
             der::sequence(peer).is_some_and(|contents| contents.starts_with(self.curve.identifier));
         if !named {
@@ -123,7 +122,7 @@ impl EcKey {
 }
 
 fn parse(curve: &Curve, der: &[u8]) -> Result<EcdsaKeyPair, MaterialError> {
-    // The library does not mind what comes after, nor curves that are described instead of named.
+    // The library accepts trailing bytes and explicit curve parameters, so reject them here.
     let named = der::sequence(der)
         .and_then(|contents| contents.strip_prefix(&[0x02, 1, 0]))
         .is_some_and(|contents| contents.starts_with(curve.identifier));

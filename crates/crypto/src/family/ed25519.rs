@@ -18,12 +18,11 @@ pub struct Ed25519Key {
 }
 
 impl Ed25519Key {
-    /// A new key.
     pub(crate) fn generate() -> Result<Self, MaterialError> {
         Self::from_seed(Key32::generate()?)
     }
 
-    /// The key of this seed, which RFC 8032 calls the private key.
+    /// Derives the key from its seed, which RFC 8032 calls the private key.
     pub(crate) fn from_seed(seed: Key32) -> Result<Self, MaterialError> {
         let pair =
             Ed25519KeyPair::from_seed_unchecked(seed.expose()).map_err(|_| CryptoError::Library)?;
@@ -41,7 +40,7 @@ impl Ed25519Key {
         self.seed.expose()
     }
 
-    /// PKCS#8, version 1 (RFC 8410).
+    /// Encodes the key as PKCS#8, version 1 (RFC 8410).
     pub(crate) fn pkcs8(&self) -> Result<Zeroizing<Vec<u8>>, CryptoError> {
         let der = AsDer::<Pkcs8V1Der>::as_der(&self.pair).map_err(|_| CryptoError::Library)?;
         Ok(Zeroizing::new(der.as_ref().to_vec()))
@@ -57,7 +56,7 @@ impl Ed25519Key {
                 let signature = self.pair.try_sign(message).map_err(|_| CryptoError::Library)?;
                 Ok(signature.as_ref().to_vec())
             }
-            // What is given is a digest already, and Ed25519ph hashes it again: so does AWS.
+            // The message is already a digest, and Ed25519ph hashes it again, as AWS does.
             SigningAlgorithm::Ed25519PhSha512 => {
                 let mut key = Zeroizing::new([0; 64]);
                 key[..32].copy_from_slice(self.seed.expose());

@@ -8,14 +8,14 @@ use crate::memory::LockedBytes;
 use crate::random;
 use crate::spec::{self, MAX_HMAC_KEY, Use};
 
-/// The key of an HMAC key, in locked memory.
+/// The secret of an HMAC key, in locked memory.
 pub struct HmacKey {
     spec: KeySpec,
     key: LockedBytes,
 }
 
 impl HmacKey {
-    /// A random key, as long as the hash.
+    /// Generates a random key that is as long as the hash.
     pub(crate) fn generate(spec: KeySpec) -> Result<Self, MaterialError> {
         let len = key_len(spec).ok_or(MaterialError::Unsupported(spec))?;
         let mut key = LockedBytes::zeroed(len)?;
@@ -23,7 +23,7 @@ impl HmacKey {
         Ok(Self { spec, key })
     }
 
-    /// A given key, at least as long as the hash and at most [`MAX_HMAC_KEY`].
+    /// Copies a key, which must be at least as long as the hash and at most [`MAX_HMAC_KEY`].
     pub(crate) fn from_bytes(spec: KeySpec, bytes: &[u8]) -> Result<Self, MaterialError> {
         let least = key_len(spec).ok_or(MaterialError::Unsupported(spec))?;
         if !(least..=MAX_HMAC_KEY).contains(&bytes.len()) {
@@ -44,7 +44,7 @@ impl HmacKey {
         hmac::sign(&self.key(algorithm), message).as_ref().to_vec()
     }
 
-    /// The comparison takes a time that depends on the length only; another length is never right.
+    /// Verifies a MAC in constant time. A MAC of another length is always invalid.
     pub(crate) fn verify(
         &self,
         algorithm: MacAlgorithm,
@@ -65,7 +65,7 @@ impl HmacKey {
     }
 }
 
-/// The length of a generated key; `None` if this is no HMAC spec.
+/// Returns the length of a generated key, or `None` if `spec` is not an HMAC spec.
 fn key_len(spec: KeySpec) -> Option<usize> {
     match spec::of(spec).uses {
         [Use::GenerateVerifyMac([mac])] => Some(mac.key),

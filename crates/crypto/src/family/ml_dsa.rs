@@ -16,18 +16,17 @@ use crate::secret::Key32;
 pub struct MlDsaKey {
     seed: Key32,
     pair: PqdsaKeyPair,
-    /// The same key, for signing a message representative.
+    /// The key parsed for signing a message representative (mu).
     for_mu: OnceLock<Pkey>,
     public: PublicKey,
 }
 
 impl MlDsaKey {
-    /// A new key.
     pub(crate) fn generate(spec: KeySpec) -> Result<Self, MaterialError> {
         Self::from_seed(spec, Key32::generate()?)
     }
 
-    /// The key that FIPS 204, algorithm 6, makes of this seed.
+    /// Derives the key from its seed (FIPS 204, algorithm 6).
     pub(crate) fn from_seed(spec: KeySpec, seed: Key32) -> Result<Self, MaterialError> {
         let algorithm = algorithm(spec).ok_or(MaterialError::Unsupported(spec))?;
         let pair =

@@ -22,14 +22,13 @@ pub struct MlKemKey {
 }
 
 impl MlKemKey {
-    /// A new key.
     pub(crate) fn generate(spec: KeySpec) -> Result<Self, MaterialError> {
         let mut seed = LockedBytes::zeroed(SEED)?;
         random::fill(seed.expose_mut())?;
         Self::from_seed(spec, seed)
     }
 
-    /// The key that FIPS 203, algorithm 16, makes of this seed, which must have [`SEED`] bytes.
+    /// Derives the key from a seed of [`SEED`] bytes (FIPS 203, algorithm 16).
     pub(crate) fn from_seed(spec: KeySpec, seed: LockedBytes) -> Result<Self, MaterialError> {
         let parameters = parameters(spec).ok_or(MaterialError::Unsupported(spec))?;
         let seed_bytes = seed.expose().try_into().map_err(|_| MaterialError::Malformed)?;
@@ -52,14 +51,14 @@ impl MlKemKey {
         self.seed.expose()
     }
 
-    /// PKCS#8 in the seed form.
+    /// Encodes the key as PKCS#8 in the seed form.
     pub(crate) fn pkcs8(&self) -> Result<Zeroizing<Vec<u8>>, CryptoError> {
         let seed = self.seed.expose().try_into().map_err(|_| CryptoError::Library)?;
         Ok(self.parameters.pkcs8(seed))
     }
 
-    /// A ciphertext of the right length, which is `len`, always gives a secret: a random-looking one if it was not
-    /// made for this key.
+    /// Returns the shared secret. Every ciphertext of `len` bytes gives a secret, which is
+    /// pseudorandom if the ciphertext was made for another key.
     pub(crate) fn decapsulate(
         &self,
         len: usize,

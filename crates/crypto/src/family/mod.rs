@@ -1,7 +1,7 @@
 //! The kinds of key material other than symmetric, one file each.
 //!
-//! The secret is kept in locked memory. Beside it stands the library's parsed form, so that no
-//! operation parses a key; what is needed for one of two usages only is parsed at its first use.
+//! The secret is kept in locked memory, together with the library's parsed form, so that no
+//! operation parses a key. A form that only one of two key usages needs is parsed on first use.
 
 mod ec;
 mod ed25519;
@@ -32,7 +32,7 @@ macro_rules! opaque_debug {
 
 opaque_debug!(EcKey Ed25519Key HmacKey MlDsaKey MlKemKey RsaKey);
 
-/// What is in `cell`, made by `make` if nothing is; a failure is not kept.
+/// Returns the value of `cell`, initialising it with `make` if needed. Errors are not cached.
 fn get_or_try_init<T, E>(cell: &OnceLock<T>, make: impl FnOnce() -> Result<T, E>) -> Result<&T, E> {
     if let Some(value) = cell.get() {
         return Ok(value);

@@ -24,22 +24,22 @@ pub struct RsaKey {
 }
 
 impl RsaKey {
-    /// A new key with public exponent 65537. This takes from tenths of seconds to seconds.
+    /// Generates a key with public exponent 65537. Takes from tenths of a second to seconds.
     pub(crate) fn generate(spec: KeySpec) -> Result<Self, MaterialError> {
         let size = key_size(spec).ok_or(MaterialError::Unsupported(spec))?;
         let pair = KeyPair::generate(size).map_err(|_| CryptoError::Library)?;
         Self::in_our_form(spec, pair)
     }
 
-    /// A key that somebody else made, in PKCS#8.
+    /// Imports and validates a PKCS#8 key.
     pub(crate) fn import(spec: KeySpec, der: &[u8]) -> Result<Self, MaterialError> {
         let key = Self::in_our_form(spec, parse(spec, der)?)?;
         let fits = has_balanced_primes(key.secret()).unwrap_or_default() && key.is_consistent();
         if fits { Ok(key) } else { Err(MaterialError::Malformed) }
     }
 
-    /// Whether the private key undoes the public one: the library checks what the numbers say of
-    /// each other, and not that the primes are some.
+    /// Runs a pairwise consistency test. The library checks the relations between the key's
+    /// numbers, but not that the factors are prime.
     fn is_consistent(&self) -> bool {
         let (algorithm, message) = (SigningAlgorithm::RsassaPssSha256, b"pairwise consistency");
         let signed = self.sign(algorithm, MessageType::Raw, message);
@@ -48,7 +48,7 @@ impl RsaKey {
         })
     }
 
-    /// A key as it is stored, in PKCS#8; its form is kept, whatever the library would make of it.
+    /// Parses stored PKCS#8 and keeps its bytes, even if the library would encode them differently.
     pub(crate) fn from_stored(spec: KeySpec, der: &[u8]) -> Result<Self, MaterialError> {
         Self::new(spec, parse(spec, der)?, der)
     }
@@ -60,7 +60,7 @@ impl RsaKey {
 
     fn new(spec: KeySpec, signing: KeyPair, pkcs8: &[u8]) -> Result<Self, MaterialError> {
         let public = signing.public_key().as_der().map_err(|_| CryptoError::Library)?;
-        // A modulus of, say, 2,047 bits has as many bytes as one of 2,048, and is refused here.
+        // This rejects a modulus of, say, 2,047 bits, which has as many bytes as one of 2,048.
         let public =
             PublicKey::parse(spec, public.as_ref()).map_err(|_| MaterialError::Malformed)?;
         let pkcs8 = LockedBytes::copy_of(pkcs8)?;
@@ -97,7 +97,7 @@ impl RsaKey {
         Ok(signature)
     }
 
-    /// Every failure is one and the same error.
+    /// Decrypts with OAEP. Every invalid ciphertext gives the same error.
     pub(crate) fn decrypt(
         &self,
         algorithm: EncryptionAlgorithm,
@@ -125,12 +125,12 @@ impl RsaKey {
 
 fn parse(spec: KeySpec, der: &[u8]) -> Result<KeyPair, MaterialError> {
     key_size(spec).ok_or(MaterialError::Unsupported(spec))?;
-    // The library does not mind what comes after.
+    // The library accepts trailing bytes, so reject them here.
     der::sequence(der).ok_or(MaterialError::Malformed)?;
     KeyPair::from_pkcs8(der).map_err(|_| MaterialError::Malformed)
 }
 
-/// Whether modulus has two different prime factors of half its length (FIPS 186-5, A.1.1).
+/// Whether the modulus has two different prime factors of half its length (FIPS 186-5, A.1.1).
 fn has_balanced_primes(pkcs8: &[u8]) -> Option<bool> {
     let (_, info, _) = der::element(pkcs8)?;
     let (_, _version, info) = der::element(info)?;

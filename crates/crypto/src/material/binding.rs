@@ -1,21 +1,21 @@
-//! What wrapped material is bound to.
+//! The associated data of wrapped key material.
 
 use keystead_types::{AccountId, KeyId, KeySpec, KeyUsage, MaterialId, Origin};
 
-/// What wrapped material is bound to: all of its key that never changes.
+/// The immutable attributes of a key, to which its wrapped key material is bound.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MaterialBinding {
     /// The account that owns the key.
     pub account: AccountId,
     /// The key.
     pub key_id: KeyId,
-    /// The material.
+    /// The id of the key material.
     pub material_id: MaterialId,
-    /// The kind of key.
+    /// The key spec.
     pub spec: KeySpec,
-    /// What the key is for.
+    /// The key usage.
     pub usage: KeyUsage,
-    /// Where the material comes from.
+    /// The origin of the key material.
     pub origin: Origin,
 }
 

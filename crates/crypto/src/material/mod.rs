@@ -1,4 +1,4 @@
-//! Key material: what a KMS key is made of.
+//! Key material: the secret bits of a KMS key.
 
 mod binding;
 mod operations;
@@ -20,13 +20,13 @@ pub use crate::family::{EcKey, Ed25519Key, HmacKey, MlDsaKey, MlKemKey, RsaKey};
 
 const ID_LABEL: &str = "keystead.v1.material-id";
 
-/// The secret of one version of a key, in locked memory, with what the library needs beside it so
-/// that no use of the key parses it again.
+/// The secret of one version of a key, in locked memory. Includes the library's parsed form, so
+/// that operations do not parse the key again.
 #[derive(Debug)]
 pub enum KeyMaterial {
     /// The 256 bits of a `SYMMETRIC_DEFAULT` key.
     Symmetric(Key32),
-    /// The key of an HMAC key.
+    /// The secret of an HMAC key.
     Hmac(HmacKey),
     /// An RSA private key.
     Rsa(RsaKey),
@@ -52,8 +52,7 @@ mod kind {
 }
 
 impl KeyMaterial {
-    /// New random material for a key of this spec. For RSA this takes from tenths of seconds to
-    /// seconds of a processor.
+    /// Generates random key material. RSA takes from tenths of a second to seconds of CPU time.
     ///
     /// # Errors
     /// [`MaterialError::Unsupported`] or [`MaterialError::Crypto`].
@@ -69,10 +68,10 @@ impl KeyMaterial {
         }
     }
 
-    /// Material from the form in which AWS lets it be imported: 32 bytes for a symmetric key; for
-    /// HMAC, a key at least as long as the hash and at most
-    /// [`MAX_HMAC_KEY`](crate::spec::MAX_HMAC_KEY) bytes; PKCS#8, in BER or DER, for RSA, and for
-    /// elliptic curves, around RFC 5915 with a named curve. Other specs cannot be imported.
+    /// Imports key material in AWS's formats: 32 bytes for a symmetric key; for HMAC, at least the
+    /// length of the hash and at most [`MAX_HMAC_KEY`](crate::spec::MAX_HMAC_KEY) bytes; PKCS#8, in
+    /// BER or DER, for RSA and for elliptic curves (RFC 5915 with a named curve). Other specs
+    /// cannot be imported.
     ///
     /// # Errors
     /// [`MaterialError`].
@@ -86,13 +85,13 @@ impl KeyMaterial {
         }
     }
 
-    /// Material that a test suite has fixed, for development nodes only. Beside the forms of
-    /// [`import`](Self::import) it takes those of emulators: secrets of any length, and SEC 1.
+    /// Imports fixed test key material, for development nodes only. Accepts the formats of
+    /// [`import`](Self::import) and those of emulators: secrets of any length, and SEC 1.
     ///
     /// # Errors
     /// [`MaterialError`].
     pub fn fixed(spec: KeySpec, bytes: &[u8]) -> Result<Self, MaterialError> {
-        /// The smallest block of the hashes. HMAC itself pads its key with zeros to a block.
+        /// The smallest block size of the hashes. HMAC itself pads its key with zeros to a block.
         const BLOCK: usize = 64;
         match kind_of(spec)? {
             _ if bytes.is_empty() => Err(MaterialError::Malformed),
@@ -105,14 +104,14 @@ impl KeyMaterial {
         }
     }
 
-    /// Whether there is any material of this spec that can be imported.
+    /// Whether key material of this spec can be imported.
     pub fn is_importable(spec: KeySpec) -> bool {
         let kind = kind_of(spec);
         matches!(kind, Ok(kind::SYMMETRIC | kind::HMAC | kind::RSA | kind::EC))
     }
 
-    /// The form that is wrapped: a byte for the kind, then the secret, as
-    /// `docs/cryptography.md` says. Whoever has it has the key.
+    /// Encodes the key material for wrapping: one byte for the kind, then the secret (see
+    /// `docs/cryptography.md`). The result is not encrypted.
     pub fn encode(&self) -> Zeroizing<Vec<u8>> {
         let secret = self.secret();
         let mut bytes = Zeroizing::new(Vec::with_capacity(1 + secret.len()));
@@ -124,7 +123,7 @@ impl KeyMaterial {
     /// Reads [`encode`](Self::encode)d material, which must be of this spec.
     ///
     /// # Errors
-    /// [`OpenError`], whatever is wrong.
+    /// [`OpenError`] for every failure.
     pub fn decode(spec: KeySpec, bytes: &[u8]) -> Result<Self, OpenError> {
         let (&kind, secret) = bytes.split_first().ok_or(OpenError)?;
         if kind_of(spec) != Ok(kind) {
@@ -133,7 +132,7 @@ impl KeyMaterial {
         Self::from_secret(spec, kind, secret).map_err(|_| OpenError)
     }
 
-    /// The kind of key that this is the material of.
+    /// Returns the key spec.
     pub fn spec(&self) -> KeySpec {
         match self {
             Self::Symmetric(_) => KeySpec::SymmetricDefault,
@@ -146,8 +145,8 @@ impl KeyMaterial {
         }
     }
 
-    /// The id of this material as that of a key: for one key, equal material has an equal id, and
-    /// nothing of a secret can be learnt from it.
+    /// Derives the id of this key material within a key. For one key, equal material has an equal
+    /// id. The id reveals nothing about the secret.
     ///
     /// # Errors
     /// [`MaterialError::Unsupported`] if the material is not of this spec.
@@ -165,7 +164,7 @@ impl KeyMaterial {
         Ok(MaterialId::new(id))
     }
 
-    /// The key, if this is the material of a symmetric one.
+    /// Returns the secret of a symmetric key, or `None` for other kinds.
     pub fn symmetric(&self) -> Option<&Key32> {
         match self {
             Self::Symmetric(key) => Some(key),
@@ -173,7 +172,7 @@ impl KeyMaterial {
         }
     }
 
-    /// The public key, if this is the material of an asymmetric key.
+    /// Returns the public key of an asymmetric key, or `None` for other kinds.
     pub fn public_key(&self) -> Option<&PublicKey> {
         match self {
             Self::Symmetric(_) | Self::Hmac(_) => None,
@@ -185,9 +184,9 @@ impl KeyMaterial {
         }
     }
 
-    /// What makes this material the same as other. An asymmetric key is known by its public key: a
-    /// private key has many encodings. An HMAC key is hashed because HMAC takes keys that differ in
-    /// zeros at the end for the same.
+    /// Returns a hash that identifies the key material. An asymmetric key is identified by its
+    /// public key, because a private key has many encodings. An HMAC key is hashed because HMAC
+    /// treats keys that differ only in trailing zeros as equal.
     fn identity(&self) -> Zeroizing<[u8; 48]> {
         let same = match self.public_key() {
             Some(key) => Zeroizing::new([&[self.kind()], key.der()].concat()),
@@ -240,7 +239,7 @@ impl KeyMaterial {
     }
 }
 
-/// PKCS#8 that somebody else encoded, in DER.
+/// Converts imported PKCS#8 to DER.
 fn in_der(pkcs8: &[u8]) -> Result<Zeroizing<Vec<u8>>, MaterialError> {
     ber::pkcs8_to_der(pkcs8).ok_or(MaterialError::Malformed)
 }

@@ -1,5 +1,5 @@
-//! What can be done with material, for all kinds. What a spec allows, [`spec`] says; here it is
-//! checked once more, because a wrong use of a key must not depend on its callers.
+//! The cryptographic operations of all kinds of key material. Each one checks [`spec`] again, so
+//! that a mistake in a caller cannot misuse a key.
 
 use keystead_types::{
     EncapsulationAlgorithm, EncryptionAlgorithm, KeyAgreementAlgorithm, MacAlgorithm, MessageType,
@@ -13,7 +13,7 @@ use crate::public::Encapsulated;
 use crate::spec;
 
 impl KeyMaterial {
-    /// Encrypts with an RSA key; symmetric ones do with [`blob::encrypt`](crate::blob::encrypt).
+    /// Encrypts with an RSA key. For symmetric keys, use [`blob::encrypt`](crate::blob::encrypt).
     ///
     /// # Errors
     /// As [`PublicKey::encrypt`](crate::public::PublicKey::encrypt).
@@ -25,10 +25,10 @@ impl KeyMaterial {
         self.public_key().ok_or(OperationError::Unsupported)?.encrypt(algorithm, plaintext)
     }
 
-    /// Decrypts with an RSA key; symmetric ones do with [`blob::decrypt`](crate::blob::decrypt).
+    /// Decrypts with an RSA key. For symmetric keys, use [`blob::decrypt`](crate::blob::decrypt).
     ///
     /// # Errors
-    /// [`OperationError::InvalidCiphertext`], whatever is wrong with the ciphertext;
+    /// [`OperationError::InvalidCiphertext`] for every invalid ciphertext, or
     /// [`OperationError::Unsupported`].
     pub fn decrypt(
         &self,
@@ -42,8 +42,8 @@ impl KeyMaterial {
         }
     }
 
-    /// Signs a message, or what of it the message type says. The form of the signature is AWS's:
-    /// DER for ECDSA, plain bytes for all others.
+    /// Signs a message, a digest or mu, depending on `message_type`. The signature has AWS's
+    /// format: DER for ECDSA, raw bytes for all other algorithms.
     ///
     /// # Errors
     /// [`OperationError::Unsupported`] or [`OperationError::Length`], as [`spec`] says.
@@ -78,7 +78,7 @@ impl KeyMaterial {
         key.verify(algorithm, message_type, message, signature)
     }
 
-    /// The MAC of a message.
+    /// Computes the MAC of a message.
     ///
     /// # Errors
     /// [`OperationError::Unsupported`].
@@ -90,8 +90,7 @@ impl KeyMaterial {
         }
     }
 
-    /// Checks a MAC, in a time that does not depend on where it differs. A part of a MAC is never
-    /// valid.
+    /// Verifies a MAC in constant time. A truncated MAC is never valid.
     ///
     /// # Errors
     /// [`OperationError::InvalidMac`] or [`OperationError::Unsupported`].
@@ -108,8 +107,8 @@ impl KeyMaterial {
         }
     }
 
-    /// The secret shared with the holder of `peer`, a SubjectPublicKeyInfo in DER with a key on the
-    /// same curve: the x coordinate of the shared point, as long as the field.
+    /// Derives the secret shared with `peer`, a DER SubjectPublicKeyInfo on the same curve. The
+    /// secret is the x coordinate of the shared point, padded to the field size.
     ///
     /// # Errors
     /// [`OperationError::InvalidPublicKey`] or [`OperationError::Unsupported`].
@@ -136,8 +135,8 @@ impl KeyMaterial {
         self.public_key().ok_or(OperationError::Unsupported)?.encapsulate(algorithm)
     }
 
-    /// The shared secret of a ciphertext. One of the right length always gives a secret: if it was
-    /// not made for this key, one that nobody else knows.
+    /// Returns the shared secret of a ciphertext. Every ciphertext of the right length gives a
+    /// secret, which is unpredictable if the ciphertext was made for another key.
     ///
     /// # Errors
     /// [`OperationError::InvalidCiphertext`] if the length is wrong;

@@ -1,4 +1,4 @@
-//! Data key pairs: key pairs that are handed out.
+//! Data key pairs, which are returned to clients.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use super::{KeyMaterial, MaterialError};
 use crate::error::CryptoError;
 use crate::spec;
 
-/// A new key pair in the forms that AWS hands out.
+/// A generated key pair in the formats that AWS returns.
 pub struct DataKeyPair {
     /// SubjectPublicKeyInfo (RFC 5280), in DER.
     pub public_key: Vec<u8>,
@@ -18,10 +18,10 @@ pub struct DataKeyPair {
 }
 
 impl DataKeyPair {
-    /// A new pair. For RSA this takes from tenths of seconds to seconds of a processor.
+    /// Generates a key pair. RSA takes from tenths of a second to seconds of CPU time.
     ///
     /// # Errors
-    /// [`MaterialError::Unsupported`] if [`spec`] says that there are no pairs of this spec,
+    /// [`MaterialError::Unsupported`] if [`spec`] allows no data key pairs of this spec, or
     /// [`MaterialError::Crypto`].
     pub fn generate(key_spec: KeySpec) -> Result<Self, MaterialError> {
         let unsupported = MaterialError::Unsupported(key_spec);
@@ -42,7 +42,7 @@ impl fmt::Debug for DataKeyPair {
 }
 
 impl KeyMaterial {
-    /// The private key in PKCS#8, of those kinds that are handed out.
+    /// Returns the private key as PKCS#8, or `None` for kinds that have no data key pairs.
     fn pkcs8(&self) -> Result<Option<Zeroizing<Vec<u8>>>, CryptoError> {
         match self {
             Self::Rsa(_) | Self::Ec(_) => Ok(Some(Zeroizing::new(self.secret().to_vec()))),

@@ -1,5 +1,5 @@
-//! Who a region is: a pair of signing keys, one of them post-quantum. A statement counts if both
-//! signatures are good.
+//! The identity of a Region: two signing keys, one of them post-quantum. A statement is valid only
+//! if both signatures verify.
 
 use std::fmt;
 
@@ -14,24 +14,24 @@ use crate::public::PublicKey;
 
 const CLASSICAL: KeySpec = KeySpec::EccNistP384;
 const POST_QUANTUM: KeySpec = KeySpec::MlDsa65;
-/// What every signed statement begins with, before its own label and a zero byte.
+/// The prefix of every signed statement. The statement's own label and a zero byte follow.
 const LABEL: &str = "keystead.v1.region.";
 
-/// The private keys of a region: ECDSA on P-384, and ML-DSA-65.
+/// The private keys of a Region: ECDSA on P-384, and ML-DSA-65.
 #[derive(Debug)]
 pub struct RegionIdentity {
     classical: KeyMaterial,
     post_quantum: KeyMaterial,
 }
 
-/// The public keys of a region, by which its peers know it.
+/// The public keys by which its peers authenticate a Region.
 pub struct RegionKeys {
     classical: PublicKey,
     post_quantum: PublicKey,
 }
 
 impl RegionIdentity {
-    /// A new identity.
+    /// Generates an identity.
     ///
     /// # Errors
     /// [`CryptoError`].
@@ -39,8 +39,8 @@ impl RegionIdentity {
         Ok(Self { classical: generate(CLASSICAL)?, post_quantum: generate(POST_QUANTUM)? })
     }
 
-    /// `u16 length ‖ P-384 key ‖ ML-DSA-65 key`, each as [`KeyMaterial::encode`] has it. Whoever
-    /// has it is the region.
+    /// Returns `u16 length ‖ P-384 key ‖ ML-DSA-65 key`, each encoded by [`KeyMaterial::encode`].
+    /// Anyone who has these bytes can impersonate the Region.
     ///
     /// # Errors
     /// [`CryptoError::Library`], which does not happen: the keys are short.
@@ -52,7 +52,7 @@ impl RegionIdentity {
     /// Reads an [`encode`](Self::encode)d identity.
     ///
     /// # Errors
-    /// [`OpenError`], whatever is wrong.
+    /// [`OpenError`] for every failure.
     pub fn decode(bytes: &[u8]) -> Result<Self, OpenError> {
         let (classical, post_quantum) = split_prefixed(bytes).ok_or(OpenError)?;
         Ok(Self {
@@ -75,7 +75,7 @@ impl RegionIdentity {
     /// `"keystead.v1.region." ‖ label ‖ 0x00 ‖ statement`.
     ///
     /// # Errors
-    /// [`OperationError`], of the library.
+    /// [`OperationError`] if the library failed.
     pub fn sign(&self, label: &str, statement: &[u8]) -> Result<Vec<u8>, OperationError> {
         let digest = digest::sha384(&signed(label, statement));
         let classical =
@@ -87,7 +87,7 @@ impl RegionIdentity {
 }
 
 impl RegionKeys {
-    /// Reads the public keys of a region.
+    /// Parses the public keys of a Region.
     ///
     /// # Errors
     /// [`OperationError::InvalidPublicKey`].
@@ -103,7 +103,7 @@ impl RegionKeys {
     /// Checks a statement that [`RegionIdentity::sign`] signed.
     ///
     /// # Errors
-    /// [`OperationError::InvalidSignature`] unless both signatures are good.
+    /// [`OperationError::InvalidSignature`] unless both signatures are valid.
     pub fn verify(
         &self,
         label: &str,

@@ -1,11 +1,11 @@
-//! Letters: what one region writes for another, which only that one can read, and once.
+//! Sealed messages, which only their receiver can decrypt, and only once.
 //!
-//! The receiver makes keys for one letter, ML-KEM-1024 and P-384, and forgets them when it has read
-//! it. `letter = ML-KEM ciphertext (1568) ‖ sender's P-384 key (120) ‖ sealed`, where `sealed` is the
-//! committing encryption of [`envelope`](crate::envelope) with the header `0x52 0x01 0x00 0x00`, under
-//! `KBKDF-CTR-HMAC-SHA-512(Z_kem ‖ Z_ecdh, "keystead.v1.letter-key" ‖ 0x00 ‖ SHA-384(receiver's keys
-//! ‖ ML-KEM ciphertext ‖ sender's key) ‖ u32(256))`. Both secrets go into the key (SP 800-56C rev. 2,
-//! section 2), so that it takes both to be broken.
+//! The receiver generates ML-KEM-1024 and P-384 keys for one message, and discards them after
+//! reading it. `message = ML-KEM ciphertext (1568) ‖ sender's P-384 key (120) ‖ sealed`, where
+//! `sealed` is the committing encryption of [`envelope`](crate::envelope) with the header `0x52
+//! 0x01 0x00 0x00`, under `KBKDF-CTR-HMAC-SHA-512(Z_kem ‖ Z_ecdh, "keystead.v1.letter-key" ‖ 0x00 ‖
+//! SHA-384(receiver's keys ‖ ML-KEM ciphertext ‖ sender's key) ‖ u32(256))`. The key depends on
+//! both secrets (SP 800-56C rev. 2, section 2), so an attacker must break both algorithms.
 
 use std::fmt;
 
@@ -23,7 +23,7 @@ const KEM: KeySpec = KeySpec::MlKem1024;
 const KEM_ALGORITHM: EncapsulationAlgorithm = EncapsulationAlgorithm::MlKem;
 const KEM_CIPHERTEXT: usize = 1568;
 const CURVE: KeySpec = KeySpec::EccNistP384;
-/// A SubjectPublicKeyInfo of P-384 with an uncompressed point.
+/// The length of a P-384 SubjectPublicKeyInfo with an uncompressed point.
 const CURVE_KEY: usize = 120;
 
 const HEADER: [u8; 4] = [0x52, 0x01, 0, 0];
@@ -31,7 +31,7 @@ const HEADER: [u8; 4] = [0x52, 0x01, 0, 0];
 const KEY_LABEL: &str = "keystead.v1.letter-key";
 const LABEL: &str = "keystead.v1.letter";
 
-/// The keys for one letter.
+/// The single-use keys for receiving one sealed message.
 pub struct Receiver {
     kem: KeyMaterial,
     curve: KeyMaterial,
@@ -39,7 +39,7 @@ pub struct Receiver {
 }
 
 impl Receiver {
-    /// New keys.
+    /// Generates the keys.
     ///
     /// # Errors
     /// [`CryptoError`].
@@ -49,15 +49,16 @@ impl Receiver {
         Ok(Self { kem, curve, public })
     }
 
-    /// What the sender needs: `u16 length ‖ ML-KEM-1024 ‖ P-384`, each a SubjectPublicKeyInfo in DER.
+    /// The public keys for the sender: `u16 length ‖ ML-KEM-1024 ‖ P-384`, each a DER
+    /// SubjectPublicKeyInfo.
     pub fn public(&self) -> &[u8] {
         &self.public
     }
 
-    /// Opens the letter, which must be bound to this.
+    /// Decrypts a message that was sealed with the binding `bound`.
     ///
     /// # Errors
-    /// [`OpenError`], whatever is wrong.
+    /// [`OpenError`] for every failure.
     pub fn open(self, bound: &[u8], letter: &[u8]) -> Result<Zeroizing<Vec<u8>>, OpenError> {
         let (ciphertext, rest) = letter.split_at_checked(KEM_CIPHERTEXT).ok_or(OpenError)?;
         let (sender, sealed) = rest.split_at_checked(CURVE_KEY).ok_or(OpenError)?;
@@ -79,10 +80,10 @@ impl fmt::Debug for Receiver {
     }
 }
 
-/// Seals a letter to the receiver with these public keys, bound to what both know.
+/// Encrypts a message to the public keys `receiver`. Both sides must know the binding `bound`.
 ///
 /// # Errors
-/// [`OperationError::InvalidPublicKey`] if these are no such keys, else what the library says.
+/// [`OperationError::InvalidPublicKey`] if `receiver` is invalid, or an error of the library.
 pub fn seal_letter(
     receiver: &[u8],
     bound: &[u8],

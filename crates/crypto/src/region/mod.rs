@@ -1,7 +1,7 @@
-//! What passes between regions: who a region is, and what only it can read.
+//! Cryptography between Regions: identities and sealed messages.
 //!
-//! Two regions speak under TLS, but do not rely on it: whoever ends the TLS connection, such as a
-//! load balancer, learns nothing of what they tell each other and changes nothing of it.
+//! Regions communicate over TLS but do not rely on it. A load balancer or other party that
+//! terminates the TLS connection can neither read nor change their messages.
 
 mod identity;
 mod letter;
@@ -15,13 +15,13 @@ use crate::public::PublicKey;
 pub use identity::{RegionIdentity, RegionKeys};
 pub use letter::{Receiver, seal_letter};
 
-/// A part whose length stands before it as a `u16`, and the rest.
+/// Splits `bytes` into a part with a `u16` length prefix and the rest.
 fn split_prefixed(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (len, rest) = bytes.split_first_chunk()?;
     rest.split_at_checked(usize::from(u16::from_be_bytes(*len)))
 }
 
-/// `u16 length ‖ first ‖ second`, which [`split_prefixed`] takes apart.
+/// Returns `u16 length ‖ first ‖ second`, the inverse of [`split_prefixed`].
 fn joined(first: &[u8], second: &[u8]) -> Option<Vec<u8>> {
     let len = u16::try_from(first.len()).ok()?;
     Some([&len.to_be_bytes(), first, second].concat())

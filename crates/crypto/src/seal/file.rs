@@ -11,7 +11,7 @@ use crate::secret::Key32;
 const LEN: u64 = 32;
 const MODE: u32 = 0o400;
 
-/// Makes a new seal file, which must not exist yet, and opens it. It is on disk when this returns.
+/// Creates a seal file, which must not exist yet, and returns its seal once the file is on disk.
 ///
 /// # Errors
 /// [`SealError::File`] or [`SealError::Crypto`].
@@ -22,15 +22,15 @@ pub fn create(path: &Path) -> Result<Seal, SealError> {
     Ok(seal)
 }
 
-/// Opens a seal file: 32 bytes, mode exactly 0400, owned by this process's user or by root. Links
-/// are followed; what they lead to must be such a file.
+/// Opens a seal file: 32 bytes, mode exactly 0400, owned by this process's user or by root.
+/// Symbolic links are followed, and the rules apply to their target.
 ///
 /// # Errors
 /// [`SealError::File`], [`SealError::Refused`] or [`SealError::Crypto`].
 pub fn open(path: &Path) -> Result<Seal, SealError> {
     let failed = |cause| SealError::File { path: path.to_owned(), cause };
     let mut options = OpenOptions::new();
-    // A pipe in the place of the file must not make the start hang.
+    // Startup must not hang if the path is a named pipe.
     options.read(true).custom_flags(rustix::fs::OFlags::NONBLOCK.bits().cast_signed());
     let mut file = options.open(path).map_err(failed)?;
     let metadata = file.metadata().map_err(failed)?;
@@ -41,8 +41,8 @@ pub fn open(path: &Path) -> Result<Seal, SealError> {
     Ok(Seal::new(Kind::File, Vec::new(), key)?)
 }
 
-/// Opens a seal file that nothing is sealed by yet. Its key has to look random: a blank file, or a text,
-/// would protect nothing.
+/// Opens a seal file that protects nothing yet. Its key must look random, because a blank file or a
+/// text would give no protection.
 ///
 /// # Errors
 /// As [`open`].
@@ -55,7 +55,7 @@ pub fn adopt(path: &Path) -> Result<Seal, SealError> {
     Err(SealError::Refused { path: path.to_owned(), problem: problem.into() })
 }
 
-/// Of random keys one in 10^13 does not look so.
+/// Whether the key looks random. One random key in 10^13 fails this test.
 fn is_random(key: &[u8; 32]) -> bool {
     let mut bytes = *key;
     bytes.sort_unstable();
@@ -82,7 +82,7 @@ fn problem_with(metadata: &fs::Metadata) -> Option<String> {
     }
 }
 
-/// Writes the file to disk; what is there already is never overwritten.
+/// Writes and syncs a new file. Never overwrites an existing one.
 fn write_new(path: &Path, key: &[u8; 32]) -> io::Result<()> {
     let mut options = OpenOptions::new();
     let mut file = options.write(true).create_new(true).mode(MODE).open(path)?;
@@ -92,7 +92,7 @@ fn write_new(path: &Path, key: &[u8; 32]) -> io::Result<()> {
         .and_then(|()| file.write_all(key))
         .and_then(|()| file.sync_all());
     if let Err(error) = written {
-        // It is ours and incomplete. If it cannot be removed, its length gives it away later.
+        // Remove the incomplete file. If that fails, `open` later rejects its length.
         let _ = fs::remove_file(path);
         return Err(error);
     }

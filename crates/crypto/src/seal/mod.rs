@@ -1,8 +1,8 @@
-//! Seals: what protects the root key while no node runs.
+//! Seals, which protect the root key at rest.
 //!
-//! Every seal is a key of 32 bytes that wraps the root key. The kinds differ in where that key is
-//! while nobody uses it: in a file, in somebody's head, in pieces. The cluster keeps its root key only
-//! as a [`SealedRoot`], one for each seal, and any one of them opens it.
+//! Every seal is a 32-byte key that wraps the root key. The kinds differ in where that key is kept:
+//! in a file, as a passphrase, in shares. The cluster stores its root key only as a [`SealedRoot`]
+//! for each seal, and any one seal can open it.
 
 pub mod file;
 pub mod passphrase;
@@ -22,16 +22,16 @@ use crate::{constant_time_eq, kbkdf};
 const CHECK_LABEL: &str = "keystead.v1.seal-check";
 const CHECK_LEN: usize = 16;
 
-/// Where the key of a seal is while nobody uses it. The names are part of seal ids.
+/// Where the key of a seal is kept. The names are part of seal ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// In a file that only its owner can read.
     File,
     /// In this process only.
     Memory,
-    /// In somebody's memory: it is derived from a passphrase.
+    /// Derived from a passphrase.
     Passphrase,
-    /// In pieces, of which some are needed.
+    /// Split into shares, of which a threshold is needed.
     Shares,
     /// Encrypted by a key in a PKCS#11 token; the ciphertext is the seal's parameters.
     Pkcs11,
@@ -43,7 +43,7 @@ impl Kind {
     const ALL: [Self; 6] =
         [Self::File, Self::Memory, Self::Passphrase, Self::Shares, Self::Pkcs11, Self::Kms];
 
-    /// Its name.
+    /// Returns the name that seal ids begin with.
     pub fn name(self) -> &'static str {
         match self {
             Self::File => "file",
@@ -55,12 +55,12 @@ impl Kind {
         }
     }
 
-    /// Whether people have the key, so that a node cannot open it by itself.
+    /// Whether operators must enter the key, so that a node cannot open the seal automatically.
     pub fn needs_people(self) -> bool {
         matches!(self, Self::Passphrase | Self::Shares)
     }
 
-    /// The kind of the seal with this id; `None` for one of a later version.
+    /// Returns the kind of a seal id, or `None` for a kind that a later version introduced.
     pub fn of(seal_id: &str) -> Option<Self> {
         let (name, _) = seal_id.split_once('-')?;
         Self::ALL.into_iter().find(|kind| kind.name() == name)
@@ -73,35 +73,35 @@ impl fmt::Display for Kind {
     }
 }
 
-/// The root key under one seal. It may be stored and sent: nothing in it is secret.
+/// The root key wrapped by one seal. It contains no secret, so it may be stored and sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SealedRoot {
-    /// The seal that wrapped it.
+    /// The id of the seal that wrapped the root key.
     pub seal_id: String,
-    /// What the seal needs to find its key again, beside what is secret; see its kind.
+    /// Public data that the seal needs to recover its key. The format depends on the kind.
     pub parameters: Vec<u8>,
-    /// 16 bytes by which the seal recognises its work.
+    /// 16 bytes, derived from the seal's key, that identify the seal.
     pub check_value: Vec<u8>,
     /// The wrapped root key.
     pub blob: Vec<u8>,
 }
 
 impl SealedRoot {
-    /// The epoch of the root key. Until it is opened, nothing vouches for it.
+    /// Returns the epoch of the root key, which is not authenticated until the key is unwrapped.
     ///
     /// # Errors
-    /// [`OpenError`] if this holds no root key.
+    /// [`OpenError`] if `blob` is not an envelope.
     pub fn epoch(&self) -> Result<u32, OpenError> {
         envelope::epoch(&self.blob)
     }
 }
 
-/// The epoch of the newest root key under these seals; 0 if nothing is.
+/// Returns the highest root key epoch in `sealed`, or 0 if there is none.
 pub fn newest_epoch(sealed: &[SealedRoot]) -> u32 {
     sealed.iter().filter_map(|root| root.epoch().ok()).max().unwrap_or_default()
 }
 
-/// What is wrong with a seal.
+/// Why a seal could not be created or opened.
 #[derive(Debug, thiserror::Error)]
 pub enum SealError {
     /// The root key was wrapped by another seal.
@@ -116,7 +116,7 @@ pub enum SealError {
         /// The seal that was tried.
         this: String,
     },
-    /// The wrapped root key is damaged or of another cluster.
+    /// The wrapped root key is damaged or belongs to another cluster.
     #[error("cannot open the root key with seal {0}: it is damaged or belongs to another cluster")]
     Damaged(String),
     /// There is no seal to try.
@@ -125,37 +125,37 @@ pub enum SealError {
     /// The seal file cannot be read or written.
     #[error("seal file {}: {cause}", path.display())]
     File {
-        /// Its path.
+        /// The path of the seal file.
         path: PathBuf,
-        /// The system's word on it.
+        /// The I/O error.
         cause: io::Error,
     },
-    /// The seal file is not what one must be.
+    /// The seal file has the wrong type, owner, mode, length or contents.
     #[error("seal file {} {problem}", path.display())]
     Refused {
-        /// Its path.
+        /// The path of the seal file.
         path: PathBuf,
         /// What is wrong and what to do.
         problem: String,
     },
-    /// Where the key is kept, it cannot be had.
+    /// The external service or token that holds the seal's key did not provide it.
     #[error("{0}")]
     Elsewhere(String),
-    /// It is not the passphrase.
+    /// The passphrase is wrong.
     #[error("wrong passphrase for seal {0}")]
     WrongPassphrase(String),
-    /// A passphrase that would soon be guessed.
+    /// The passphrase is too short.
     #[error("a passphrase must have at least {} characters", passphrase::MIN_CHARACTERS)]
     WeakPassphrase,
     /// A share that cannot be used.
     #[error(transparent)]
     Share(#[from] shares::ShareError),
-    /// The machinery failed.
+    /// An internal cryptographic failure.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
 }
 
-/// A seal whose key is at hand. It can wrap the root key and open what it wrapped.
+/// An open seal: its key is in memory, so it can wrap and unwrap the root key.
 #[derive(Debug)]
 pub struct Seal {
     id: String,
@@ -174,7 +174,7 @@ impl Seal {
         Ok(Self { id, kind, parameters, check_value, key })
     }
 
-    /// A seal with a random key that exists in this process only, for clusters that do too.
+    /// Creates a seal whose random key exists only in this process, for in-memory clusters.
     ///
     /// # Errors
     /// [`CryptoError`].
@@ -182,7 +182,7 @@ impl Seal {
         Self::generate(Kind::Memory)
     }
 
-    /// A seal with a random key, which its maker keeps elsewhere.
+    /// Creates a seal with a random key, which the caller must store.
     ///
     /// # Errors
     /// [`CryptoError`].
@@ -190,7 +190,7 @@ impl Seal {
         Self::new(kind, Vec::new(), Key32::generate()?)
     }
 
-    /// The seal whose key was kept elsewhere.
+    /// Restores a seal from its externally stored key.
     ///
     /// # Errors
     /// [`CryptoError`].
@@ -198,35 +198,35 @@ impl Seal {
         Self::new(kind, parameters, Key32::from_bytes(key)?)
     }
 
-    /// The same, which finds its key again by these parameters. They are no secret.
+    /// Sets the public parameters from which the seal's key can be recovered.
     #[must_use]
     pub fn with_parameters(self, parameters: Vec<u8>) -> Self {
         Self { parameters, ..self }
     }
 
-    /// A second one with the same key.
+    /// Copies the seal, including its key.
     pub(crate) fn duplicate(&self) -> Result<Self, CryptoError> {
         let (id, parameters) = (self.id.clone(), self.parameters.clone());
         let key = Key32::from_bytes(self.key.expose())?;
         Ok(Self { id, kind: self.kind, parameters, check_value: self.check_value, key })
     }
 
-    /// Its key, for whoever keeps it elsewhere.
+    /// Returns the seal's key, for external storage.
     pub fn key(&self) -> &Key32 {
         &self.key
     }
 
-    /// Which seal it is; the same for as long as its key is the same.
+    /// Returns the seal's id, which is derived from its kind and its key.
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// Where its key is when it is not here.
+    /// Returns where the seal's key is kept.
     pub fn kind(&self) -> Kind {
         self.kind
     }
 
-    /// Whether this seal made a wrap.
+    /// Whether this seal wrapped `sealed`.
     pub fn made(&self, sealed: &SealedRoot) -> bool {
         constant_time_eq(&sealed.check_value, &self.check_value)
     }
@@ -237,7 +237,7 @@ impl Seal {
     /// [`CryptoError`].
     pub fn wrap(&self, root: &RootKey, cluster: ClusterId) -> Result<SealedRoot, CryptoError> {
         let binding = binding(cluster, &self.id);
-        // Seal keys have no epochs, for another key is another seal: it is that of what is in it.
+        // The epoch is the root key's. Seal keys have none, because another key is another seal.
         let blob = envelope::seal(Label::Root, &self.key, root.epoch(), &binding, &root.encode())?;
         Ok(SealedRoot {
             seal_id: self.id.clone(),
@@ -250,8 +250,8 @@ impl Seal {
     /// Unwraps the root key of a cluster.
     ///
     /// # Errors
-    /// [`SealError::WrongSeal`] if another seal wrapped it, [`SealError::Damaged`] if this one did
-    /// but it cannot be unwrapped.
+    /// [`SealError::WrongSeal`] if another seal wrapped the root key, or [`SealError::Damaged`] if
+    /// this seal did but unwrapping fails.
     pub fn unwrap(&self, sealed: &SealedRoot, cluster: ClusterId) -> Result<RootKey, SealError> {
         if !self.made(sealed) {
             let sealed_by = sealed.seal_id.clone();
@@ -265,7 +265,7 @@ impl Seal {
     }
 }
 
-/// The root key, by whichever of these seals made one of its wraps.
+/// Unwraps the root key with any of `seals` that matches an entry of `sealed`.
 ///
 /// # Errors
 /// See [`SealError`].

@@ -22,10 +22,9 @@ use crate::secret::Key32;
 /// The shortest passphrase, in characters.
 pub const MIN_CHARACTERS: usize = 12;
 const VERSION: u8 = 1;
-/// What RFC 9106, section 4, recommends where memory is no matter of course: 64 MiB, 3 passes, 4
-/// lanes.
+/// The recommendation of RFC 9106, section 4, for limited memory: 64 MiB, 3 passes, 4 lanes.
 const COST: Cost = Cost { memory_kib: 64 * 1024, passes: 3, lanes: 4 };
-/// More than this is damage, and would take a node's memory.
+/// A higher memory cost means damaged parameters, and would exhaust a node's memory.
 const MAX_MEMORY_KIB: u32 = 4 * 1024 * 1024;
 const MAX_PASSES: u32 = 1000;
 const SALT_LEN: usize = 16;
@@ -37,7 +36,7 @@ struct Cost {
     lanes: u32,
 }
 
-/// A new seal that this passphrase opens. It takes some 0.1 s and 64 MiB.
+/// Creates a seal from a passphrase. Takes about 0.1 s and 64 MiB.
 ///
 /// # Errors
 /// [`SealError::WeakPassphrase`] or [`SealError::Crypto`].
@@ -53,7 +52,7 @@ pub fn create(passphrase: &str) -> Result<Seal, SealError> {
     Ok(Seal::new(Kind::Passphrase, parameters, key)?)
 }
 
-/// The seal that made this wrap, if it is this passphrase's. It takes as long as making one.
+/// Derives the seal that wrapped `sealed` from its passphrase. Takes as long as [`create`].
 ///
 /// # Errors
 /// [`SealError::WrongPassphrase`], [`SealError::Damaged`] or [`SealError::Crypto`].
@@ -61,7 +60,7 @@ pub fn open(passphrase: &str, sealed: &SealedRoot) -> Result<Seal, SealError> {
     let (cost, salt) =
         read(&sealed.parameters).ok_or_else(|| SealError::Damaged(sealed.seal_id.clone()))?;
     let composed = composed(passphrase);
-    // The first release took it as it was typed.
+    // Seals of the first release used the passphrase without normalisation.
     let typed = (*composed != *passphrase).then_some(passphrase);
     for text in std::iter::once(composed.as_str()).chain(typed) {
         let key = derive(text, cost, salt)?;
@@ -73,7 +72,7 @@ pub fn open(passphrase: &str, sealed: &SealedRoot) -> Result<Seal, SealError> {
     Err(SealError::WrongPassphrase(sealed.seal_id.clone()))
 }
 
-/// A passphrase with composed accents (NFC): systems differ in what they send for one key.
+/// Normalises a passphrase to NFC, because systems encode the same accent differently.
 fn composed(passphrase: &str) -> Zeroizing<String> {
     let mut text = Zeroizing::new(String::with_capacity(passphrase.len() * 3));
     text.extend(passphrase.nfc());

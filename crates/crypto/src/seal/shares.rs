@@ -1,13 +1,13 @@
-//! The seal in shares: its random key is divided among people, of whom some are enough (Shamir, "How
-//! to share a secret", 1979).
+//! The shares seal: its random key is split among people, and a threshold of them can recover it
+//! (Shamir, "How to share a secret", 1979).
 //!
 //! Each byte of the key is the value at 0 of a random polynomial over GF(2⁸), modulo
 //! x⁸ + x⁴ + x³ + x + 1 as in AES, with as many coefficients as shares are needed; share number `x` has
 //! the values at `x`. Fewer shares than needed fit every key equally well.
 //!
-//! A share is written as `SEAL-NUMBER-DIGITS`, such as `shares-1f2e3d4c-3-…`: the seal's id, `x`, and in
-//! hexadecimal the 32 values and four bytes of SHA-256 over all that stands before. The seal's
-//! parameters are public:
+//! A share is written as `SEAL-NUMBER-DIGITS`, such as `shares-1f2e3d4c-3-…`: the seal's id, `x`,
+//! and in hexadecimal the 32 values and a four-byte SHA-256 checksum of everything before it. The
+//! seal's parameters are public:
 //!
 //! | offset | bytes | field |
 //! |---|---|---|
@@ -35,29 +35,29 @@ const KEY_LEN: usize = 32;
 /// A share that cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ShareError {
-    /// The text is no share, or has been mistyped.
+    /// The text is not a share, or has been mistyped.
     #[error("not a valid share; check it for typing errors")]
     Text,
-    /// It belongs to a seal that the cluster does not have.
+    /// The share belongs to a seal that the cluster does not have.
     #[error("this share belongs to seal {0}, which this node does not know")]
     OtherSeal(String),
-    /// It is not the share that was given out under this number.
+    /// The share differs from the one that was issued with this number.
     #[error("share {number} is wrong for seal {seal_id}")]
     Wrong {
-        /// The seal.
+        /// The id of the seal.
         seal_id: String,
-        /// The share.
+        /// The number of the share.
         number: u8,
     },
-    /// There are too few different ones.
+    /// Too few distinct shares were given.
     #[error("{given} of {needed} shares were entered")]
     TooFew {
-        /// How many different ones there are.
+        /// The number of distinct shares given.
         given: usize,
-        /// How many are needed.
+        /// The number of shares needed.
         needed: usize,
     },
-    /// A key cannot be divided like that.
+    /// The threshold or the number of shares is invalid.
     #[error(
         "invalid number of shares: at least 2 must be needed, and at most as many as exist (255 or \
         fewer)"
@@ -73,7 +73,7 @@ pub struct Share {
 }
 
 impl Share {
-    /// Reads what [`Share::to_text`] wrote. White space does not count.
+    /// Parses the output of [`Share::to_text`]. Ignores white space.
     ///
     /// # Errors
     /// [`SealError::Share`] or [`SealError::Crypto`].
@@ -91,11 +91,11 @@ impl Share {
         Ok(Self { seal_id: seal_id.to_owned(), number, values: Key32::from_bytes(values)? })
     }
 
-    /// The share as people keep it.
+    /// Returns the text form that the share's holder keeps.
     pub fn to_text(&self) -> Zeroizing<String> {
         let head = format!("{}-{}", self.seal_id, self.number);
         let values = self.values.expose();
-        // Long enough from the start: a text that grows leaves copies behind.
+        // Allocate enough at once, because growing would leave copies of the share.
         let mut text = Zeroizing::new(String::with_capacity(256));
         text.push_str(&head);
         text.push('-');
@@ -107,17 +107,17 @@ impl Share {
         text
     }
 
-    /// The seal that it is of.
+    /// Returns the id of the share's seal.
     pub fn seal_id(&self) -> &str {
         &self.seal_id
     }
 
-    /// Which share it is, from 1.
+    /// Returns the number of the share, starting at 1.
     pub fn number(&self) -> u8 {
         self.number
     }
 
-    /// Tells a share that is not the one that was given out.
+    /// Checks that this share was issued for `sealed`.
     ///
     /// # Errors
     /// [`ShareError`] or [`SealError::Crypto`].
@@ -142,18 +142,18 @@ impl fmt::Debug for Share {
     }
 }
 
-/// How the key of a seal is divided.
+/// The threshold and the number of shares of a seal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Division<'a> {
     /// How many shares are needed.
     pub needed: u8,
-    /// How many there are.
+    /// How many shares exist.
     pub count: u8,
     checks: &'a [u8],
 }
 
 impl<'a> Division<'a> {
-    /// What the parameters of a seal in shares say.
+    /// Parses the parameters of a shares seal.
     ///
     /// # Errors
     /// [`SealError::Damaged`].
@@ -170,7 +170,7 @@ impl<'a> Division<'a> {
     }
 }
 
-/// A new seal, and its key in `count` shares of which `needed` are enough. Nobody else has them.
+/// Creates a seal and `count` shares, any `needed` of which recover its key. No copy is kept.
 ///
 /// # Errors
 /// [`ShareError::Numbers`] or [`SealError::Crypto`].
@@ -192,7 +192,7 @@ pub fn create(needed: u8, count: u8) -> Result<(Seal, Vec<Share>), SealError> {
     Ok((seal, shares))
 }
 
-/// The seal whose key these shares are of.
+/// Recovers a seal from its shares.
 ///
 /// # Errors
 /// [`SealError::Share`] if there are too few or one is wrong, [`SealError::Damaged`],
@@ -222,13 +222,13 @@ pub fn combine(shares: &[Share], sealed: &SealedRoot) -> Result<Seal, SealError>
     if seal.made(sealed) { Ok(seal) } else { Err(SealError::Damaged(sealed.seal_id.clone())) }
 }
 
-/// By what Lagrange's interpolation at 0 multiplies the value of this share.
+/// Returns a share's Lagrange coefficient for interpolation at 0.
 fn factor_of(number: u8, used: &[&Share]) -> u8 {
     let others = used.iter().map(|share| share.number).filter(|other| *other != number);
     others.fold(1, |factor, other| multiply(factor, multiply(other, invert(other ^ number))))
 }
 
-/// The values of 32 polynomials at a number; coefficient 0 comes first.
+/// Evaluates the 32 polynomials at `number`. Coefficient 0 comes first.
 fn value_at(number: u8, coefficients: &[Key32]) -> Result<Key32, CryptoError> {
     Key32::filled_by(|values| {
         for coefficient in coefficients.iter().rev() {
@@ -240,8 +240,8 @@ fn value_at(number: u8, coefficients: &[Key32]) -> Result<Key32, CryptoError> {
     })
 }
 
-/// Tells that a share is the one that was given out, and nothing of it that could be used without
-/// guessing all 32 bytes.
+/// Derives the check value of a share. It is useless to an attacker who cannot guess all 32 bytes
+/// of the share.
 fn verifier(number: u8, values: &Key32) -> Result<[u8; CHECK_LEN], CryptoError> {
     let mut check = [0; CHECK_LEN];
     kbkdf::derive(values.expose(), CHECK_LABEL, &[&[number]], &mut check)?;

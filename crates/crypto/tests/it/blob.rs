@@ -84,7 +84,7 @@ fn unknown_versions_suites_and_flags_are_no_ciphertexts() {
 #[test]
 fn fields_of_two_ciphertexts_cannot_be_exchanged() {
     let context = context(&[("a", "b")]);
-    // Two of one key and one of another, all of the same material.
+    // Two ciphertexts of one key and one of another key, all with the same key material.
     let blobs =
         [KEY, KEY, [0x22; 16]].map(|id| encrypt(1, KeyId::new(id, false), &context, b"plain"));
     for one in &blobs {
@@ -131,7 +131,7 @@ fn agrees_with_the_description() {
     assert_eq!(hex::encode(reference.seal()), hex::encode(&bytes));
 }
 
-/// The tag alone would let this one pass: only the commitment tells.
+/// The tag alone would accept this ciphertext. Only the commitment rejects it.
 #[test]
 fn a_right_tag_with_a_wrong_commitment_is_refused() {
     let context = context(&[("a", "b")]);
@@ -161,7 +161,7 @@ fn equal_plaintexts_give_different_ciphertexts() {
     }
 }
 
-/// Few letters, so that equal concatenations and equal contexts are common.
+/// Uses few letters, so that equal concatenations and equal contexts are common.
 fn small_context() -> impl Strategy<Value = BTreeMap<String, String>> {
     proptest::collection::btree_map("[ab\u{0}]{0,2}", "[ab\u{0}]{0,2}", 0..3)
 }

@@ -1,4 +1,4 @@
-//! The table of key specs in `docs/cryptography.md` is the one in the code.
+//! Checks that the table of key specs in `docs/cryptography.md` matches the code.
 //!
 //! After a change, `cargo test -p keystead-crypto -- --ignored write_table` writes it.
 
@@ -25,7 +25,7 @@ fn write_table() {
     fs::write(DOCUMENT, [&before, BEGIN, &table(), END, &after].concat()).unwrap();
 }
 
-/// What stands before the table, the table, and what stands after it.
+/// Splits the document into the text before the table, the table, and the text after it.
 fn parts() -> (String, String, String) {
     let document = fs::read_to_string(DOCUMENT).unwrap();
     let (before, rest) = document.split_once(BEGIN).unwrap();

@@ -1,5 +1,5 @@
-//! Blobs of keys in custom key stores, put together as `docs/cryptography.md` describes them. Stored
-//! ciphertexts depend on every byte of this.
+//! Builds ciphertexts of custom key stores as `docs/cryptography.md` describes them. Stored
+//! ciphertexts depend on every byte of this format.
 
 use aws_lc_rs::{digest, hmac};
 use keystead_crypto::blob::{self, ParsedBlob};

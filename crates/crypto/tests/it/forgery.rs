@@ -1,6 +1,6 @@
-//! What somebody could make of ciphertexts without the key: damage, recombinations, and ciphertexts
-//! that AES-GCM alone opens under two keys. Each refusal is counted by the check it is due to, as
-//! the description in `reference.rs` sees it.
+//! Forged ciphertexts: damaged ones, recombined ones, and ones that AES-GCM alone decrypts under
+//! two keys. Rejections are counted by the check that causes them, according to the implementation
+//! in `reference.rs`.
 #![allow(clippy::print_stdout)]
 
 use std::collections::BTreeMap;
@@ -18,13 +18,13 @@ use crate::{context, damaged, material};
 
 const LABEL: &str = "keystead.v1.sym";
 const BLOBS: usize = 100;
-/// Header, key id and material id, salt, commitment, IV, ciphertext, tag: where each begins.
+/// The offsets at which the header, the salt, the commitment and the IV end.
 const HEADER: usize = 36;
 const SALTED: usize = 60;
 const COMMITTED: usize = 92;
 const IV_END: usize = 104;
 
-/// A ciphertext, and what opens it.
+/// A ciphertext with its key material and encryption context.
 struct Sealed {
     with: u8,
     context: CanonicalContext,
@@ -41,12 +41,12 @@ impl Sealed {
         Self { with, context, bytes }
     }
 
-    /// Whether a ciphertext opens where this one does.
+    /// Whether `bytes` decrypts with this ciphertext's key material and context.
     fn opens(&self, bytes: &[u8]) -> bool {
         opens(&material(self.with), &self.context, bytes)
     }
 
-    /// Which check refuses a ciphertext where this one opens.
+    /// Names the check that rejects `bytes` under this ciphertext's key material and context.
     fn refused_by(&self, bytes: &[u8]) -> &'static str {
         let Ok(parsed) = ParsedBlob::parse(bytes) else { return "form" };
         let right = ParsedBlob::parse(&self.bytes).unwrap();
@@ -99,7 +99,7 @@ fn no_damage_is_accepted() {
     assert!(!refused.contains_key("none"));
 }
 
-/// Every combination of the fields of two ciphertexts: of one key or two, one context or two.
+/// Tries every mix of the fields of two ciphertexts, with equal or different keys and contexts.
 #[test]
 fn no_recombination_is_accepted() {
     let mut rng = Rng::with_seed(2);
@@ -132,9 +132,9 @@ fn no_recombination_is_accepted() {
     assert!(!refused.contains_key("none"));
 }
 
-/// Whoever knows two keys can make a ciphertext that AES-GCM opens under both (Dodis, Grubbs,
-/// Ristenpart, Woodage 2018): the tag is linear in each block of the ciphertext, so one block can be
-/// chosen to suit both. The commitment is what refuses it.
+/// With two known keys, an attacker can craft a ciphertext that AES-GCM decrypts under both (Dodis,
+/// Grubbs, Ristenpart, Woodage 2018): the tag is linear in each ciphertext block, so one block can
+/// be chosen to suit both keys. The commitment rejects such a ciphertext.
 #[test]
 fn what_gcm_opens_under_two_keys_is_refused() {
     let mut rng = Rng::with_seed(3);
@@ -149,7 +149,7 @@ fn what_gcm_opens_under_two_keys_is_refused() {
         });
         under_both += usize::from(gcm == [true, true]);
         assert_eq!(gcm, [true, true], "number {number} is no collision");
-        // It commits to the first key, of which it is an honest ciphertext.
+        // The ciphertext commits to the first key, so it is valid under that key.
         assert!(opens(&material(1), &first.context, &bytes));
         accepted += usize::from(opens(&material(2), &first.context, &bytes));
     }
@@ -159,8 +159,8 @@ fn what_gcm_opens_under_two_keys_is_refused() {
     assert_eq!(accepted, 0);
 }
 
-/// A ciphertext whose tag is right under the message keys of both materials, and whose commitment
-/// is that of the first.
+/// Crafts a ciphertext whose tag is valid under the message keys of both key materials, and whose
+/// commitment is that of the first.
 fn under_two_keys(like: &Sealed, with: [u8; 2]) -> Vec<u8> {
     let mut bytes = like.bytes[..IV_END].to_vec();
     let aad = [&bytes[..COMMITTED], like.context.bytes()].concat();
@@ -193,7 +193,7 @@ fn padded(chunk: &[u8]) -> u128 {
     u128::from_be_bytes(block)
 }
 
-/// One block under AES: the first block of a counter mode's key stream.
+/// Encrypts one block with AES, as the first block of a counter mode's key stream.
 fn aes(key: &[u8], block: [u8; 16]) -> u128 {
     let key = EncryptingKey::ctr(UnboundCipherKey::new(&AES_256, key).unwrap()).unwrap();
     let mut stream = [0; 16];
@@ -202,7 +202,7 @@ fn aes(key: &[u8], block: [u8; 16]) -> u128 {
     u128::from_be_bytes(stream)
 }
 
-/// The product in GF(2^128) as GCM has it (NIST SP 800-38D, section 6.3).
+/// Multiplies in GCM's GF(2^128) (NIST SP 800-38D, section 6.3).
 fn times(x: u128, y: u128) -> u128 {
     let (mut product, mut power) = (0, y);
     for bit in (0..128).rev() {

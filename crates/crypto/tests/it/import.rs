@@ -1,4 +1,4 @@
-//! Material that others wrap, and material that is none.
+//! Tests of importing wrapped key material, both valid and invalid.
 
 use std::sync::LazyLock;
 
@@ -33,7 +33,7 @@ fn by_aes(key: &[u8; 32], material: &[u8]) -> Vec<u8> {
     kek.wrap_with_padding(material, &mut wrapped).unwrap().to_vec()
 }
 
-/// What somebody does who has the public key.
+/// Wraps key material with the public key, as a client does.
 fn wrap(
     spec: KeySpec,
     key: &WrappingKey,
@@ -110,7 +110,7 @@ fn nothing_damaged_is_unwrapped() {
     let (spec, key) = &KEYS[0];
     for algorithm in WrappingAlgorithm::ALL {
         let wrapped = wrap(*spec, key, algorithm, &[5; 32]);
-        // Each takes a private operation of RSA.
+        // Only some cases are tried, because each costs an RSA private key operation.
         for bad in crate::damaged(&wrapped).step_by(17) {
             assert_eq!(key.unwrap(algorithm, &bad).unwrap_err(), OpenError);
         }
@@ -134,7 +134,7 @@ fn oaep_takes_what_is_short_enough_for_it() {
     let longest = |spec| match spec {
         KeySpec::Hmac224 | KeySpec::Hmac256 | KeySpec::Hmac384 | KeySpec::Hmac512 => 128,
         KeySpec::SymmetricDefault => 32,
-        // With parameters, public key and all that OpenSSL writes.
+        // These lengths include the parameters and the public key, as OpenSSL writes them.
         KeySpec::EccNistP256 | KeySpec::EccSecgP256k1 => 138,
         KeySpec::EccNistP384 => 185,
         KeySpec::EccNistP521 => 241,
@@ -156,7 +156,7 @@ fn nothing_shows_the_private_key() {
     assert_eq!(format!("{:?}", KEYS[0].1), "WrappingKey(..)");
 }
 
-/// The numbers of an RSA private key, and PKCS#8 of such.
+/// The integers of an RSA private key, convertible to and from PKCS#8.
 struct Numbers(Vec<Vec<u8>>);
 
 const N: usize = 1;

@@ -1,4 +1,4 @@
-//! The same algorithms in a second implementation, RustCrypto's, in both directions.
+//! Interoperability tests against RustCrypto's implementations, in both directions.
 
 use k256::ecdsa::signature::{Signer as _, Verifier as _};
 use k256::pkcs8::{DecodePrivateKey, DecodePublicKey, EncodePublicKey};
@@ -45,7 +45,7 @@ where
     let signed = read(ours.sign(algorithm, MessageType::ExternalMu, &mu).unwrap());
     assert!(theirs.verify_with_context(MESSAGE, b"", &signed));
 
-    // Ours are randomised, as FIPS 204 recommends, in both ways.
+    // Keystead's signatures are randomised for both message types, as FIPS 204 recommends.
     for (message_type, input) in [(MessageType::Raw, MESSAGE), (MessageType::ExternalMu, &mu)] {
         let sign = || ours.sign(algorithm, message_type, input).unwrap();
         assert_ne!(sign(), sign());
@@ -74,7 +74,7 @@ fn shake256(bytes: &[u8]) -> [u8; 64] {
     output
 }
 
-/// One parameter set: from a data key pair in PKCS#8 and back.
+/// Checks one ML-KEM parameter set in both directions, starting from a PKCS#8 data key pair.
 macro_rules! check_ml_kem {
     ($parameters:ty, $spec:expr) => {
         let algorithm = EncapsulationAlgorithm::MlKem;
@@ -84,14 +84,14 @@ macro_rules! check_ml_kem {
         let public = theirs.encapsulation_key();
         assert_eq!(public.to_public_key_der().unwrap().as_bytes(), pair.public_key);
 
-        // We encapsulate, they decapsulate; also what was not made for them, so that implicit
-        // rejection is the same.
+        // Keystead encapsulates and RustCrypto decapsulates. A ciphertext that was not made for the
+        // key checks that implicit rejection gives the same secret.
         let made = PublicKey::parse($spec, &pair.public_key).unwrap().encapsulate(algorithm);
         let made = made.unwrap();
         let ciphertext = Array::try_from(&made.ciphertext[..]).unwrap();
         assert_eq!(theirs.decapsulate(&ciphertext)[..], made.shared_secret[..]);
 
-        // They encapsulate, we decapsulate.
+        // RustCrypto encapsulates and Keystead decapsulates.
         let seed = theirs.to_seed().unwrap();
         let kind = KeyMaterial::generate($spec).unwrap().encode()[0];
         let ours = KeyMaterial::decode($spec, &[&[kind], &seed[..]].concat()).unwrap();
@@ -123,7 +123,7 @@ fn ecdsa_on_secp256k1() {
 
     let signed: k256::ecdsa::DerSignature = theirs.sign(MESSAGE);
     assert_eq!(ours.verify(algorithm, MessageType::Raw, MESSAGE, signed.as_bytes()), Ok(()));
-    // They take only the smaller of the two values of s; AWS KMS gives either.
+    // RustCrypto accepts only the smaller of the two values of s; AWS KMS returns either.
     let mut high = 0;
     for _ in 0..32 {
         let signed = ours.sign(algorithm, MessageType::Raw, MESSAGE).unwrap();

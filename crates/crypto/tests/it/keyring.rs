@@ -137,7 +137,7 @@ fn wraps_and_values_are_not_one_another() {
     }
 }
 
-/// A cluster whose root key is replaced: its keyring, what the next root key is under, and that key.
+/// A root key rotation: the keyring, a seal, and the next root key in clear and sealed.
 struct Succession {
     keyring: Keyring,
     seal: Seal,
@@ -160,7 +160,7 @@ fn another_root_key_seals_what_comes_after_it_and_opens_what_was_before() {
     let [old, token] = [Purpose::StateValue, Purpose::Token]
         .map(|purpose| keyring.seal_value(purpose, b"row", b"old").unwrap());
     let domain = keyring.wrap_domain_key(&DomainKey::generate(2).unwrap()).unwrap();
-    // Somebody who has a copy of the old root key.
+    // An attacker has a copy of the old root key.
     let thief = Keyring::new(&RootKey::decode(&next.encode()[..32]).unwrap()).unwrap();
     assert!(thief.open_value(Purpose::StateValue, b"row", &old).is_ok());
 
@@ -178,7 +178,7 @@ fn another_root_key_seals_what_comes_after_it_and_opens_what_was_before() {
 
     assert!(thief.open_value(Purpose::StateValue, b"row", &new).is_err());
     assert!(wrapped.iter().all(|(epoch, wrapped)| thief.add_domain_key(*epoch, wrapped).is_err()));
-    // The thief could have made this one.
+    // The attacker could have forged this token.
     assert!(keyring.open_value(Purpose::Token, b"row", &token).is_err());
 }
 
@@ -186,7 +186,7 @@ fn another_root_key_seals_what_comes_after_it_and_opens_what_was_before() {
 fn a_node_follows_by_a_seal_that_it_has_open_or_not_at_all() {
     let Succession { keyring, seal, sealed, next } = succession();
     assert!(keyring.follow(&sealed, CLUSTER).is_err());
-    // What it was told of is not what came.
+    // The announced sealed root differs from the one that takes effect.
     let other = vec![Seal::in_memory().unwrap().wrap(&next, CLUSTER).unwrap()];
     keyring.expect_root(Arc::clone(&next), other);
     assert!(keyring.follow(&sealed, CLUSTER).is_err());

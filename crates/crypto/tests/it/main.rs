@@ -1,4 +1,4 @@
-//! What must hold of the formats, seen from outside.
+//! Tests of the cryptographic formats through the public API.
 #![allow(clippy::unwrap_used)]
 
 mod blob;
@@ -40,7 +40,7 @@ fn context(of: &[(&str, &str)]) -> CanonicalContext {
     CanonicalContext::from_map(&pairs(of)).unwrap()
 }
 
-/// Every way to change one bit of, shorten or lengthen `original`.
+/// Returns copies of `original` that have one bit flipped, or are shortened or lengthened.
 fn damaged(original: &[u8]) -> impl Iterator<Item = Vec<u8>> + '_ {
     let flipped = (0..original.len() * 8).map(|bit| {
         let mut bytes = original.to_vec();

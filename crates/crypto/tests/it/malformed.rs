@@ -1,4 +1,4 @@
-//! Keys, signatures and ciphertexts that are none: refused, whatever they are, and never a panic.
+//! Malformed keys, signatures and ciphertexts must be rejected without a panic.
 
 use std::sync::LazyLock;
 
@@ -52,7 +52,7 @@ fn curves_must_be_named() {
     assert_eq!(material.agree(KeyAgreementAlgorithm::Ecdh, &public).unwrap_err(), invalid);
 }
 
-/// Bytes that are not quite a key.
+/// Generates bytes that are almost a valid key.
 fn bytes() -> impl Strategy<Value = Vec<u8>> {
     let keys: Vec<Vec<u8>> = MATERIALS
         .iter()

@@ -1,4 +1,4 @@
-//! Every kind of material, with every algorithm that the table of specs says it has.
+//! Tests every kind of key material with every algorithm that the table of specs lists for it.
 
 use std::sync::LazyLock;
 
@@ -11,7 +11,7 @@ use keystead_types::{
     MacAlgorithm, MessageType, SigningAlgorithm,
 };
 
-/// One material of each spec, made once because RSA keys take their time.
+/// Key material of each spec, generated once because RSA keys are slow to generate.
 static MATERIALS: LazyLock<Vec<KeyMaterial>> = LazyLock::new(|| {
     let supported = KeySpec::ALL.iter().filter(|&&spec| spec::of(spec).supported());
     supported.map(|&spec| KeyMaterial::generate(spec).unwrap()).collect()
@@ -35,7 +35,7 @@ fn encoded_material_is_read_back_as_its_own_spec_only() {
             material.public_key().map(PublicKey::der)
         );
         for &other in KeySpec::ALL.iter().filter(|&&other| other != spec) {
-            // Seeds and random bytes fit several specs; that the spec is right is for the binding.
+            // Seeds and random bytes are valid for several specs. The binding enforces the spec.
             let same_form = KeyMaterial::decode(other, &encoded);
             assert!(same_form.is_err() || same_form.unwrap().encode() == encoded);
             assert_eq!(material.id(&key_id, other).unwrap_err(), MaterialError::Unsupported(other));
@@ -81,7 +81,7 @@ fn public_keys_are_of_their_spec_only_and_in_one_form() {
             );
         }
     }
-    // A bare point is a key for the library, but not here.
+    // The library accepts a bare point, but Keystead does not.
     let key = material(KeySpec::EccNistP256).public_key().unwrap();
     let point = &key.der()[key.der().len() - 65..];
     assert!(PublicKey::parse(KeySpec::EccNistP256, point).is_err());
@@ -170,7 +170,7 @@ fn a_message_and_its_digest_have_the_same_signatures() {
 
 #[test]
 fn one_material_serves_many_threads() {
-    // Fresh, so that what is parsed at the first use is asked for by all of them at once.
+    // Use fresh keys, so that all threads race for the forms that are parsed on first use.
     let specs = [KeySpec::Rsa2048, KeySpec::EccNistP256, KeySpec::MlDsa44, KeySpec::MlKem512];
     for material in specs.map(|spec| KeyMaterial::generate(spec).unwrap()) {
         std::thread::scope(|scope| {
@@ -344,7 +344,7 @@ fn both_sides_have_the_encapsulated_secret_and_nobody_else() {
 #[test]
 fn data_key_pairs_are_of_the_specs_that_the_table_says() {
     for &spec in KeySpec::ALL {
-        // The large ones only take longer.
+        // Larger RSA keys would only make the test slower.
         if matches!(spec, KeySpec::Rsa3072 | KeySpec::Rsa4096) {
             continue;
         }
@@ -375,7 +375,7 @@ fn imported_material_is_that_of_the_pair() {
             assert_eq!(KeyMaterial::import(spec, bytes).unwrap_err(), MaterialError::Malformed);
         }
     }
-    // For one key, the encoding does not matter; for HMAC, zeros at the end do.
+    // The id does not depend on a key's encoding, but does on an HMAC key's trailing zeros.
     let spec = KeySpec::EccNistP256;
     let pair = DataKeyPair::generate(spec).unwrap();
     let id =
@@ -395,7 +395,7 @@ fn imported_material_is_that_of_the_pair() {
     assert_eq!(KeyMaterial::import(KeySpec::MlDsa44, &[1; 32]).map(|_| ()), unsupported);
 }
 
-/// PKCS#8 of a P-256 key without the public key, which stands at the end of the `ECPrivateKey`.
+/// Removes the public key, which ends the `ECPrivateKey`, from the PKCS#8 of a P-256 key.
 fn without_public_key(pkcs8: &[u8]) -> Vec<u8> {
     let len = |of: usize| pkcs8[of] - 70;
     let mut shorter = pkcs8[..pkcs8.len() - 70].to_vec();

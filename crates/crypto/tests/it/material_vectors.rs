@@ -1,4 +1,4 @@
-//! Material of every spec that must be read for ever, and what was made with it.
+//! Key material of every spec, with outputs made from it, which all future versions must read.
 
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
 use keystead_crypto::material::KeyMaterial;
@@ -41,7 +41,7 @@ fn wrapped_material_opens_from_its_seal() {
     }
 }
 
-/// Checks what was once made with the material.
+/// Checks a recorded output of the key material.
 fn check(material: &KeyMaterial, made: &Value) {
     let algorithm = text(&made["algorithm"]);
     let bytes = |name: &str| unhex(&made[name]);
@@ -72,8 +72,8 @@ fn check(material: &KeyMaterial, made: &Value) {
     }
 }
 
-/// Material of every spec but the symmetric one, whose vectors are elsewhere; and an HMAC key longer
-/// than the hash, such as can be imported.
+/// Generates key material of every spec except the symmetric one, which has its own vectors. Adds
+/// an HMAC key that is longer than the hash, as an imported key may be.
 fn generate() -> Vec<KeyMaterial> {
     let supported = KeySpec::ALL.iter().filter(|&&spec| spec::of(spec).supported());
     let others = supported.filter(|&&spec| spec != KeySpec::SymmetricDefault);
@@ -98,7 +98,7 @@ pub(crate) fn materials() -> Vec<Value> {
     generate().into_iter().enumerate().map(vector).collect()
 }
 
-/// Makes one thing of each kind that the usage allows.
+/// Produces one output of each kind that the key usage allows.
 fn make(material: &KeyMaterial, one: &Use) -> Vec<Value> {
     match one {
         Use::EncryptDecrypt(all) => {

@@ -1,4 +1,4 @@
-//! Seals that people open: passphrases and shares.
+//! Tests of manual seals: passphrases and shares.
 
 use keystead_crypto::keyring::{Keyring, Purpose, RootKey};
 use keystead_crypto::seal::shares::{self, Division, Share, ShareError};
@@ -7,7 +7,7 @@ use keystead_types::ClusterId;
 
 const CLUSTER: ClusterId = ClusterId::new([3; 16]);
 
-/// A root key, and its wrap by this seal.
+/// Generates a root key and wraps it with `seal`.
 fn wrapped(seal: &Seal) -> (RootKey, SealedRoot) {
     let root = RootKey::generate().unwrap();
     let sealed = seal.wrap(&root, CLUSTER).unwrap();
@@ -83,7 +83,7 @@ fn corrupted_shares_are_detected() {
         let text = String::from_utf8(text).unwrap();
         assert!(matches!(Share::parse(&text), Err(SealError::Share(ShareError::Text))), "{text}");
     }
-    // Case and white space are no damage: shares are written down and typed.
+    // Case and white space are ignored, because people write shares down and type them.
     let spaced = format!(" {}\n", texts[0].to_uppercase().replace('-', " - "));
     assert!(Share::parse(&spaced).unwrap().verify(&sealed).is_ok());
 }
@@ -94,13 +94,13 @@ fn a_share_of_another_seal_is_named_at_once() {
     let (_, _, other) = split(2, 2);
     let error = shares[0].verify(&other).unwrap_err();
     assert!(error.to_string().contains(&sealed.seal_id), "{error}");
-    // One that says that it is of this seal, and is not.
+    // This share has the seal's id, but belongs to another seal.
     let forged = Share::parse(&reissued(&shares[0], &other.seal_id)).unwrap();
     let refused = forged.verify(&other).unwrap_err();
     assert!(matches!(refused, SealError::Share(ShareError::Wrong { number: 1, .. })), "{refused}");
 }
 
-/// The text of a share with another seal's id and the right digest.
+/// Returns the text of a share with another seal's id and a matching checksum.
 fn reissued(share: &Share, seal_id: &str) -> String {
     let text = share.to_text().to_string();
     let values = hex::decode(&text.rsplit_once('-').unwrap().1[..64]).unwrap();
@@ -129,7 +129,7 @@ fn a_passphrase_opens_and_another_does_not() {
     let wrong = passphrase::open("correct horse batterz", &sealed).unwrap_err();
     assert!(matches!(wrong, SealError::WrongPassphrase(_)));
     assert!(matches!(passphrase::create("short"), Err(SealError::WeakPassphrase)));
-    // The salt makes two seals of one passphrase.
+    // Because of the salt, one passphrase gives different seals.
     assert_ne!(passphrase::create("correct horse battery").unwrap().id(), seal.id());
 }
 

@@ -1,14 +1,14 @@
-//! The committing encryption once more, written from its description with other primitives: HMAC
-//! for the key derivation, and AES-GCM with a given IV.
+//! A second implementation of the committing encryption, written from its specification with other
+//! primitives: HMAC for the key derivation, and AES-GCM with a given IV.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use aws_lc_rs::{digest, hmac};
 
-/// What one message is made of.
+/// The inputs of one encryption.
 pub struct Message<'a> {
     pub key: &'a [u8; 32],
     pub label: &'a str,
-    /// With its salt.
+    /// The header followed by the salt.
     pub salted_header: &'a [u8],
     pub bound: &'a [u8],
     pub iv: [u8; 12],
@@ -16,13 +16,13 @@ pub struct Message<'a> {
 }
 
 impl Message<'_> {
-    /// The sealed message.
+    /// Encrypts the message.
     pub fn seal(&self) -> Vec<u8> {
         let (_, commitment) = self.keys();
         self.seal_claiming(&commitment)
     }
 
-    /// The sealed message, its tag right, but with another commitment.
+    /// Encrypts the message with a valid tag but the given commitment.
     pub fn seal_claiming(&self, commitment: &[u8]) -> Vec<u8> {
         let (aes_key, _) = self.keys();
         let aad = [self.salted_header, commitment, self.bound].concat();

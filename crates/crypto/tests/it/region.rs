@@ -1,4 +1,4 @@
-//! Regions' identities and letters.
+//! Tests of Region identities and sealed messages.
 
 use keystead_crypto::region::{Receiver, RegionIdentity, RegionKeys, seal_letter};
 
@@ -50,7 +50,7 @@ fn a_letter_opens_for_its_receiver_and_purpose_only() {
 #[test]
 fn no_altered_letter_opens() {
     let whole = seal_letter(Receiver::generate().unwrap().public(), b"", b"text").unwrap();
-    // Keys are for one letter: each bit has its own.
+    // A receiver's keys open only one message, so each flipped bit needs new keys.
     for at in (0..whole.len()).step_by(23) {
         let receiver = Receiver::generate().unwrap();
         let mut letter = seal_letter(receiver.public(), b"", b"text").unwrap();

@@ -27,7 +27,7 @@ fn refusal(path: &Path) -> String {
     }
 }
 
-/// Whether two root keys are the same, as seen by what they derive.
+/// Whether two root keys are equal, judged by the keys derived from them.
 fn same(one: &RootKey, two: &RootKey) -> bool {
     let [one, two] = [one, two].map(|root| Keyring::new(root).unwrap());
     let sealed = one.seal_value(Purpose::StateValue, b"", b"").unwrap();
@@ -66,7 +66,7 @@ fn only_mode_0400_will_do() {
     let folder = TempDir::new().unwrap();
     assert!(file::open(&seal_file(&folder, 32, 0o400)).is_ok());
     for mode in [0o600, 0o440, 0o404, 0o500, 0o644, 0o4400, 0o000] {
-        // Only root gets to see what is wrong with a file that it may not read.
+        // Only root can open an unreadable file and so reach the check of its mode.
         match file::open(&seal_file(&folder, 32, mode)) {
             Err(SealError::Refused { problem, .. }) => {
                 assert!(problem.contains(&format!("{mode:04o}")), "{problem}");
@@ -147,7 +147,7 @@ fn a_key_that_is_evidently_not_random_seals_nothing_new() {
     for key in refused {
         fs::write(&path, key).unwrap();
         fs::set_permissions(&path, Permissions::from_mode(0o400)).unwrap();
-        // What it has sealed already is opened.
+        // `open` accepts a weak key, which may already protect a root key.
         assert!(file::open(&path).is_ok());
         let refusal = file::adopt(&path).unwrap_err().to_string();
         assert!(refusal.contains("must be 32 random bytes"), "{refusal}");

@@ -1,8 +1,7 @@
-//! Vectors that must open for ever: `tests/vectors/*.json` at the root of the workspace.
+//! Vectors that all future versions must decrypt: `tests/vectors/*.json` in the workspace root.
 //!
-//! They were made once and are only read since. A new file is made by
-//! `cargo test -p keystead-crypto -- --ignored write_missing_vectors`; one that exists is never
-//! touched.
+//! `cargo test -p keystead-crypto -- --ignored write_missing_vectors` creates missing files. It
+//! never changes an existing file.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

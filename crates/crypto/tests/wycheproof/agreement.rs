@@ -23,8 +23,8 @@ const P384: Curve =
 const P521: Curve =
     Curve { spec: KeySpec::EccNistP521, field: 66, oid: &[0x06, 5, 0x2b, 0x81, 4, 0, 0x23] };
 
-/// Acceptable and accepted are compressed points. Acceptable and refused are what is not DER and
-/// curves that are described by their parameters instead of named.
+/// Of Wycheproof's "acceptable" vectors, compressed points are accepted. Encodings other than DER
+/// and explicit curve parameters are rejected.
 #[test]
 fn ecdh_with_a_subject_public_key_info() {
     use ecdh::TestName as Name;
@@ -68,7 +68,7 @@ fn run(tally: &mut Tally, name: ecdh::TestName, curve: &Curve, spki: impl Fn(&[u
 
 const ID_EC_PUBLIC_KEY: &[u8] = &[0x06, 7, 0x2a, 0x86, 0x48, 0xce, 0x3d, 2, 1];
 
-/// Imports a private key as AWS lets one be imported, without the public key.
+/// Imports a private key in AWS's import format, without the public key.
 fn private_key(curve: &Curve, scalar: &[u8]) -> KeyMaterial {
     let zeros = scalar.iter().take_while(|&&byte| byte == 0).count();
     let scalar = &scalar[zeros..];

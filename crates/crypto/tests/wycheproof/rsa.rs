@@ -9,7 +9,7 @@ use crate::tally::Tally;
 
 const RSA: [KeySpec; 3] = [KeySpec::Rsa2048, KeySpec::Rsa3072, KeySpec::Rsa4096];
 
-/// Acceptable and refused are signatures whose DigestInfo lacks the NULL.
+/// Signatures whose DigestInfo lacks the NULL are "acceptable" in Wycheproof, but rejected.
 #[test]
 fn pkcs1_v1_5_signatures() {
     use rsa_pkcs1_verify::TestName as Name;

@@ -130,7 +130,7 @@ fn ml_dsa_sign_with_seed() {
                     tally.left_out(CONTEXT);
                     continue;
                 };
-                // Signatures are randomised here, so that theirs is not ours; both must verify.
+                // Signatures are randomised, so ours differs from the vector's. Both must verify.
                 let right = inputs.iter().all(|&(message_type, input)| {
                     let ours = key.sign(ML_DSA, message_type, input).unwrap();
                     [&ours[..], &test.sig]
@@ -176,7 +176,7 @@ fn ml_dsa_sign_without_seed() {
     );
 }
 
-/// What can be signed of a vector: its message unless there is a context, its mu if it says it.
+/// Returns a vector's signable inputs: its message if it has no context, and its mu if given.
 fn inputs(test: &mldsa_sign::Test) -> Option<Vec<(MessageType, &[u8])>> {
     let plain = test.ctx.as_ref().is_none_or(|context| context.is_empty());
     let message = test.msg.as_ref().filter(|_| plain).map(|msg| (MessageType::Raw, &msg[..]));

@@ -29,7 +29,7 @@ fn hmac() {
                 assert_eq!(test.result == TestResult::Valid, full[..] == test.tag[..]);
                 tally.judge(test.tc_id, test.result, &test.flags, verified);
             } else {
-                // A valid part of a MAC is refused too; that it is one shows the MAC itself.
+                // Even a valid truncated MAC is rejected, so compare it with the full MAC.
                 assert!(!verified);
                 assert_eq!(test.result == TestResult::Valid, full.starts_with(&test.tag));
                 tally.in_part("a part of a MAC: refused, valid or not");
@@ -73,8 +73,8 @@ fn aes_key_wrapping() {
     );
 }
 
-/// No function of the crate takes an AES key or an IV: both are made for each message. So this asks
-/// the library itself, with keys and IVs of the lengths in use.
+/// No function of the crate takes an AES key or an IV: both are generated for each message. So this
+/// tests the library directly, with keys and IVs of the lengths in use.
 #[test]
 fn aes_gcm_of_the_library() {
     let mut tally = Tally::new("AES-GCM (in the library)");

@@ -1,4 +1,4 @@
-//! Counting what was run and what was not.
+//! Counts the vectors that were run and skipped.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -21,17 +21,17 @@ impl Tally {
         Self { name, accepted: 0, refused: 0, acceptable: BTreeMap::new(), in_part, left_out }
     }
 
-    /// A vector of which only this is checked.
+    /// Counts a vector that is checked only in part.
     pub(crate) fn in_part(&mut self, what: &'static str) {
         *self.in_part.entry(what).or_default() += 1;
     }
 
-    /// A vector that is not run, for this reason.
+    /// Counts a vector that is skipped, by reason.
     pub(crate) fn left_out(&mut self, reason: &'static str) {
         *self.left_out.entry(reason).or_default() += 1;
     }
 
-    /// Judges whether a vector was accepted.
+    /// Checks that a vector was accepted or rejected as expected.
     pub(crate) fn judge(
         &mut self,
         id: usize,
@@ -53,8 +53,8 @@ impl Tally {
         *if accepted { &mut self.accepted } else { &mut self.refused } += 1;
     }
 
-    /// Judges what came out of a vector, if anything did. Something else than what is expected is
-    /// wrong even where any outcome is acceptable.
+    /// Checks a vector's output, if there is one. An unexpected output fails the test even if the
+    /// vector may be either accepted or rejected.
     pub(crate) fn judge_output(
         &mut self,
         id: usize,
@@ -68,8 +68,8 @@ impl Tally {
         self.judge(id, expected.0, flags, output.is_some());
     }
 
-    /// Prints the counts and compares them with what they have to be: the acceptable ones as
-    /// (accepted, refused), then those run in part, then those left out.
+    /// Prints the counts and compares them with the expected ones: "acceptable" vectors as
+    /// (accepted, rejected), then partly checked vectors, then skipped vectors.
     #[allow(clippy::print_stdout)]
     pub(crate) fn finish(
         self,
