@@ -1,5 +1,5 @@
-//! Generates the messages of each API from its protos: the structs with prost, and everything that
-//! the custom options say about them with `codegen`.
+//! Generates the messages of each API from its protos: the structs with prost, and the tables of
+//! their custom options with `codegen`.
 
 #[path = "codegen/mod.rs"]
 mod codegen;
@@ -15,7 +15,7 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 const INCLUDE: &str = "../../proto";
 const TIMESTAMP: &str = "google/protobuf/timestamp.proto";
 
-/// The APIs, by their modules: `proto/keystead/MODULE/v1`.
+/// The module names of the APIs, as in `proto/keystead/MODULE/v1`.
 const APIS: [&str; 3] = ["iam", "kms", "sts"];
 
 fn main() -> Result<()> {
@@ -44,10 +44,10 @@ fn generate(api: &str, out: &Path) -> Result<()> {
     structs(FileDescriptorSet::decode(encoded.as_slice())?, &package, out)
 }
 
-/// The structs and enums themselves.
+/// Generates the structs and enums with prost.
 fn structs(mut set: FileDescriptorSet, package: &str, out: &Path) -> Result<()> {
     set.file.retain(|file| file.package() == package || file.name() == TIMESTAMP);
-    // What AWS has deprecated must still be answered; no warning should say otherwise.
+    // Members that AWS has deprecated must still be served, so their use must not cause warnings.
     let messages = set.file.iter_mut().flat_map(|file| &mut file.message_type);
     for options in messages.flat_map(|m| &mut m.field).filter_map(|field| field.options.as_mut()) {
         options.deprecated = None;

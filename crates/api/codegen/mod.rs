@@ -1,5 +1,5 @@
-//! Generates what prost does not: the shape of every message and enum as tables, and the few
-//! lines that connect them with the structs. What is done with the shapes is written by hand in
+//! Generates the code that prost does not: shape tables for every message and enum, and the few
+//! lines that connect them with the structs. The code that uses the shapes is written by hand in
 //! the crate's `value` module.
 
 mod model;
@@ -7,10 +7,10 @@ mod render;
 
 use prost_reflect::DescriptorPool;
 
-/// The Rust code for all messages, enums and operations of a package.
+/// Generates the Rust code for all messages, enums and operations of a package.
 ///
 /// # Errors
-/// If the protos use something that the crate does not provide for.
+/// The protos use a feature that the crate does not support.
 pub fn generate(pool: &DescriptorPool, package: &str) -> Result<String, String> {
     Ok(render::render(&model::Model::read(pool, package)?))
 }

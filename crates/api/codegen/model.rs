@@ -1,11 +1,11 @@
-//! The protos of the API, with their custom options, in the terms of the generated code.
+//! A model of the API's protos and their custom options, from which the code is generated.
 
 use prost_reflect::{
     Cardinality, DescriptorPool, DynamicMessage, EnumDescriptor, FieldDescriptor,
     Kind as ProtoKind, MessageDescriptor, Value,
 };
 
-/// The most members that a message may have: the decoder marks those seen in 64 bits.
+/// The maximum number of members of a message: the decoder tracks them in a 64-bit mask.
 const MAX_MEMBERS: usize = 64;
 
 pub struct Model {
@@ -22,7 +22,7 @@ pub struct Message {
 pub struct Member {
     /// AWS's name.
     pub name: String,
-    /// The field of the struct.
+    /// The name of the struct's field.
     pub field: String,
     pub number: u32,
     pub value: Shape,
@@ -54,7 +54,7 @@ pub enum Kind {
 
 pub struct Enum {
     pub name: String,
-    /// The texts of the values 1, 2, …
+    /// The names of the values 1, 2, …
     pub texts: Vec<String>,
 }
 
@@ -99,7 +99,7 @@ struct Options<'a> {
 
 impl Options<'_> {
     fn message(&self, message: &MessageDescriptor) -> Result<Message, String> {
-        // In the order of their numbers, which is AWS's.
+        // The fields come in the order of their numbers, which is AWS's order.
         let members: Vec<_> =
             message.fields().map(|field| self.member(&field)).collect::<Result<_, _>>()?;
         if members.len() > MAX_MEMBERS {

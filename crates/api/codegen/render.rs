@@ -1,8 +1,8 @@
-//! The model as Rust code.
+//! Renders the model as Rust code.
 
 use crate::codegen::model::{Enum, Kind, Member, Message, Model, Operation, Shape};
 
-/// The whole generated file, to be included next to prost's structs.
+/// Renders the whole generated file, which is included next to prost's structs.
 pub fn render(model: &Model) -> String {
     let mut code = String::new();
     let mut patterns = Patterns::default();
@@ -129,7 +129,7 @@ fn value_shape(shape: &Shape, patterns: &mut Patterns) -> String {
         Kind::Boolean => "Boolean".to_owned(),
         Kind::Timestamp => "Timestamp".to_owned(),
         Kind::Map => "Map".to_owned(),
-        // By function, not by reference: the tables of two messages may then name each other.
+        // Use a function, not a reference, so that the tables of two messages can name each other.
         Kind::Enum(name) => format!("Enum({name}::shape)"),
         Kind::Structure(name) => {
             format!("Structure(<{} as crate::value::Members>::shape)", rust_name(name))
@@ -159,7 +159,7 @@ fn render_operations(code: &mut String, operations: &[Operation]) {
     code.push_str("];\n");
 }
 
-/// Every pattern once, however many members have it.
+/// The distinct patterns of all members.
 #[derive(Default)]
 struct Patterns(Vec<String>);
 
@@ -182,7 +182,7 @@ impl Patterns {
     }
 }
 
-/// A pattern with its shorthand classes written out: they are ASCII in the service's model.
+/// Expands a pattern's shorthand classes, which are ASCII-only in AWS's service model.
 fn ascii_classes(pattern: &str) -> String {
     let mut out = String::new();
     let mut in_class = false;
@@ -210,7 +210,7 @@ fn ascii_classes(pattern: &str) -> String {
     out
 }
 
-/// What prost calls a message: of several capitals in a row, only the one that begins a word stays.
+/// Returns prost's name for a message: a run of capitals keeps only those that begin a word.
 fn rust_name(name: &str) -> String {
     let mut out = String::new();
     let mut before = None;
@@ -224,7 +224,7 @@ fn rust_name(name: &str) -> String {
     out
 }
 
-/// `KeyId` as `keyId`.
+/// Converts `KeyId` to `keyId`.
 fn lower_camel(name: &str) -> String {
     let mut chars = name.chars();
     chars

@@ -1,4 +1,4 @@
-//! From the bytes of a request to a message, and from a message to the bytes of a response.
+//! Decodes request bodies and encodes response bodies.
 
 use crate::Wire;
 use bytes::Bytes;
@@ -12,9 +12,8 @@ use crate::violations::Violations;
 /// member, and members that are not known are ignored.
 ///
 /// # Errors
-/// `SerializationException` for a body that is not such a message: malformed, a value of the wrong
-/// type, a member or map key twice. `ValidationException` naming everything that the message's
-/// constraints forbid.
+/// `SerializationException` if the body is malformed, has a value of the wrong type, or repeats a
+/// member or map key. `ValidationException` with every violated constraint.
 pub fn decode<M: Message>(wire: Wire, body: &[u8]) -> Result<M, Error> {
     let mut violations = Violations::new(wire);
     let message = match wire {
@@ -51,7 +50,7 @@ pub fn encode<M: Message>(wire: Wire, message: &M) -> Bytes {
     }
 }
 
-/// Says what is wrong with a body, without repeating any of it.
+/// Returns the error for a body that cannot be decoded, without quoting the body.
 fn unreadable(error: &serde_json::Error, violations: Violations) -> Error {
     if let Some(too_many) = violations.too_many() {
         return too_many;

@@ -1,4 +1,4 @@
-//! The errors of the API: AWS's codes, what each is on either wire, and whether to retry.
+//! The errors of the API: AWS's codes, their HTTP and gRPC statuses, and whether to retry.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -15,33 +15,33 @@ pub struct Error {
 }
 
 impl Error {
-    /// An error with a text.
+    /// Creates an error with a message.
     pub fn new(code: ErrorCode, message: impl Into<Cow<'static, str>>) -> Self {
         Self { code, message: Some(message.into()), cause: None }
     }
 
-    /// An error without a text, as AWS gives some.
+    /// Creates an error without a message, like some errors of AWS.
     pub fn bare(code: ErrorCode) -> Self {
         Self { code, message: None, cause: None }
     }
 
-    /// The same with a cause for wires on which every error has a text.
+    /// Adds a cause, for protocols in which every error has a message.
     #[must_use]
     pub fn because(self, cause: &'static str) -> Self {
         Self { cause: Some(cause), ..self }
     }
 
-    /// Which error it is.
+    /// Returns the error code.
     pub fn code(&self) -> ErrorCode {
         self.code
     }
 
-    /// The text, if it has one.
+    /// Returns the message, if there is one.
     pub fn message(&self) -> Option<&str> {
         self.message.as_deref()
     }
 
-    /// What went wrong: the text, the cause or, without both, what the code means.
+    /// Returns the message, or else the cause, or else the description of the code.
     pub fn cause(&self) -> &str {
         let text = self.message().filter(|text| !text.is_empty());
         text.or(self.cause).unwrap_or_else(|| self.code.meaning())
@@ -112,7 +112,7 @@ mod grpc {
 /// Defines the codes: HTTP status, gRPC status, whether to retry.
 macro_rules! error_codes {
     ($($name:ident = $http:literal, $grpc:ident, $retry:literal, $doc:literal;)+) => {
-        /// Which error it is. The names are AWS's texts.
+        /// An error code. The variant names are AWS's codes.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         pub enum ErrorCode { $(#[doc = $doc] $name,)+ }
 
@@ -120,7 +120,7 @@ macro_rules! error_codes {
             /// Every code.
             pub const ALL: &'static [Self] = &[$(Self::$name,)+];
 
-            /// AWS's text.
+            /// Returns the code as AWS spells it.
             pub fn as_str(self) -> &'static str {
                 match self { $(Self::$name => stringify!($name),)+ }
             }
@@ -130,7 +130,7 @@ macro_rules! error_codes {
                 match self { $(Self::$name => $http,)+ }
             }
 
-            /// What it means, for errors without a text of their own.
+            /// Returns a description of the code, for errors without a message.
             pub fn meaning(self) -> &'static str {
                 match self { $(Self::$name => $doc,)+ }
             }
@@ -149,7 +149,7 @@ macro_rules! error_codes {
 }
 
 error_codes! {
-    // What the service's model names.
+    // Errors in AWS's service model of KMS.
     AlreadyExistsException = 400, ALREADY_EXISTS, false, "The alias or replica exists.";
     CloudHsmClusterInUseException = 400, FAILED_PRECONDITION, false,
         "Another store has the cluster.";
@@ -228,7 +228,7 @@ error_codes! {
     XksProxyVpcEndpointServiceNotFoundException = 400, NOT_FOUND, false,
         "There is no such endpoint service.";
 
-    // What every operation may answer besides.
+    // Errors that any operation may return.
     AccessDeniedException = 400, PERMISSION_DENIED, false, "The caller is not allowed to.";
     ExpiredTokenException = 400, UNAUTHENTICATED, false, "The session has expired.";
     IncompleteSignatureException = 400, UNAUTHENTICATED, false,

@@ -1,11 +1,11 @@
 //! The messages of the KMS, IAM and STS APIs with their wire forms, their validation and the error
 //! models; the parsers of signatures and forms.
 //!
-//! `kms/v1`, `iam/v1` and `sts/v1` in `proto/keystead` are the one definition. prost makes the
-//! structs of it; the build script makes a table of every message's members ([`MessageShape`]). The
-//! AWS JSON form, the forms and XML of the query protocol, the validation that reports every
-//! violation, and the `Debug` form that hides secrets follow from that table, so that no operation
-//! has a conversion of its own.
+//! `kms/v1`, `iam/v1` and `sts/v1` in `proto/keystead` are the only definition. prost generates the
+//! structs, and the build script generates a table of every message's members ([`MessageShape`]).
+//! That table drives AWS JSON, the forms and XML of the query protocol, the validation that reports
+//! every violation, and the `Debug` output that hides secrets. So no operation needs its own
+//! conversion code.
 
 mod codec;
 mod error;
@@ -27,7 +27,7 @@ pub use shape::{MemberShape, MessageShape, OperationShape};
 pub use violations::Violations;
 pub use wire::Wire;
 
-/// The generated messages and enumerations of AWS IAM, which travel in the query protocol only.
+/// The generated messages and enumerations of AWS IAM, which uses only the query protocol.
 #[allow(missing_docs, clippy::all, reason = "generated; its comments are those of the protos")]
 #[allow(unused_qualifications, reason = "generated code names everything in full")]
 pub mod iam {
@@ -51,10 +51,10 @@ pub mod sts {
     include!(concat!(env!("OUT_DIR"), "/sts.rs"));
 }
 
-/// The protos of KMS and all that they import, encoded, for gRPC reflection.
+/// The encoded descriptors of the KMS protos and their imports, for gRPC reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/kms.bin"));
 
-/// The same of STS.
+/// The encoded descriptors of the STS protos and their imports, for gRPC reflection.
 pub const STS_FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/sts.bin"));
 
 /// A message of an API.
@@ -70,12 +70,12 @@ pub fn operations() -> &'static [OperationShape] {
     kms::OPERATIONS
 }
 
-/// The operations of AWS IAM that there are messages for, sorted by name.
+/// The operations of AWS IAM that have generated messages, sorted by name.
 pub fn iam_operations() -> &'static [OperationShape] {
     iam::OPERATIONS
 }
 
-/// The operations of AWS STS that there are messages for, sorted by name.
+/// The operations of AWS STS that have generated messages, sorted by name.
 pub fn sts_operations() -> &'static [OperationShape] {
     sts::OPERATIONS
 }

@@ -1,5 +1,5 @@
-//! The texts that several operations answer with, each defined once. They are AWS's where these
-//! are known, since clients and tools compare them.
+//! The error messages that several operations share. They match AWS's wording where it is known,
+//! because clients and tools compare them.
 
 use std::fmt::Display;
 
@@ -7,32 +7,32 @@ use keystead_types::GrantId;
 
 use crate::error::{Error, ErrorCode};
 
-/// A key that is switched off.
+/// The key is disabled.
 pub fn disabled(arn: impl Display) -> Error {
     Error::new(ErrorCode::DisabledException, format!("{arn} is disabled."))
 }
 
-/// A key that is to be deleted.
+/// The key is scheduled for deletion.
 pub fn pending_deletion(arn: impl Display) -> Error {
     invalid_state(arn, "is pending deletion.")
 }
 
-/// A primary key that is to be deleted after its replicas.
+/// The primary key will be deleted after its replicas.
 pub fn pending_replica_deletion(arn: impl Display) -> Error {
     invalid_state(arn, "is pending replica deletion.")
 }
 
-/// A key whose deletion cannot be called off, as none is scheduled.
+/// The key's deletion cannot be cancelled, because none is scheduled.
 pub fn not_pending_deletion(arn: impl Display) -> Error {
     invalid_state(arn, "is not pending deletion.")
 }
 
-/// A key that waits for its material.
+/// The key is waiting for its key material to be imported.
 pub fn pending_import(arn: impl Display) -> Error {
     invalid_state(arn, "is pending import.")
 }
 
-/// Material that cannot become a key's: another one waits already.
+/// New key material cannot be imported while other key material is pending rotation.
 pub fn material_pending_rotation(
     new: impl Display,
     key: impl Display,
@@ -45,37 +45,37 @@ pub fn material_pending_rotation(
     Error::new(ErrorCode::KMSInvalidStateException, text)
 }
 
-/// Material that is not what it has to be: of another form than the spec's, not the one that the
-/// key had, or one that is not new to it.
+/// The imported key material has the wrong format for the spec, differs from the key's earlier key
+/// material, or should be new but is not.
 pub fn incorrect_key_material() -> Error {
     Error::bare(ErrorCode::IncorrectKeyMaterialException)
 }
 
-/// Material that a key does not have and never had.
+/// The key never had this key material.
 pub fn material_not_found(id: impl Display, arn: impl Display) -> Error {
     let text = format!("Key material '{id}' does not exist in key '{arn}'");
     Error::new(ErrorCode::NotFoundException, text)
 }
 
-/// Imported material that expires, without a date.
+/// Imported key material that expires has no `ValidTo` date.
 pub fn valid_to_required() -> Error {
     let text = "A validTo date must be set if the ExpirationModel is KEY_MATERIAL_EXPIRES";
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// A date at which imported material cannot expire.
+/// The `ValidTo` date is in the past or too far ahead.
 pub fn valid_to_not_taken() -> Error {
     let text = "The validTo date must be in the future and at most 365 days ahead.";
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// A member that only symmetric encryption keys take.
+/// The request has a member that is valid only for symmetric encryption keys.
 pub fn member_for_symmetric(member: &str, arn: impl Display) -> Error {
     let text = format!("{member} is not valid for {arn}, which is no symmetric encryption key.");
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// An algorithm that no material, or not that of this key, is wrapped with.
+/// The wrapping algorithm is not supported at all, or not for this key.
 pub fn wrapping_not_supported(
     algorithm: impl Display,
     key: impl Display,
@@ -88,57 +88,57 @@ pub fn wrapping_not_supported(
     Error::new(ErrorCode::UnsupportedOperationException, text)
 }
 
-/// A key spec whose material cannot be made elsewhere.
+/// Key material of this spec cannot be imported.
 pub fn not_importable(spec: impl Display) -> Error {
     let text = format!("Key material of spec {spec} cannot be imported.");
     Error::new(ErrorCode::UnsupportedOperationException, text)
 }
 
-/// A key whose key store is not connected.
+/// The key's custom key store is not connected.
 pub fn unavailable(arn: impl Display) -> Error {
     invalid_state(arn, "is unavailable.")
 }
 
-/// A replica that is being made.
+/// The replica is still being created.
 pub fn creating(arn: impl Display) -> Error {
     invalid_state(arn, "is creating.")
 }
 
-/// A key that is becoming primary or replica.
+/// The key is changing between primary and replica.
 pub fn updating(arn: impl Display) -> Error {
     invalid_state(arn, "is updating.")
 }
 
-/// The key is no primary of a multi-Region key.
+/// The key is not a multi-Region primary key.
 pub fn not_primary(arn: impl Display) -> Error {
     let text = format!("{arn} is not a multi-region primary key.");
     Error::new(ErrorCode::UnsupportedOperationException, text)
 }
 
-/// The Region has a replica of the key already, or is the key's own.
+/// The Region already has a replica of the key, or is the key's own Region.
 pub fn replica_exists(arn: impl Display) -> Error {
     let text = format!("{arn} already has a related key in that Region.");
     Error::new(ErrorCode::AlreadyExistsException, text)
 }
 
-/// The key has no replica in the Region that is named.
+/// The key has no replica in the requested Region.
 pub fn replica_not_found(arn: impl Display) -> Error {
     Error::new(ErrorCode::NotFoundException, format!("{arn} has no replica in that Region."))
 }
 
-/// The Region that is named is not connected with this one.
+/// The requested Region is not connected with this one.
 pub fn region_not_connected() -> Error {
     let text = "The Region is not connected with this one.";
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// The Region that is named has to agree, and does not answer.
+/// The Region that must agree to the change does not respond.
 pub fn region_silent(region: impl Display) -> Error {
     let text = format!("{region} does not answer. Nothing has changed; try again later.");
     Error::new(ErrorCode::KMSInternalException, text)
 }
 
-/// The Region that is named does not take a replica of the key.
+/// The requested Region rejects the replica.
 pub fn replica_refused(region: impl Display, reason: impl Display) -> Error {
     let text = format!(
         "{region} does not take the replica: {reason}. The account and the principals that the key policy \
@@ -153,74 +153,74 @@ pub fn material_spreading(arn: impl Display) -> Error {
     Error::new(ErrorCode::KMSInvalidStateException, text)
 }
 
-/// What relatives of the key have changed may not be known here yet.
+/// Changes to related keys in other Regions may not have arrived yet.
 pub fn relatives_unknown(arn: impl Display) -> Error {
     let text = format!("{arn} waits for word of its related keys in other Regions.");
     Error::new(ErrorCode::KMSInternalException, text)
 }
 
-/// A key that does not exist.
+/// The key does not exist.
 pub fn key_not_found(arn: impl Display) -> Error {
     Error::new(ErrorCode::NotFoundException, format!("Key '{arn}' does not exist"))
 }
 
-/// A text that names no key in any form.
+/// The key id is not in any valid format.
 pub fn invalid_key_id(id: impl Display) -> Error {
     Error::new(ErrorCode::NotFoundException, format!("Invalid keyId '{id}'"))
 }
 
-/// The ARN of another region.
+/// The ARN belongs to another Region.
 pub fn other_region(region: impl Display) -> Error {
     Error::new(ErrorCode::NotFoundException, format!("Invalid arn {region}"))
 }
 
-/// A text that looks like an ARN and is none.
+/// The ARN is malformed.
 pub fn invalid_arn(arn: impl Display) -> Error {
     Error::new(ErrorCode::InvalidArnException, format!("Invalid arn '{arn}'"))
 }
 
-/// An alias that does not exist.
+/// The alias does not exist.
 pub fn alias_not_found(arn: impl Display) -> Error {
     Error::new(ErrorCode::NotFoundException, format!("Alias {arn} is not found."))
 }
 
-/// An alias that exists.
+/// The alias already exists.
 pub fn alias_exists(arn: impl Display) -> Error {
     let text = format!("An alias with the name {arn} already exists");
     Error::new(ErrorCode::AlreadyExistsException, text)
 }
 
-/// The name of an alias without its prefix.
+/// The alias name lacks the prefix `alias/`.
 pub fn alias_prefix() -> Error {
     let text = "Alias must start with the prefix \"alias/\". Please see \
                 https://docs.aws.amazon.com/kms/latest/developerguide/kms-alias.html";
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// A name that no alias can have.
+/// The alias name is invalid.
 pub fn invalid_alias_name(name: impl Display) -> Error {
     Error::new(ErrorCode::InvalidAliasNameException, format!("Invalid alias name '{name}'"))
 }
 
-/// A name that only AWS's own aliases have.
+/// The alias name has the prefix that is reserved for AWS.
 pub fn alias_reserved() -> Error {
     let text = "The prefix \"alias/aws/\" is reserved.";
     Error::new(ErrorCode::NotAuthorizedException, text)
 }
 
-/// A key that is for something else, such as `key usage is SIGN_VERIFY` for `Encrypt`.
+/// The key usage does not allow the operation, such as `SIGN_VERIFY` for `Encrypt`.
 pub fn usage_not_valid(arn: impl Display, usage: impl Display, operation: &str) -> Error {
     let text = format!("{arn} key usage is {usage} which is not valid for {operation}.");
     Error::new(ErrorCode::InvalidKeyUsageException, text)
 }
 
-/// A key of a spec that an operation is not for.
+/// The key spec does not allow the operation.
 pub fn spec_not_valid(arn: impl Display, spec: impl Display, operation: &str) -> Error {
     let text = format!("{arn} key spec is {spec} which is not valid for {operation}.");
     Error::new(ErrorCode::UnsupportedOperationException, text)
 }
 
-/// A key that was rotated on demand as often as a key can be.
+/// The key has reached the limit of on-demand rotations.
 pub fn rotation_limit(arn: impl Display) -> Error {
     let text = format!(
         "The on-demand rotations limit has been reached for the given keyId. No more on-demand \
@@ -229,50 +229,50 @@ pub fn rotation_limit(arn: impl Display) -> Error {
     Error::new(ErrorCode::LimitExceededException, text)
 }
 
-/// A key whose automatic rotation is about to take place.
+/// The key is about to be rotated automatically.
 pub fn rotation_near(arn: impl Display) -> Error {
     let text = format!("{arn} is about to be rotated automatically.");
     Error::new(ErrorCode::ConflictException, text)
 }
 
-/// A key of imported material, no other of which waits.
+/// The key has no imported key material that is pending rotation.
 pub fn no_pending_material(arn: impl Display) -> Error {
     let text = format!("No available key material pending rotation for the key: {arn}.");
     Error::new(ErrorCode::KMSInvalidStateException, text)
 }
 
-/// A usage that keys of a spec cannot have.
+/// The key spec does not allow the key usage.
 pub fn usage_incompatible(usage: impl Display, spec: impl Display) -> Error {
     let text = format!("KeyUsage {usage} is not compatible with KeySpec {spec}");
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// A key that is not symmetric, made without saying what for.
+/// The request lacks the key usage, which only symmetric encryption keys may omit.
 pub fn usage_required() -> Error {
     let text = "You must specify a KeyUsage value for all KMS keys except for symmetric \
                 encryption keys.";
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// An algorithm that keys of a spec do not have.
+/// The key spec does not support the algorithm.
 pub fn algorithm_incompatible(algorithm: impl Display, spec: impl Display) -> Error {
     let text = format!("Algorithm {algorithm} is incompatible with key spec {spec}.");
     Error::new(ErrorCode::InvalidKeyUsageException, text)
 }
 
-/// Not the whole message, nor what of it the algorithm takes.
+/// The signing algorithm does not accept the message type.
 pub fn message_type_not_taken(algorithm: impl Display, message_type: impl Display) -> Error {
     let text = format!("Algorithm {algorithm} does not take messages of type {message_type}.");
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// A digest of another length than the algorithm's.
+/// The digest has the wrong length for the algorithm.
 pub fn digest_length(algorithm: impl Display) -> Error {
     let text = format!("Digest is invalid length for algorithm {algorithm}.");
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// More than an algorithm encrypts at once; `max` is in bytes.
+/// The plaintext is too long for the algorithm. `max` is in bytes.
 pub fn plaintext_too_long(algorithm: impl Display, spec: impl Display, max: usize) -> Error {
     let text = format!(
         "Algorithm {algorithm} and key spec {spec} cannot encrypt data larger than {max} bytes."
@@ -280,31 +280,31 @@ pub fn plaintext_too_long(algorithm: impl Display, spec: impl Display, max: usiz
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// An encryption context with an algorithm that has no place for it.
+/// The algorithm does not support an encryption context.
 pub fn context_not_taken(algorithm: impl Display) -> Error {
     let text = format!("Algorithm {algorithm} does not take an encryption context.");
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// A key spec that AWS has and this service has not.
+/// AWS supports the key spec, but Keystead does not.
 pub fn unsupported_spec(spec: impl Display) -> Error {
     let text = format!("The key spec {spec} is not supported.");
     Error::new(ErrorCode::UnsupportedOperationException, text)
 }
 
-/// A key whose material comes from elsewhere than the operation needs.
+/// The key's origin does not allow the operation.
 pub fn origin_not_valid(arn: impl Display, origin: impl Display) -> Error {
     let text = format!("{arn} origin is {origin} which is not valid for this operation.");
     Error::new(ErrorCode::UnsupportedOperationException, text)
 }
 
-/// A ciphertext that another key made than the one named.
+/// The ciphertext was encrypted by a different key from the one in the request.
 pub fn incorrect_key() -> Error {
     let text = "The key ID in the request does not identify a CMK that can perform this operation.";
     Error::new(ErrorCode::IncorrectKeyException, text)
 }
 
-/// A grant that does not exist; or what is no grant's id.
+/// The grant does not exist, or its id is malformed.
 pub fn grant_not_found(id: impl Display) -> Error {
     let id = id.to_string();
     let code = match id.parse::<GrantId>() {
@@ -314,63 +314,63 @@ pub fn grant_not_found(id: impl Display) -> Error {
     Error::new(code, format!("Grant ID {id} not found"))
 }
 
-/// A token that this service did not give.
+/// This service did not issue the grant token.
 pub fn invalid_grant_token() -> Error {
     Error::new(ErrorCode::InvalidGrantTokenException, "The grant token is not valid.")
 }
 
-/// A policy document that is none, and why.
+/// The policy document is malformed.
 pub fn malformed_policy(reason: impl Display) -> Error {
     let text = format!("Policy document is malformed: {reason}");
     Error::new(ErrorCode::MalformedPolicyDocumentException, text)
 }
 
-/// A policy that names somebody who does not exist.
+/// The policy names a principal that does not exist.
 pub fn policy_principal() -> Error {
     let text = "Policy contains a statement with one or more invalid principals.";
     Error::new(ErrorCode::MalformedPolicyDocumentException, text)
 }
 
-/// A policy that is larger than it may be; `max` is in bytes.
+/// The policy is too large. `max` is in bytes.
 pub fn policy_too_large(max: usize) -> Error {
     let text = format!("The policy is larger than {max} bytes.");
     Error::new(ErrorCode::LimitExceededException, text)
 }
 
-/// A dry run that would have succeeded.
+/// The dry run would have succeeded.
 pub fn dry_run() -> Error {
     let text = "The request would have succeeded, but the DryRun option is set.";
     Error::new(ErrorCode::DryRunOperationException, text)
 }
 
-/// A tag key that occurs twice in a request.
+/// A tag key occurs twice in the request.
 pub fn tags_duplicate() -> Error {
     Error::new(ErrorCode::TagException, "Duplicate tag keys")
 }
 
-/// More tags than a key may have.
+/// The key would have too many tags.
 pub fn tags_too_many() -> Error {
     Error::new(ErrorCode::TagException, "Too many tags")
 }
 
-/// A tag with a character that tags cannot have.
+/// A tag contains an invalid character.
 pub fn tags_characters() -> Error {
     let text = "Tag keys and values can have letters, numbers, spaces and + - = . _ : / @ only";
     Error::new(ErrorCode::TagException, text)
 }
 
-/// A tag key with AWS's prefix.
+/// A tag key has the reserved prefix `aws:`.
 pub fn tags_reserved() -> Error {
     Error::new(ErrorCode::TagException, "Tags beginning with aws: are reserved")
 }
 
-/// A new policy that its writer could not change again.
+/// The new key policy would prevent the caller from changing it again.
 pub fn policy_lockout() -> Error {
     let text = "The new key policy will not allow you to update the key policy in the future.";
     Error::new(ErrorCode::MalformedPolicyDocumentException, text)
 }
 
-/// A member that the request must have though its shape does not say so.
+/// The request lacks a required member that its shape marks as optional.
 pub fn required_member(path: &str) -> Error {
     let text = format!(
         "1 validation error detected: Value null at '{path}' failed to satisfy constraint: \
@@ -379,46 +379,46 @@ pub fn required_member(path: &str) -> Error {
     Error::new(ErrorCode::ValidationException, text)
 }
 
-/// The node has no key to its data at the moment.
+/// The node is sealed, so it cannot decrypt its data.
 pub fn sealed() -> Error {
     let text = "This node is sealed: its operator has to unseal it. Others may serve you.";
     Error::new(ErrorCode::ServiceUnavailableException, text)
 }
 
-/// A change that a member of the cluster would not understand.
+/// A member of the cluster runs a version that does not understand the change.
 pub fn members_too_old() -> Error {
     let text = "Some nodes of this region run an older version, which does not know this change. \
                 Upgrade them first.";
     Error::new(ErrorCode::UnsupportedOperationException, text)
 }
 
-/// An operation that the API does not have.
+/// The API has no such operation.
 pub fn unknown_operation() -> Error {
     Error::bare(ErrorCode::UnknownOperationException)
 }
 
-/// A marker that this service did not give, or not for this request.
+/// This service did not issue the pagination marker, or issued it for another request.
 pub fn invalid_marker() -> Error {
     Error::new(ErrorCode::InvalidMarkerException, "The marker is not valid for this request.")
 }
 
-/// A request beyond the caller's rate.
+/// The caller exceeded its request rate.
 pub fn throttled() -> Error {
     let text = "You have exceeded the rate at which you may call KMS. Reduce the frequency of \
                 your calls.";
     Error::new(ErrorCode::ThrottlingException, text)
 }
 
-/// A failure that is none of the caller's doing.
+/// An internal failure that the caller did not cause.
 pub fn internal() -> Error {
     let text = "An internal error occurred. The request may be retried.";
     Error::new(ErrorCode::KMSInternalException, text)
 }
 
-/// A denial that tells nothing: the text is the same whether or not the resource exists.
+/// Access is denied. The message does not reveal whether the resource exists.
 ///
-/// `action` has its prefix, such as `kms:Encrypt`; `resource` is as the caller wrote it, expanded
-/// to an ARN in the caller's account; `missing` is such as `identity-based policy`.
+/// `action` includes its prefix, as in `kms:Encrypt`. `resource` is the caller's input, expanded to
+/// an ARN in the caller's account. `missing` is a policy type, such as `identity-based policy`.
 pub fn access_denied(
     principal: impl Display,
     action: &str,
@@ -429,17 +429,17 @@ pub fn access_denied(
     denied(principal, action, format_args!("on resource: {resource} {why}"))
 }
 
-/// A denial of what no service may do for a user, such as `kms:CreateGrant`.
+/// A service that acts for a user may not perform the action, such as `kms:CreateGrant`.
 pub fn access_denied_through_service(principal: impl Display, action: &str) -> Error {
     denied(principal, action, "because a service that acts for a user may only use keys")
 }
 
-/// A denial to take on a role, whether or not it exists.
+/// The caller may not assume the role. The message does not reveal whether the role exists.
 pub fn access_denied_role(principal: impl Display, action: &str, role: impl Display) -> Error {
     denied(principal, action, format_args!("on resource: {role}"))
 }
 
-/// A denial by a policy that the caller may know of, such as `an identity-based policy`.
+/// A policy that may be named to the caller, such as `an identity-based policy`, denies access.
 pub fn access_denied_explicitly(
     principal: impl Display,
     action: &str,
@@ -453,12 +453,12 @@ pub fn access_denied_explicitly(
     )
 }
 
-/// A denial on the resource of another account, whether or not it exists.
+/// Access to another account's resource is denied, without revealing whether it exists.
 pub fn access_denied_foreign(principal: impl Display, action: &str) -> Error {
     denied(principal, action, format_args!("on this resource {UNSEEN}"))
 }
 
-/// A denial on the key that a ciphertext names, whether or not it exists.
+/// Access to a ciphertext's key is denied, without revealing whether the key exists.
 pub fn access_denied_ciphertext(principal: impl Display, action: &str) -> Error {
     denied(
         principal,
@@ -467,7 +467,7 @@ pub fn access_denied_ciphertext(principal: impl Display, action: &str) -> Error 
     )
 }
 
-/// Why a resource may be out of sight.
+/// The reason given in denials that must not reveal whether the resource exists.
 const UNSEEN: &str = "because the resource does not exist in this Region, no resource-based \
                       policies allow access, or a resource-based policy explicitly denies access";
 

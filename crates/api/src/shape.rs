@@ -1,4 +1,4 @@
-//! What the protos say about messages: tables for decoding, validation, tests and documentation.
+//! Tables that describe the protos' messages, for decoding, validation, tests and documentation.
 
 use std::sync::OnceLock;
 
@@ -29,39 +29,39 @@ pub struct MessageShape {
 pub struct MemberShape {
     /// AWS's name, such as `KeyId`.
     pub name: &'static str,
-    /// The name in the texts of violations, such as `keyId`.
+    /// The name in validation errors, such as `keyId`.
     pub path: &'static str,
     /// The number of the protobuf field.
     pub number: u32,
-    /// What values it takes.
+    /// The member's type and constraints.
     pub value: ValueShape,
     /// Whether the message is invalid without it; an empty list or map counts as absent.
     pub required: bool,
     /// Whether AWS advises against its use.
     pub deprecated: bool,
-    /// Whether an empty list or map is written all the same.
+    /// Whether a list or map is written even if it is empty.
     pub emit_empty: bool,
 }
 
-/// What values a member or the items of a list take.
+/// The type and constraints of a member or of a list's items.
 #[derive(Debug)]
 pub struct ValueShape {
-    /// Its type.
+    /// The type.
     pub kind: Kind,
-    /// The least length (characters, bytes or items) or number.
+    /// The minimum length (characters, bytes or items) or value.
     pub min: Option<i64>,
-    /// The greatest length (characters, bytes or items) or number.
+    /// The maximum length (characters, bytes or items) or value.
     pub max: Option<i64>,
-    /// What a text must match as a whole.
+    /// The pattern that a whole string must match.
     pub pattern: Option<&'static Pattern>,
-    /// Whether the service's model calls it sensitive.
+    /// Whether AWS's service model marks the value as sensitive.
     pub sensitive: bool,
-    /// Whether it is or may contain a token or a key, though the model does not call it sensitive.
+    /// Whether the value may contain a token or a key, although the model does not mark it.
     pub bearer: bool,
 }
 
 impl ValueShape {
-    /// Whether its value must not be shown: secrets, tokens and all blobs.
+    /// Whether the value must not be shown: secrets, tokens and all blobs.
     pub fn hidden(&self) -> bool {
         self.sensitive || self.bearer || matches!(self.kind, Kind::Blob)
     }
@@ -80,13 +80,13 @@ pub enum Kind {
     Boolean,
     /// A point in time; seconds of the Unix epoch in JSON.
     Timestamp,
-    /// From strings to strings.
+    /// A map from strings to strings.
     Map,
     /// A member of an enumeration; its text in JSON, its number in protobuf.
     Enum(fn() -> &'static EnumShape),
     /// A nested message.
     Structure(fn() -> &'static MessageShape),
-    /// Any number of these.
+    /// A list of values of the given shape.
     List(&'static ValueShape),
 }
 
@@ -95,18 +95,18 @@ pub enum Kind {
 pub struct EnumShape {
     /// The name in the protos, such as `KeySpec`.
     pub name: &'static str,
-    /// The texts of the numbers 1, 2, …, in AWS's order.
+    /// The names of the values 1, 2, …, in AWS's order.
     pub texts: &'static [&'static str],
 }
 
 impl EnumShape {
-    /// The text of a number; `None` for 0 and unknown ones.
+    /// Returns the name of a value, or `None` for 0 and unknown numbers.
     pub fn text(&self, number: i32) -> Option<&'static str> {
         let index = usize::try_from(number).ok()?.checked_sub(1)?;
         self.texts.get(index).copied()
     }
 
-    /// The number of a text.
+    /// Returns the number of the value with this name.
     pub fn number(&self, text: &str) -> Option<i32> {
         let index = self.texts.iter().position(|known| *known == text)?;
         i32::try_from(index + 1).ok()
@@ -116,9 +116,9 @@ impl EnumShape {
 /// A regular expression that a whole text must match.
 #[derive(Debug)]
 pub struct Pattern {
-    /// As AWS writes it, and as violations show it.
+    /// The pattern as AWS writes it and as validation errors show it.
     pub text: &'static str,
-    /// The same in the syntax of the `regex` crate, with ASCII classes written out.
+    /// The pattern in the syntax of the `regex` crate, with ASCII classes written out.
     source: &'static str,
     compiled: OnceLock<Regex>,
 }
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
     use crate::{iam_operations, operations};
 
-    /// Calls back for every value shape that the operations reach.
+    /// Calls `found` for every value shape in `message`, recursively.
     fn each_value(message: &'static MessageShape, found: &mut dyn FnMut(&'static ValueShape)) {
         for member in message.members {
             let mut value = &member.value;

@@ -1,4 +1,4 @@
-//! Collects what is wrong with a request, and says it in AWS's words.
+//! Collects the constraint violations of a request, and reports them in AWS's wording.
 
 use std::fmt::{self, Write};
 
@@ -7,34 +7,34 @@ use crate::messages;
 use crate::shape::{EnumShape, ValueShape};
 use crate::wire::Wire;
 
-/// How many violations are spelt out; the rest is counted.
+/// The maximum number of violations that an error lists. The rest are only counted.
 const MAX_SPELT_OUT: usize = 25;
 /// How many characters of an offending value are shown.
 const MAX_SHOWN: usize = 256;
 
-/// The violations found so far, and the place that is being looked at.
+/// The violations found so far, and the path of the value being checked.
 #[derive(Debug)]
 pub struct Violations {
-    /// Whether unknown texts of enumerations were found while decoding.
+    /// Whether the decoder already reports unknown enumeration values.
     enums_known: bool,
     path: Vec<Segment>,
     count: usize,
     texts: Vec<String>,
     fault: Option<&'static str>,
-    /// The member with more items than any member may have.
+    /// The first member that exceeds the global limit on items.
     crowded: Option<&'static str>,
 }
 
-/// A step on the way to a value.
+/// One segment of the path to a value.
 #[derive(Debug, Clone, Copy)]
 enum Segment {
     Member(&'static str),
-    /// From 0; shown from 1.
+    /// A list index. It starts at 0, but is displayed starting at 1.
     Item(usize),
 }
 
 impl Violations {
-    /// None yet, of a request that arrives in this form.
+    /// Creates an empty collection for a request in this wire format.
     pub fn new(wire: Wire) -> Self {
         Self {
             enums_known: wire == Wire::AwsJson,
@@ -46,10 +46,10 @@ impl Violations {
         }
     }
 
-    /// The end of the examination.
+    /// Ends the validation.
     ///
     /// # Errors
-    /// `ValidationException` with everything that was found.
+    /// `ValidationException` with the violations, if there are any.
     pub fn finish(self) -> Result<(), Error> {
         if let Some(error) = self.too_many() {
             return Err(error);
@@ -60,7 +60,7 @@ impl Violations {
         }
     }
 
-    /// The text about everything that was found, if anything was.
+    /// Returns the error message for all violations, or `None` if there are none.
     pub(crate) fn into_text(self) -> Option<String> {
         let (count, plural) = match self.count {
             0 => return None,
@@ -83,31 +83,31 @@ impl Violations {
         self.path.pop();
     }
 
-    /// A required member is not there.
+    /// Records that a required member is missing.
     pub(crate) fn missing(&mut self) {
         self.record("Value null", format_args!("not be null"));
     }
 
-    /// A text that no member of the enumeration has.
+    /// Records a name that is not in the enumeration.
     pub(crate) fn unknown_text(&mut self, shape: &EnumShape, text: &str) {
         let texts = shape.texts.join(", ");
         self.record(&shown(text), format_args!("satisfy enum value set: [{texts}]"));
     }
 
-    /// A number that no member of the enumeration has, unless decoding has told already.
+    /// Records a number that is not in the enumeration, unless the decoder has reported it.
     pub(crate) fn unknown_number(&mut self, shape: &EnumShape, number: i32) {
         if !self.enums_known {
             self.unknown_text(shape, &number.to_string());
         }
     }
 
-    /// A length outside the shape's limits.
+    /// Records a violation if the length is outside the shape's limits.
     pub(crate) fn length(&mut self, shape: &ValueShape, length: usize, text: Option<&str>) {
         let length = i64::try_from(length).unwrap_or(i64::MAX);
         self.limits(shape, "length", length, text);
     }
 
-    /// Notes a member with more than `most` items, which needs no closer look.
+    /// Whether `items` exceeds `most`. If so, records the member, which needs no further checks.
     pub(crate) fn crowded(&mut self, items: usize, most: usize) -> bool {
         let member = self.path.iter().find_map(|segment| match segment {
             Segment::Member(name) => Some(*name),
@@ -119,7 +119,7 @@ impl Violations {
         items > most
     }
 
-    /// The error about a member with too many items, if there is one.
+    /// Returns the error for a member with too many items, if there is one.
     pub(crate) fn too_many(&self) -> Option<Error> {
         self.crowded.map(|member| match member {
             "tags" => messages::tags_too_many(),
@@ -131,12 +131,12 @@ impl Violations {
         })
     }
 
-    /// A number outside the shape's limits.
+    /// Records a violation if the number is outside the shape's limits.
     pub(crate) fn number(&mut self, shape: &ValueShape, number: i32) {
         self.limits(shape, "value", number.into(), Some(&number.to_string()));
     }
 
-    /// A text that does not match the shape's pattern.
+    /// Records a violation if the text does not match the shape's pattern.
     pub(crate) fn pattern(&mut self, shape: &ValueShape, text: &str) {
         if let Some(pattern) = shape.pattern.filter(|pattern| !pattern.matches(text)) {
             let subject = subject(shape, Some(text));
@@ -145,23 +145,23 @@ impl Violations {
         }
     }
 
-    /// A point in time that has no calendar date.
+    /// Records that a timestamp is out of range.
     pub(crate) fn timestamp(&mut self) {
         self.record("Value", format_args!("be a timestamp of the years 1 to 9999"));
     }
 
-    /// Notes why decoding is about to fail.
+    /// Records why decoding fails, and returns the deserializer's error.
     pub(crate) fn fail<E: serde::de::Error>(&mut self, fault: &'static str) -> E {
         self.fault = Some(fault);
         E::custom(fault)
     }
 
-    /// Why decoding failed, and where.
+    /// Returns a message that says why and where decoding failed.
     pub(crate) fn into_fault(self) -> String {
         self.into_fault_or(None)
     }
 
-    /// The same, where the decoder knows more than these violations.
+    /// Like `into_decode_error`, but uses the decoder's reason `other` if none was recorded.
     pub(crate) fn into_fault_or(self, other: Option<&'static str>) -> String {
         let fault = self.fault.or(other).unwrap_or("Unexpected type of value");
         if self.path.is_empty() {
@@ -190,7 +190,7 @@ impl Violations {
     }
 }
 
-/// `Value 'x'`, or `Value` for what must not be shown.
+/// Returns `Value 'x'`, or only `Value` if the value is hidden.
 fn subject(shape: &ValueShape, text: Option<&str>) -> String {
     match text {
         Some(text) if !shape.hidden() => shown(text),
@@ -198,7 +198,7 @@ fn subject(shape: &ValueShape, text: Option<&str>) -> String {
     }
 }
 
-/// `Value 'x'`, cut to a bearable length and without control characters.
+/// Returns `Value 'x'`, truncated and with control characters escaped.
 fn shown(text: &str) -> String {
     let mut out = "Value '".to_owned();
     for (index, next) in text.chars().enumerate() {
@@ -216,7 +216,7 @@ fn shown(text: &str) -> String {
     out
 }
 
-/// Shown as AWS does: `tags.1.member.tagKey`.
+/// Displays a path as AWS does: `tags.1.member.tagKey`.
 struct Path<'a>(&'a [Segment]);
 
 impl fmt::Display for Path<'_> {

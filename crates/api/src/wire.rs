@@ -1,6 +1,6 @@
-//! The forms in which a message travels.
+//! The wire formats of messages.
 
-/// The form in which a message travels.
+/// The wire format of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wire {
     /// AWS JSON 1.1.

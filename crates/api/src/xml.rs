@@ -1,16 +1,16 @@
-//! Replies and errors of the query protocol.
+//! XML responses and errors of the query protocol.
 
-/// Writes elements, one after the other, and the texts in them. Names are ours; texts may be anything.
+/// An XML writer. Element names are trusted; text content may be anything and is escaped.
 #[derive(Debug, Default)]
 pub struct Xml(String);
 
 impl Xml {
-    /// An element that holds a text.
+    /// Writes an element that contains text.
     pub fn text(&mut self, name: &'static str, text: &str) {
         self.element(name, |xml| xml.push_escaped(text));
     }
 
-    /// An element that holds what `content` writes.
+    /// Writes an element whose children `content` writes.
     pub fn element(&mut self, name: &'static str, content: impl FnOnce(&mut Self)) {
         self.tagged(name, None, content);
     }
@@ -30,8 +30,8 @@ impl Xml {
         self.0.push('>');
     }
 
-    /// What XML 1.0 cannot express becomes U+FFFD; a carriage return is written as a reference,
-    /// because readers turn a bare one into a line feed.
+    /// Appends escaped text. Characters that XML 1.0 cannot express become U+FFFD. A carriage
+    /// return is written as a reference, because parsers turn a bare one into a line feed.
     pub(crate) fn push_escaped(&mut self, text: &str) {
         for character in text.chars() {
             match character {
@@ -49,8 +49,8 @@ impl Xml {
     }
 }
 
-/// The reply to `action`: `<ActionResponse><ActionResult>…</ActionResult><ResponseMetadata>…`,
-/// with the result's members as `result` writes them; without `<ActionResult>` if there is none.
+/// Builds `<ActionResponse><ActionResult>…</ActionResult><ResponseMetadata>…` for `action`.
+/// `result` writes the members of `<ActionResult>`, which is omitted if `result` is `None`.
 pub fn reply(
     action: &str,
     namespace: &str,
@@ -67,7 +67,7 @@ pub fn reply(
     xml.0
 }
 
-/// An error: its code in the query protocol's spelling, and whether the sender is at fault.
+/// Builds an error response. `sender` says whether the client is at fault.
 pub fn error(namespace: &str, code: &str, message: &str, request_id: &str, sender: bool) -> String {
     let mut xml = Xml::default();
     xml.tagged("ErrorResponse", Some(namespace), |xml| {

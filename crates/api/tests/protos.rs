@@ -1,6 +1,6 @@
-//! What is on the wire stays on the wire: every field number, name and type of the protos, and
-//! every enum value, stands in `proto/kms.lock`. `KEYSTEAD_BLESS=1 cargo test -p keystead-api`
-//! accepts a change.
+//! Checks that the wire format is stable: `proto/kms.lock` records every field number, name and
+//! type of the protos, and every enum value. `KEYSTEAD_BLESS=1 cargo test -p keystead-api` accepts
+//! a change.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
@@ -46,7 +46,7 @@ fn descriptors() -> FileDescriptorSet {
     FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).unwrap()
 }
 
-/// One line for everything that a change would break.
+/// Returns the lock file: one line for each item whose change would break clients.
 fn lock() -> String {
     let mut lines = Vec::new();
     for file in descriptors().file.iter().filter(|file| PACKAGES.contains(&file.package())) {

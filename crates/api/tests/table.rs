@@ -1,4 +1,4 @@
-//! The generated tables are AWS's service models, member by member.
+//! Checks that the generated tables match AWS's service models, member by member.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
@@ -14,17 +14,17 @@ fn model() -> Map<String, Value> {
     serde_json::from_str(include_str!("data/operations.json")).unwrap()
 }
 
-/// The model of IAM, as far as it is served.
+/// The model of the IAM operations that Keystead serves.
 fn iam_model() -> Map<String, Value> {
     serde_json::from_str(include_str!("data/iam-operations.json")).unwrap()
 }
 
-/// The model of STS, as far as it is served.
+/// The model of the STS operations that Keystead serves.
 fn sts_model() -> Map<String, Value> {
     serde_json::from_str(include_str!("data/sts-operations.json")).unwrap()
 }
 
-/// STS's operations but for the one that AWS's services keep among themselves.
+/// The STS operations, except the one that is internal to AWS's services.
 fn public_sts_operations() -> Vec<OperationShape> {
     let all = sts_operations().iter();
     all.filter(|operation| operation.name != "GetForwardAccessToken").cloned().collect()
@@ -118,7 +118,7 @@ fn every_error_of_kms_has_a_code() {
 /// Members that are optional here, though the models require them.
 const OPTIONAL: [&str; 1] = ["AssumeRoleWithWebIdentityRequest.RoleSessionName"];
 
-/// Notes every difference between a message and its entry in the model.
+/// Records every difference between a message and its entry in the model.
 fn compare(message: &MessageShape, members: &Value, required: &Value, found: &mut Vec<String>) {
     let ours: BTreeSet<_> = message.members.iter().map(|member| member.name).collect();
     let theirs: BTreeSet<_> = members.as_object().unwrap().keys().map(String::as_str).collect();
@@ -143,7 +143,7 @@ fn compare(message: &MessageShape, members: &Value, required: &Value, found: &mu
     }
 }
 
-/// Notes every difference between a value's shape and its entry in the model.
+/// Records every difference between a value's shape and its entry in the model.
 fn compare_value(place: &str, value: &ValueShape, entry: &Value, found: &mut Vec<String>) {
     let mut same = |what: &str, ours: Value, theirs: &Value| {
         if ours != *theirs {
@@ -167,7 +167,7 @@ fn compare_value(place: &str, value: &ValueShape, entry: &Value, found: &mut Vec
         Kind::List(item) => compare_value(&format!("{place}[]"), item, &entry["item"], found),
         Kind::Map => {
             same("key", "string".into(), &entry["key"]["type"]);
-            // In XML the numbers of an account's summary are texts like others.
+            // In XML, the numbers of an account summary are ordinary text.
             let number = entry["shape"] == "summaryMapType";
             let value = if number { "integer" } else { "string" };
             same("value", value.into(), &entry["value"]["type"]);
@@ -176,7 +176,7 @@ fn compare_value(place: &str, value: &ValueShape, entry: &Value, found: &mut Vec
     }
 }
 
-/// IAM's model has names such as `statusType`.
+/// Capitalises a name, because IAM's model has names such as `statusType`.
 fn upper_camel(name: &Value) -> Value {
     let name = name.as_str().unwrap();
     Value::from(name[..1].to_uppercase() + &name[1..])

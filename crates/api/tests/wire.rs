@@ -1,4 +1,4 @@
-//! Both wire forms: what is read, what is refused and in which words, what is written and shown.
+//! Tests of both wire formats: decoding, error messages, encoding and `Debug` output.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 

@@ -1,12 +1,12 @@
-//! Policy documents, as replies carry them.
+//! The encoding of policy documents in responses.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-/// What RFC 3986 calls unreserved stays as it is.
+/// The characters to percent-encode: all but the unreserved ones of RFC 3986.
 const NOT_UNRESERVED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// A policy document in the form that IAM's replies have: URL-encoded as RFC 3986 says.
+/// URL-encodes a policy document (RFC 3986), as IAM does in its responses.
 pub fn encode_document(document: &str) -> String {
     utf8_percent_encode(document, NOT_UNRESERVED).to_string()
 }

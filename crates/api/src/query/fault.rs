@@ -13,17 +13,17 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// An error with its text.
+    /// Creates an error with a message.
     pub fn new(code: FaultCode, message: impl Into<Cow<'static, str>>) -> Self {
         Self { code, message: message.into() }
     }
 
-    /// Which error it is.
+    /// Returns the error code.
     pub fn code(&self) -> FaultCode {
         self.code
     }
 
-    /// The text.
+    /// Returns the message.
     pub fn message(&self) -> &str {
         &self.message
     }
@@ -33,7 +33,7 @@ impl Fault {
         self.code.http_status()
     }
 
-    /// Whether the sender of the request can mend it.
+    /// Whether the client caused the error (a status below 500).
     pub fn is_senders(&self) -> bool {
         self.http_status() < 500
     }
@@ -62,7 +62,7 @@ impl fmt::Display for FaultCode {
 /// Defines the codes: HTTP status and meaning.
 macro_rules! fault_codes {
     ($($name:ident = $http:literal, $doc:literal;)+) => {
-        /// Which error of the query protocol it is. The names are AWS's texts.
+        /// An error code of the query protocol. The variant names are AWS's codes.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         pub enum FaultCode { $(#[doc = $doc] $name,)+ }
 
@@ -70,7 +70,7 @@ macro_rules! fault_codes {
             /// Every code.
             pub const ALL: &'static [Self] = &[$(Self::$name,)+];
 
-            /// AWS's text.
+            /// Returns the code as AWS spells it.
             pub fn as_str(self) -> &'static str {
                 match self { $(Self::$name => stringify!($name),)+ }
             }
@@ -84,7 +84,7 @@ macro_rules! fault_codes {
 }
 
 fault_codes! {
-    // What IAM's model names.
+    // Errors in AWS's service model of IAM.
     ConcurrentModification = 409, "Another request changes the same entity.";
     DeleteConflict = 409, "The entity has something that must go first.";
     EntityAlreadyExists = 409, "The name is taken.";
@@ -98,7 +98,7 @@ fault_codes! {
     ServiceFailure = 500, "The service failed.";
     UnmodifiableEntity = 400, "The entity is the service's own.";
 
-    // What STS's model names besides.
+    // Further errors in AWS's service model of STS.
     ExpiredTokenException = 400, "The identity provider's token has expired.";
     IDPCommunicationError = 400, "The identity provider's keys cannot be had.";
     IDPRejectedClaim = 403, "The identity provider says that the claim is not valid.";
@@ -109,10 +109,10 @@ fault_codes! {
 
     RegionDisabledException = 403, "STS is switched off in the Region.";
 
-    // What a forwarded request may be answered with.
+    // The error for forwarded requests.
     InvalidForwardedRequest = 400, "The request that a service forwarded is not authentic.";
 
-    // What every action may answer besides.
+    // Errors that any action may return.
     AccessDenied = 403, "The caller is not allowed to.";
     ExpiredToken = 403, "The session has expired.";
     IncompleteSignature = 400, "The signature's header is malformed.";
@@ -130,8 +130,8 @@ fault_codes! {
 }
 
 impl From<ErrorCode> for FaultCode {
-    /// The same error in this protocol, for what all protocols have in common. What only KMS
-    /// answers has no business here and is a failure.
+    /// Converts a code that all protocols share to the query protocol. Codes that only KMS returns
+    /// should not occur here, and become `InternalFailure`.
     fn from(code: ErrorCode) -> Self {
         match code {
             ErrorCode::AccessDeniedException | ErrorCode::NotAuthorizedException => {

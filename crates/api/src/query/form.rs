@@ -1,5 +1,5 @@
-//! Parameters as the tree that their dots make of them, to be read like JSON: `Tags.member.1.Key`
-//! is the member `Key` of the first item of the list `Tags`.
+//! Deserializes form parameters like JSON, as a tree of their dotted names: `Tags.member.1.Key` is
+//! the member `Key` of the first item of the list `Tags`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,22 +11,22 @@ use time::format_description::well_known::Rfc3339;
 
 use super::Params;
 
-/// Parameters with the same beginning.
+/// The parameters whose names share a prefix.
 #[derive(Default)]
 pub(super) struct Node<'a> {
-    /// The value of the parameter that ends here.
+    /// The value of the parameter whose name is exactly the prefix.
     text: Option<&'a str>,
-    /// What follows in the names of the others, with their values.
+    /// The other parameters: the rest of each name, and the value.
     below: Vec<(&'a str, &'a str)>,
 }
 
 impl<'a> Node<'a> {
-    /// All parameters of a request.
+    /// Returns the node that holds all parameters of a request.
     pub(super) fn root(params: &'a Params) -> Self {
         Self { text: None, below: params.iter().collect() }
     }
 
-    /// One step down; only what is read is ever taken apart.
+    /// Groups the parameters by the next segment of their names. Unread nodes are never split.
     fn children(self) -> BTreeMap<&'a str, Node<'a>> {
         let mut children: BTreeMap<_, Node<'a>> = BTreeMap::new();
         for (name, value) in self.below {
@@ -40,7 +40,7 @@ impl<'a> Node<'a> {
         children
     }
 
-    /// The text of what has no parts.
+    /// Returns the value of a node that has no children.
     fn leaf(self) -> Result<&'a str, Malformed> {
         match self.text {
             Some(text) if self.below.is_empty() => Ok(text),
@@ -48,7 +48,7 @@ impl<'a> Node<'a> {
         }
     }
 
-    /// The items of a list. An empty one is written as a parameter without a value.
+    /// Returns the items of a list. An empty list is sent as a parameter without a value.
     fn items(self) -> Result<Vec<Node<'a>>, Malformed> {
         match self.text {
             Some("") if self.below.is_empty() => return Ok(Vec::new()),
@@ -61,7 +61,7 @@ impl<'a> Node<'a> {
         for (index, item) in members.ok_or(Malformed(Some(NOT_A_LIST)))?.children() {
             items.insert(place(index).ok_or(Malformed(Some(NOT_A_LIST)))?, item);
         }
-        // As many as the greatest place says: none is missing.
+        // No item is missing if the highest index equals the number of items.
         match items.keys().next_back() {
             Some(last) if *last == items.len() => Ok(items.into_values().collect()),
             _ => Err(Malformed(Some(NOT_A_LIST))),
@@ -71,13 +71,13 @@ impl<'a> Node<'a> {
 
 const NOT_A_LIST: &str = "Lists have the items member.1, member.2 and so on";
 
-/// A place in a list, from 1, in the one way to write it.
+/// Parses a list index, which starts at 1 and has no sign or leading zero.
 fn place(text: &str) -> Option<usize> {
     let canonical = !text.starts_with('0') && text.bytes().all(|byte| byte.is_ascii_digit());
     text.parse().ok().filter(|_| canonical)
 }
 
-/// Parameters that are no such message, and what is wrong if there is more to say than the type.
+/// The parameters do not match the message. Holds a reason unless a value has the wrong type.
 #[derive(Debug)]
 pub(super) struct Malformed(pub(super) Option<&'static str>);
 
@@ -103,7 +103,7 @@ impl<'de> IntoDeserializer<'de, Malformed> for Node<'de> {
     }
 }
 
-/// Reads a text as what it is expected to be.
+/// Defines deserializer methods that parse a leaf as the expected type.
 macro_rules! parsed {
     ($($method:ident => $visit:ident,)+) => {
         $(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Malformed> {
@@ -115,7 +115,7 @@ macro_rules! parsed {
 impl<'de> Deserializer<'de> for Node<'de> {
     type Error = Malformed;
 
-    /// A point in time: the only value that comes in several forms.
+    /// Reads a timestamp, the only type that has several formats.
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Malformed> {
         let text = self.leaf()?;
         if let Ok(seconds) = text.parse() {
@@ -138,7 +138,7 @@ impl<'de> Deserializer<'de> for Node<'de> {
         self.deserialize_str(visitor)
     }
 
-    /// What is not absent is something.
+    /// A parameter that is present is always `Some`.
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Malformed> {
         visitor.visit_some(self)
     }
@@ -165,7 +165,7 @@ impl<'de> Deserializer<'de> for Node<'de> {
     }
 }
 
-/// A step of a name.
+/// One segment of a dotted name.
 struct Name<'a>(&'a str);
 
 impl<'de> IntoDeserializer<'de, Malformed> for Name<'de> {

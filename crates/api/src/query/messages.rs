@@ -1,5 +1,5 @@
-//! The texts that IAM's actions answer with, each defined once. They are AWS's where these are
-//! known, since clients and tools compare them.
+//! The error messages of IAM and STS actions. They match AWS's wording where it is known, because
+//! clients and tools compare them.
 
 use std::fmt::Display;
 
@@ -20,22 +20,22 @@ pub fn role_not_found(name: impl Display) -> Fault {
     not_found(format!("The role with name {name} cannot be found."))
 }
 
-/// An access key that does not exist, or is another user's.
+/// The access key does not exist, or belongs to another user.
 pub fn access_key_not_found(id: impl Display) -> Fault {
     not_found(format!("The Access Key with id {id} cannot be found."))
 }
 
-/// A policy that is not in the user.
+/// The user has no such inline policy.
 pub fn user_policy_not_found(name: impl Display) -> Fault {
     not_found(format!("The user policy with name {name} cannot be found."))
 }
 
-/// A policy that is not in the group.
+/// The group has no such inline policy.
 pub fn group_policy_not_found(name: impl Display) -> Fault {
     not_found(format!("The group policy with name {name} cannot be found."))
 }
 
-/// A policy that is not in the role.
+/// The role has no such inline policy.
 pub fn role_policy_not_found(name: impl Display) -> Fault {
     not_found(format!("The role policy with name {name} cannot be found."))
 }
@@ -50,7 +50,7 @@ pub fn policy_not_found(arn: impl Display) -> Fault {
     not_found(format!("Policy {arn} was not found."))
 }
 
-/// A managed policy to be attached that does not exist.
+/// The managed policy to attach does not exist.
 pub fn policy_not_attachable(arn: impl Display) -> Fault {
     not_found(format!("Policy {arn} does not exist or is not attachable."))
 }
@@ -76,7 +76,7 @@ pub fn role_exists(name: impl Display) -> Fault {
     exists(format!("Role with name {name} already exists."))
 }
 
-/// An OIDC provider whose issuer has one already.
+/// The issuer already has an OIDC provider.
 pub fn oidc_provider_exists(url: impl Display) -> Fault {
     exists(format!("Provider with url {url} already exists."))
 }
@@ -86,22 +86,22 @@ pub fn policy_exists(name: impl Display) -> Fault {
     exists(format!("A policy called {name} already exists. Duplicate names are not allowed."))
 }
 
-/// A user that has access keys.
+/// The user cannot be deleted while it has access keys.
 pub fn has_access_keys() -> Fault {
     conflict("Cannot delete entity, must delete access keys first.")
 }
 
-/// A user, group or role that has policies in it.
+/// The user, group or role cannot be deleted while it has inline policies.
 pub fn has_inline_policies() -> Fault {
     conflict("Cannot delete entity, must delete policies first.")
 }
 
-/// A user, group or role that managed policies are attached to.
+/// The user, group or role cannot be deleted while managed policies are attached to it.
 pub fn has_attached_policies() -> Fault {
     conflict("Cannot delete entity, must detach all policies first.")
 }
 
-/// A group that has users, or a user that is in groups.
+/// The group still has users, or the user is still in groups, and so cannot be deleted.
 pub fn has_memberships() -> Fault {
     conflict("Cannot delete entity, must remove users from group first.")
 }
@@ -112,35 +112,35 @@ pub fn aws_policy(arn: impl Display) -> Fault {
     Fault::new(FaultCode::UnmodifiableEntity, text)
 }
 
-/// An encoded message that no service here has made.
+/// The encoded authorisation message was not issued by this service.
 pub fn no_encoded_message() -> Fault {
     let text = "The message is none that a service here has encoded.";
     Fault::new(FaultCode::InvalidAuthorizationMessageException, text)
 }
 
-/// A request for federated credentials by a caller that is not a user with an access key.
+/// The caller of `GetFederationToken` is not a user with an access key.
 pub fn only_users_federate() -> Fault {
     let text = "Only a user with an access key can call GetFederationToken.";
     Fault::new(FaultCode::AccessDenied, text)
 }
 
-/// What AWS has and Keystead has not.
+/// AWS has this feature, but Keystead does not.
 pub fn unsupported(what: impl Display) -> Fault {
     let text = format!("Keystead does not have {what}.");
     Fault::new(FaultCode::UnsupportedOperation, text)
 }
 
-/// A policy that is to be simulated and is none.
+/// A policy to simulate is invalid.
 pub fn invalid_simulated_policy(reason: impl Display) -> Fault {
     Fault::new(FaultCode::InvalidInput, format!("Invalid policy: {reason}."))
 }
 
-/// A managed policy that something has.
+/// The managed policy cannot be deleted while it is attached.
 pub fn policy_attached() -> Fault {
     conflict("Cannot delete a policy attached to entities.")
 }
 
-/// A managed policy with more than the version in force.
+/// The managed policy cannot be deleted while it has versions other than the default.
 pub fn policy_has_versions() -> Fault {
     conflict(
         "This policy has more than one version. Before you delete a policy, you must delete the \
@@ -148,17 +148,17 @@ pub fn policy_has_versions() -> Fault {
     )
 }
 
-/// The version of a managed policy that is in force.
+/// The default version of a managed policy cannot be deleted.
 pub fn default_version() -> Fault {
     conflict("Cannot delete the default version of a policy.")
 }
 
-/// One more than a quota allows, such as `AccessKeysPerUser`.
+/// The request would exceed a quota, such as `AccessKeysPerUser`.
 pub fn quota_exceeded(quota: &str, limit: impl Display) -> Fault {
     limited(format!("Cannot exceed quota for {quota}: {limit}"))
 }
 
-/// One more version than a managed policy can have.
+/// The managed policy would have too many versions.
 pub fn too_many_versions(limit: impl Display) -> Fault {
     limited(format!(
         "A managed policy can have up to {limit} versions. Before you create a new version, you \
@@ -166,27 +166,27 @@ pub fn too_many_versions(limit: impl Display) -> Fault {
     ))
 }
 
-/// More policy text than an entity, such as `user bob`, can have in it.
+/// The inline policies of an entity, such as `user bob`, would be too large.
 pub fn inline_policies_too_large(entity: impl Display, limit: impl Display) -> Fault {
     limited(format!("Maximum policy size of {limit} bytes exceeded for {entity}"))
 }
 
-/// More tags than a user, role or policy can have.
+/// The user, role or policy would have too many tags.
 pub fn too_many_tags() -> Fault {
     limited("The number of tags has reached the maximum limit.".to_owned())
 }
 
-/// Tags of which two have the same key; case does not count.
+/// Two tags have the same key, ignoring case.
 pub fn duplicate_tags() -> Fault {
     invalid("Duplicate tag keys found. Please note that Tag keys are case insensitive.")
 }
 
-/// A tag whose key is not the client's to give.
+/// A tag key has the reserved prefix `aws:`.
 pub fn reserved_tag() -> Fault {
     invalid("Tag keys that start with 'aws:' are reserved.")
 }
 
-/// A name that is none; `member` is the request's.
+/// The name in the request member `member` is invalid.
 pub fn invalid_name(member: &str) -> Fault {
     Fault::new(
         FaultCode::ValidationError,
@@ -197,74 +197,74 @@ pub fn invalid_name(member: &str) -> Fault {
     )
 }
 
-/// A status that nobody can give.
+/// An access key cannot be set to this status.
 pub fn invalid_status(status: &str) -> Fault {
     let text = format!("The status {status} cannot be set.");
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// A path that is none.
+/// The path is invalid.
 pub fn invalid_path() -> Fault {
     let text = "The specified value for path is invalid. It must begin and end with / and contain \
                 only visible ASCII characters.";
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// A text that is not the ARN of what is asked for.
+/// The ARN is malformed, or names the wrong type of resource.
 pub fn invalid_arn(arn: impl Display) -> Fault {
     Fault::new(FaultCode::InvalidInput, format!("ARN {arn} is not valid."))
 }
 
-/// A policy document that is refused; `reason` says why.
+/// The policy document is rejected for `reason`.
 pub fn malformed_policy(reason: impl Display) -> Fault {
     Fault::new(FaultCode::MalformedPolicyDocument, reason.to_string())
 }
 
-/// A trust policy that names somebody who does not exist.
+/// The trust policy names a principal that does not exist.
 pub fn invalid_principal() -> Fault {
     malformed_policy("Invalid principal in policy: a principal under AWS does not exist.")
 }
 
-/// A marker that this service did not give, or not for this request.
+/// This service did not issue the pagination marker, or issued it for another request.
 pub fn invalid_marker() -> Fault {
     Fault::new(FaultCode::ValidationError, "Invalid Marker.")
 }
 
-/// A request about the caller, who is not a user.
+/// The request omits the user name, but the caller is not a user.
 pub fn user_name_required() -> Fault {
     let text = "Must specify userName when calling with non-User credentials";
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// An action that the service does not have, or does not carry out.
+/// The service does not know or does not implement the action.
 pub fn invalid_action(action: impl Display) -> Fault {
     Fault::new(FaultCode::InvalidAction, format!("Could not find operation {action:.128}"))
 }
 
-/// A failure that is none of the caller's doing.
+/// An internal failure that the caller did not cause.
 pub fn internal() -> Fault {
     let text = "An internal error occurred. The request may be retried.";
     Fault::new(FaultCode::InternalFailure, text)
 }
 
-/// The root of an account that would take on a role.
+/// The root user of an account may not assume a role.
 pub fn root_takes_no_role() -> Fault {
     Fault::new(FaultCode::AccessDenied, "Roles may not be assumed by root accounts.")
 }
 
-/// A request that a service forwarded and that does not show who made it.
+/// A request that a service forwarded cannot be authenticated.
 pub fn forwarded_request(why: impl Display) -> Fault {
     let text = format!("The forwarded request is not authentic: {why}");
     Fault::new(FaultCode::InvalidForwardedRequest, text)
 }
 
-/// A call of a service that came before.
+/// The forwarded request is a replay.
 pub fn forwarded_before() -> Fault {
     let text = "This call was made before. Each counts once: sign in it what no other call has.";
     Fault::new(FaultCode::InvalidForwardedRequest, text)
 }
 
-/// Somebody who is no service and forwards a request.
+/// The caller forwards a request, but is not a service.
 pub fn only_services_forward(principal: impl Display) -> Fault {
     let text = format!(
         "User: {principal} is not authorized to perform: sts:GetForwardAccessToken because it is \
@@ -273,19 +273,19 @@ pub fn only_services_forward(principal: impl Display) -> Fault {
     Fault::new(FaultCode::AccessDenied, text)
 }
 
-/// Temporary credentials with which others are asked for.
+/// `GetSessionToken` was called with temporary credentials.
 pub fn session_makes_no_session() -> Fault {
     let text = "Cannot call GetSessionToken with session credentials";
     Fault::new(FaultCode::AccessDenied, text)
 }
 
-/// A code of a device for a second factor; nobody has one.
+/// The request has an MFA code, but Keystead has no MFA devices.
 pub fn no_second_factor() -> Fault {
     let text = "MultiFactorAuthentication failed with invalid MFA one time pass code.";
     Fault::new(FaultCode::AccessDenied, text)
 }
 
-/// What is no role's ARN.
+/// The role ARN is invalid.
 pub fn invalid_role_arn(arn: impl Display) -> Fault {
     Fault::new(FaultCode::ValidationError, format!("{arn} is invalid"))
 }
@@ -296,14 +296,14 @@ pub fn session_too_long() -> Fault {
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// A session, made by a session of a role, that would last longer than such may.
+/// The session would last longer than role chaining allows.
 pub fn chained_session_too_long() -> Fault {
     let text = "The requested DurationSeconds exceeds the 1 hour session limit for roles assumed \
                 by role chaining.";
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// Session tags of which two have the same key.
+/// Two session tags have the same key.
 pub fn repeated_session_tag() -> Fault {
     let text = "Duplicate tag keys found. Please note that Tag keys are case insensitive.";
     Fault::new(FaultCode::ValidationError, text)
@@ -315,62 +315,62 @@ pub fn transitive_tag_absent() -> Fault {
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// A session tag that the calling session has handed down already.
+/// A session tag conflicts with a transitive tag of the calling session.
 pub fn transitive_tag_conflict() -> Fault {
     let text = "One of the specified transitive tag keys can't be set because it conflicts with a \
                 transitive tag key from the calling session.";
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// Session policies and tags that do not fit, by how much of the room they would take.
+/// The session policies and tags are too large: they need `percent` of the available space.
 pub fn packed_policy_too_large(percent: impl Display) -> Fault {
     let text =
         format!("Packed size of session tags and policies consumes {percent}% of allotted space.");
     Fault::new(FaultCode::PackedPolicyTooLarge, text)
 }
 
-/// A managed policy that a session of the role cannot have.
+/// A session policy is not a managed policy of the role's account.
 pub fn session_policy_not_found(arn: impl Display) -> Fault {
     let text = format!("PolicyArns: {arn} is no managed policy of the role's account.");
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// A URL that cannot be an issuer's.
+/// The issuer URL is invalid.
 pub fn invalid_issuer() -> Fault {
     let text = "Invalid Open ID Connect Provider URL: it must begin with https:// and have neither \
                 a query nor a fragment.";
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// Thumbprints that are no hexadecimal digests, or too many of them.
+/// The thumbprints are not hexadecimal digests, or there are too many.
 pub fn invalid_thumbprints() -> Fault {
     invalid("Thumbprint list must be at most five SHA-1 digests in hexadecimal digits.")
 }
 
-/// A token that is not of the form or the making that is taken, and why not.
+/// The web identity token is malformed or cannot be accepted.
 pub fn invalid_identity_token(why: impl Display) -> Fault {
     Fault::new(FaultCode::InvalidIdentityToken, why.to_string())
 }
 
-/// A token whose time is over.
+/// The web identity token has expired.
 pub fn identity_token_expired() -> Fault {
     Fault::new(FaultCode::ExpiredTokenException, "Token expired: the current time is past its exp")
 }
 
-/// An issuer whose keys this node has not got yet, and cannot judge tokens without.
+/// This node has not fetched the issuer's keys yet, so it cannot verify the token.
 pub fn issuer_keys_missing() -> Fault {
     let text = "Couldn't retrieve verification key from your identity provider, please reference \
                 AssumeRoleWithWebIdentity documentation for requirements";
     Fault::new(FaultCode::IDPCommunicationError, text)
 }
 
-/// A request with a token of a kind that comes with no provider's id.
+/// The request has a `ProviderId`, which is only for OAuth 2.0 access tokens.
 pub fn provider_id_not_taken() -> Fault {
     let text = "ProviderId is for OAuth 2.0 access tokens, of which none are taken.";
     Fault::new(FaultCode::ValidationError, text)
 }
 
-/// A denial to take on a role with a provider's token.
+/// The caller may not assume the role with this web identity token.
 pub fn web_identity_denied(action: &str) -> Fault {
     Fault::new(FaultCode::AccessDenied, format!("Not authorized to perform {action}"))
 }

@@ -1,4 +1,4 @@
-//! The AWS query protocol: forms in, XML out, or JSON for those who ask for it. STS and IAM speak it.
+//! The AWS query protocol of IAM and STS: form requests, and XML or (on request) JSON responses.
 
 mod document;
 mod fault;

@@ -9,17 +9,17 @@ use thiserror::Error;
 
 /// Longest body, in bytes; the largest legal one holds a policy document of 128 KiB, encoded.
 const MAX_BODY_BYTES: usize = 1024 * 1024;
-/// Most parameters; a list of 50 tags takes 100.
+/// The maximum number of parameters. A list of 50 tags needs 100.
 const MAX_PARAMS: usize = 1000;
 /// Longest name of a parameter, in bytes.
 const MAX_NAME_BYTES: usize = 256;
-/// How much of a name an error repeats, in characters.
+/// The maximum number of characters of a name that an error quotes.
 const MAX_SHOWN: usize = 64;
 
-/// Why a body is no form.
+/// Why a body is not a valid form.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum FormError {
-    /// The body, a name or their number is over the limit.
+    /// The body, a name or the number of parameters exceeds its limit.
     #[error("The request's form is too large.")]
     TooLarge,
     /// A parameter without `=`, or without a name.
@@ -29,7 +29,7 @@ pub enum FormError {
     /// that is not UTF-8.
     #[error("The request's form is not URL-encoded UTF-8.")]
     Encoding,
-    /// A parameter that comes twice.
+    /// A parameter occurs twice.
     #[error("The request's form has the parameter '{0}' more than once.")]
     Repeated(String),
 }
@@ -44,7 +44,7 @@ impl Params {
         self.0.get(name).map(String::as_str)
     }
 
-    /// Sets a parameter, in place of what it was.
+    /// Sets a parameter, replacing any earlier value.
     pub fn set(&mut self, name: &str, value: &str) {
         self.0.insert(name.to_owned(), value.to_owned());
     }
@@ -55,7 +55,7 @@ impl Params {
     }
 }
 
-/// Names only: a value may be a token.
+/// Shows only the names, because a value may be a token.
 impl fmt::Debug for Params {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.0.keys()).finish()
@@ -65,7 +65,7 @@ impl fmt::Debug for Params {
 /// Reads a form body. An empty one has no parameters.
 ///
 /// # Errors
-/// Anything that two readers might understand differently, and anything over the limits.
+/// The body is ambiguous (two parsers might read it differently) or exceeds a limit.
 pub fn parse(body: &[u8]) -> Result<Params, FormError> {
     if body.len() > MAX_BODY_BYTES {
         return Err(FormError::TooLarge);

@@ -1,4 +1,4 @@
-//! From the parameters of a request to a message, and from a message to the XML of a response.
+//! Decodes request parameters and encodes responses of the query protocol.
 
 use serde_json::json;
 
@@ -10,15 +10,14 @@ use crate::violations::Violations;
 use crate::wire::Wire;
 use crate::xml::{Xml, reply};
 
-/// Reads and validates a message. Parameters that it has no members for are ignored, as `Action`
-/// and `Version` are.
+/// Decodes and validates a message. Ignores parameters that are not members of the message, such as
+/// `Action` and `Version`.
 ///
 /// # Errors
-/// `MalformedInput` for parameters that are not such a message: a value of the wrong type, a list
-/// whose items are not numbered from 1 on. `ValidationError` naming everything that the message's
-/// constraints forbid.
+/// `MalformedInput` if a value has the wrong type or a list's items are not numbered from 1.
+/// `ValidationError` with every violated constraint.
 pub fn decode<M: Message>(params: &Params) -> Result<M, Fault> {
-    // Enumerations are texts here as in JSON.
+    // Enumerations are strings in forms, as in JSON.
     let mut violations = Violations::new(Wire::AwsJson);
     let message: M = match read_object(Node::root(params), &mut violations) {
         Ok(message) => message,
@@ -33,7 +32,7 @@ pub fn decode<M: Message>(params: &Params) -> Result<M, Fault> {
 /// Validates a message that was not read from parameters.
 ///
 /// # Errors
-/// `ValidationError` naming everything that the message's constraints forbid.
+/// `ValidationError` with every violated constraint.
 pub fn check<M: Message>(message: &M) -> Result<(), Fault> {
     refuse_violations(message, Violations::new(Wire::AwsJson))
 }
@@ -46,11 +45,11 @@ fn refuse_violations<M: Message>(message: &M, mut violations: Violations) -> Res
     }
 }
 
-/// Messages without members that AWS answers within an `<ActionResult>`, which its clients look for.
+/// Empty messages for which AWS still sends an `<ActionResult>`, which its clients expect.
 pub const WRAPPED_EMPTY: [&str; 1] = ["UpdateRoleResponse"];
 
-/// The reply to `action`: `<ActionResponse>`, in it `<ActionResult>` with the message's members if
-/// it has any or is one of [`WRAPPED_EMPTY`], and the request's id. Members that are not set are left out.
+/// Encodes `<ActionResponse>` with the request id, and with `<ActionResult>` if the message has
+/// members or is in [`WRAPPED_EMPTY`]. Members that are not set are left out.
 pub fn encode<M: Message>(action: &str, namespace: &str, request_id: &str, message: &M) -> String {
     let write = |xml: &mut Xml| write_elements(message, xml);
     reply(action, namespace, request_id, is_wrapped::<M>().then_some(write))
@@ -61,17 +60,17 @@ fn is_wrapped<M: Message>() -> bool {
     !shape.members.is_empty() || WRAPPED_EMPTY.contains(&shape.name)
 }
 
-/// In which form a caller wants replies.
+/// The response format that the client asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
-    /// What AWS's SDKs read.
+    /// XML, which AWS's SDKs read.
     Xml,
-    /// What comes for `Accept: application/json`: the same elements as JSON.
+    /// JSON with the elements of the XML format, for `Accept: application/json`.
     Json,
 }
 
 impl Format {
-    /// The reply to `action`, as [`encode`] makes it or the same in JSON.
+    /// Encodes the response to `action`, with the structure that [`encode`] describes.
     pub fn reply<M: Message>(
         self,
         action: &str,
@@ -91,7 +90,7 @@ impl Format {
         json!({ format!("{action}Response"): reply }).to_string()
     }
 
-    /// The reply to an action that lists what there is none of, with its items in this member.
+    /// Encodes the response of a list action whose list, named `member`, is empty.
     pub fn empty_list(
         self,
         action: &str,
@@ -117,7 +116,7 @@ impl Format {
         }
     }
 
-    /// An error.
+    /// Encodes an error response.
     pub fn fault(self, fault: &Fault, namespace: &str, request_id: &str) -> String {
         match self {
             Self::Xml => fault.to_xml(namespace, request_id),
@@ -130,7 +129,7 @@ impl Format {
         }
     }
 
-    /// The content type of replies.
+    /// Returns the content type of responses.
     pub fn content_type(self) -> &'static str {
         match self {
             Self::Xml => "text/xml",

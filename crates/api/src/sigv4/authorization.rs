@@ -11,8 +11,8 @@ const MAX_HEADER_BYTES: usize = 8 * 1024;
 /// Longest session token, in bytes; AWS's are below 4 KiB.
 const MAX_TOKEN_BYTES: usize = 16 * 1024;
 
-/// A parsed `Authorization` header with the request's date and session token. Nothing of it is
-/// proved before the signature is verified.
+/// A parsed `Authorization` header with the request's date and session token. None of it can be
+/// trusted until the signature is verified.
 #[derive(Clone)]
 pub struct Authorization<'a> {
     /// Access key id.
@@ -25,20 +25,20 @@ pub struct Authorization<'a> {
     pub service: &'a str,
     /// Names of the signed headers: lower case, strictly ascending.
     pub signed_headers: Vec<&'a str>,
-    /// The signature as sent, 64 hexadecimal digits if it is to match.
+    /// The signature as sent. A valid one has 64 hexadecimal digits.
     pub signature: &'a str,
     /// `X-Amz-Security-Token`, if any.
     pub session_token: Option<&'a str>,
     /// The request's date.
     pub date: AmzDate,
-    /// For how many seconds from then on it is good.
+    /// The number of seconds after `date` for which the signature is valid.
     pub seconds: i64,
 }
 
-/// Reads what a request says about its signature. Cheap; needs no secret.
+/// Parses the signature data of a request. This is cheap and needs no secret.
 ///
 /// # Errors
-/// No `Authorization` header, or one that cannot be read; a missing or malformed date.
+/// The `Authorization` header or the date is missing or malformed.
 pub fn parse<'a>(request: &Request<'a>) -> Result<Authorization<'a>, Rejection> {
     let header = single(request.headers, "authorization", MAX_HEADER_BYTES)?;
     match (request.presigned, header) {
@@ -95,13 +95,13 @@ fn in_query(presigned: &Presigned) -> Result<Authorization<'_>, Rejection> {
     })
 }
 
-/// The Region that the credential scope names, as far as that can be told at a glance: enough to
-/// find out who answers, which then parses and verifies.
+/// Returns the Region of the credential scope without validating the header. That is enough to
+/// route the request; the handler then parses and verifies the signature.
 pub fn scoped_region(headers: &HeaderMap) -> Option<&str> {
     scope_part(headers, 2)
 }
 
-/// The service that the credential scope names, at the same glance.
+/// Returns the service of the credential scope without validating the header.
 pub fn scoped_service(headers: &HeaderMap) -> Option<&str> {
     scope_part(headers, 3)
 }
@@ -123,11 +123,11 @@ impl Authorization<'_> {
         self.signed_headers.binary_search(&header).is_ok()
     }
 
-    /// Checks all that needs no secret: Region, service, scope date, clock, and that long-term
-    /// keys (`AKIA…`) come without a session token and temporary ones (`ASIA…`) with one.
+    /// Runs the checks that need no secret: Region, service, scope date, clock, and that long-term
+    /// keys (`AKIA…`) have no session token while temporary ones (`ASIA…`) have one.
     ///
     /// # Errors
-    /// The first of these that is wrong.
+    /// The first check that fails.
     pub fn check(&self, now: UnixMillis, expect: &Expect<'_>) -> Result<(), Rejection> {
         if !expect.regions.contains(&self.region) {
             return Err(Rejection::WrongRegion);
@@ -170,7 +170,7 @@ impl Authorization<'_> {
     }
 }
 
-/// The three parameters of the header, as far as they are there.
+/// The three parameters of the `Authorization` header, each of which may be missing.
 #[derive(Default)]
 struct Parameters<'a> {
     credential: Option<&'a str>,
@@ -186,7 +186,7 @@ impl<'a> Parameters<'a> {
             return Err(Rejection::NoAlgorithm);
         }
         if algorithm != ALGORITHM {
-            // The rest is not repeated: with another scheme it may be a password.
+            // Do not quote the rest of the header: with another scheme it may be a password.
             return Err(Rejection::UnsupportedAlgorithm(shortened(algorithm)));
         }
         let mut parameters = Self::default();
@@ -201,7 +201,7 @@ impl<'a> Parameters<'a> {
             if slot.is_some() {
                 return Err(Rejection::UnexpectedParameter(shortened(name)));
             }
-            // An empty value counts as missing, but not as a licence to give another one.
+            // An empty value counts as missing, but the parameter still must not be repeated.
             *slot = Some(value);
         }
         Ok(parameters.without_empty())
@@ -243,7 +243,7 @@ fn is_presigned(query: &str) -> bool {
         .any(|name| name == "X-Amz-Signature" || name == "X-Amz-Algorithm")
 }
 
-/// A header that may come once at most, as text.
+/// Returns the text of a header that may occur at most once.
 fn single<'a>(
     headers: &'a HeaderMap,
     name: &'static str,
@@ -279,7 +279,7 @@ fn split_credential(credential: &str) -> Result<[&str; 5], Rejection> {
         .ok_or(Rejection::MalformedCredential)
 }
 
-/// The names must ascend strictly: then none comes twice and each value is read only once.
+/// Splits the list. Names must ascend strictly, so that each header is read only once.
 fn split_signed_headers(list: &str) -> Result<Vec<&str>, Rejection> {
     let names: Vec<&str> = list.split(';').take(MAX_SIGNED_HEADERS + 1).collect();
     let lower_case =

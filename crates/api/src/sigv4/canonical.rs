@@ -1,4 +1,4 @@
-//! The canonical form of a request, and the text that is signed.
+//! The canonical request and the string to sign.
 
 use http::HeaderMap;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, percent_encode};
@@ -12,20 +12,20 @@ use super::{ALGORITHM, Request};
 #[error("the request has no '{0}' header")]
 pub struct AbsentHeader(pub String);
 
-/// How the path enters the canonical request.
+/// How the path is encoded in the canonical request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PathRule {
     /// Dot segments resolved, runs of slashes made one (RFC 3986 section 5.2.4), and encoded once
     /// more.
     Normalized,
-    /// As it was sent, and encoded once more.
+    /// The path as sent, encoded once more.
     AsSent,
-    /// As it was sent: what S3 has.
+    /// The path exactly as sent, as in S3.
     Encoded,
 }
 
-/// The canonical request of `request` with these headers (lower case, sorted) and the body's hash
-/// in hexadecimal. Bytes, because header values need not be UTF-8.
+/// Builds the canonical request from the signed headers (lower case, sorted) and the body's
+/// hexadecimal hash. Returns bytes, because header values need not be UTF-8.
 ///
 /// # Errors
 /// A header of the list is not in the request.
@@ -58,13 +58,13 @@ pub fn canonical_request(
     Ok(out)
 }
 
-/// The text to sign: algorithm, date, credential scope and the canonical request's SHA-256 in
-/// lower-case hexadecimal.
+/// Builds the string to sign: algorithm, date, credential scope and the canonical request's SHA-256
+/// in lower-case hexadecimal.
 pub fn string_to_sign(date: &AmzDate, scope: &str, hash: &str) -> String {
     format!("{ALGORITHM}\n{}\n{scope}\n{hash}", date.text)
 }
 
-/// What RFC 3986 calls unreserved stays as it is.
+/// The characters to percent-encode: all but the unreserved ones of RFC 3986.
 const NOT_UNRESERVED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
@@ -99,8 +99,8 @@ fn push_path(out: &mut Vec<u8>, path: &str, rule: PathRule) {
     }
 }
 
-/// Pairs sorted by encoded name, then by encoded value, without the signature itself. A `+` is a plus
-/// sign, not a space.
+/// Appends the query's pairs, except the signature, sorted by encoded name and then by encoded
+/// value. A `+` is a plus sign, not a space.
 fn push_query(out: &mut Vec<u8>, query: &str) {
     let encoded = |part: &str| {
         let decoded: Vec<u8> = percent_decode(part.as_bytes()).collect();
@@ -124,7 +124,7 @@ fn push_query(out: &mut Vec<u8>, query: &str) {
     }
 }
 
-/// All values of a header in the order they came, joined by commas.
+/// Appends all values of a header in the order received, joined by commas.
 fn push_header(out: &mut Vec<u8>, headers: &HeaderMap, name: &str) -> Result<(), AbsentHeader> {
     let mut values = headers.get_all(name).iter();
     let first = values.next().ok_or_else(|| AbsentHeader(name.to_owned()))?;
@@ -136,7 +136,7 @@ fn push_header(out: &mut Vec<u8>, headers: &HeaderMap, name: &str) -> Result<(),
     Ok(())
 }
 
-/// A value without outer blanks, inner runs of blanks made one space.
+/// Appends a trimmed value, in which each run of blanks becomes one space.
 fn push_value(out: &mut Vec<u8>, value: &[u8]) {
     let words = value.split(|byte| matches!(byte, b' ' | b'\t')).filter(|word| !word.is_empty());
     for (index, word) in words.enumerate() {

@@ -1,10 +1,10 @@
-//! Dates as signatures carry them: ISO 8601 basic form, UTC, to the second.
+//! The dates of signatures: ISO 8601 basic form, UTC, to the second.
 
 use keystead_types::UnixMillis;
 use time::format_description::well_known::Rfc2822;
 use time::{Date, Month, OffsetDateTime, PrimitiveDateTime, Time};
 
-/// The date of a request, and where it stood.
+/// The date of a request, and the header that it came from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AmzDate {
     /// Seconds since 1970-01-01T00:00:00Z.
@@ -16,7 +16,7 @@ pub struct AmzDate {
 }
 
 impl AmzDate {
-    /// Name of the header that goes before `date`.
+    /// The name of the header that takes precedence over `date`.
     pub const HEADER: &'static str = "x-amz-date";
 
     /// The date to put on a request that is signed now.
@@ -31,7 +31,7 @@ impl AmzDate {
         Some(Self { seconds, text: text.to_owned(), header: Self::HEADER })
     }
 
-    /// Reads `Date`, in ISO 8601 basic form or as HTTP has it (`Sun, 30 Aug 2015 12:36:00 GMT`).
+    /// Parses `Date`, in ISO 8601 basic form or HTTP's form (`Sun, 30 Aug 2015 12:36:00 GMT`).
     pub(super) fn from_http_date(text: &str) -> Option<Self> {
         let date = parse_basic(text).or_else(|| OffsetDateTime::parse(text, &Rfc2822).ok())?;
         let seconds = date.unix_timestamp();
@@ -44,7 +44,7 @@ impl AmzDate {
     }
 }
 
-/// Seconds since the epoch as `yyyymmddThhmmssZ`; a year that does not fit stops at its bound.
+/// Formats seconds since the epoch as `yyyymmddThhmmssZ`, clamping years that are out of range.
 pub(super) fn basic(seconds: i64) -> String {
     let utc = OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(if seconds < 0 {
         time::macros::datetime!(0000-01-01 00:00:00 UTC)

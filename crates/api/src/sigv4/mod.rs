@@ -1,7 +1,7 @@
 //! AWS Signature Version 4, in headers and in query strings: parsing, and the canonical form of a request.
 //!
-//! No I/O, no clock and no secrets: the time, the Regions and the services are given, and who has
-//! the secret computes the signature. The work is bounded by the length of the request: every
+//! This module has no I/O, clock or secrets. The caller supplies the time, the Regions and the
+//! services, and computes the signature. The work is bounded by the length of the request: every
 //! header is canonicalised at most once.
 
 mod authorization;
@@ -36,27 +36,27 @@ pub struct Request<'a> {
     pub query: &'a str,
     /// All headers.
     pub headers: &'a HeaderMap,
-    /// `:authority` of an HTTP/2 request, which stands for `host`.
+    /// The `:authority` of an HTTP/2 request, which replaces `host`.
     pub authority: Option<&'a str>,
-    /// The signature that the query string has, where such are taken.
+    /// The signature in the query string, if the endpoint accepts presigned requests.
     pub presigned: Option<&'a Presigned>,
     /// The whole body.
     pub body: &'a [u8],
 }
 
-/// What a credential must be scoped to.
+/// The credential scope and the path rule that a signature must use.
 #[derive(Debug, Clone, Copy)]
 pub struct Expect<'a> {
-    /// Regions that will do.
+    /// The accepted Regions.
     pub regions: &'a [&'a str],
-    /// Signing names of the services that will do, such as `kms`.
+    /// The signing names of the accepted services, such as `kms`.
     pub services: &'a [&'a str],
     /// How the signer treated the path.
     pub path: PathRule,
 }
 
 impl<'a> Expect<'a> {
-    /// These Regions and services, and a normalised path as all services but S3 have it.
+    /// Accepts these Regions and services, with the normalised path that all services but S3 use.
     pub fn new(regions: &'a [&'a str], services: &'a [&'a str]) -> Self {
         Self { regions, services, path: PathRule::Normalized }
     }

@@ -5,14 +5,14 @@ use super::date::AmzDate;
 use super::{ALGORITHM, Rejection};
 use crate::query::Params;
 
-/// For how many seconds a signature in a query string is good at most.
+/// The maximum lifetime of a presigned request, in seconds.
 const MAX_SECONDS: i64 = 15 * 60;
 
-/// The action whose signature is good for that long, whatever `X-Amz-Expires` says: so it is at AWS,
-/// and makers of tokens rest on it.
+/// The action whose signature is valid for `MAX_SECONDS` regardless of `X-Amz-Expires`. AWS behaves
+/// this way, and token generators rely on it.
 const IDENTITY: &str = "GetCallerIdentity";
 
-/// What a query string says about its signature.
+/// The signature parameters of a query string.
 #[derive(Clone)]
 pub struct Presigned {
     pub(super) credential: String,
@@ -20,15 +20,15 @@ pub struct Presigned {
     pub(super) signature: String,
     pub(super) session_token: Option<String>,
     pub(super) date: AmzDate,
-    /// For how many seconds it is good.
+    /// The lifetime of the signature, in seconds.
     pub(super) seconds: i64,
 }
 
 impl Presigned {
-    /// The signature among these parameters, if there is one.
+    /// Parses the signature parameters. Returns `None` if there is no signature.
     ///
     /// # Errors
-    /// A part of it is missing or cannot be read.
+    /// A signature parameter is missing or malformed.
     pub fn read(params: &Params) -> Result<Option<Self>, Rejection> {
         let Some(signature) = params.get("X-Amz-Signature") else { return Ok(None) };
         let needed = |name: &'static str| params.get(name).ok_or(Rejection::MissingInQuery(name));
@@ -50,13 +50,13 @@ impl Presigned {
         }))
     }
 
-    /// The part of the credential scope at this place, the access key being at 0.
+    /// Returns the part of the credential at `index`. The access key id is at index 0.
     pub fn scope_part(&self, index: usize) -> Option<&str> {
         self.credential.split('/').nth(index)
     }
 }
 
-/// Names nothing: a signature in a query string is as good as a password while it lasts.
+/// Shows no fields, because a presigned request works like a password until it expires.
 impl std::fmt::Debug for Presigned {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Presigned").finish_non_exhaustive()

@@ -1,4 +1,4 @@
-//! Why a request was not taken as authentic, in AWS's words.
+//! The reasons why authentication fails, with AWS's messages.
 
 use super::TERMINATOR;
 use super::canonical::AbsentHeader;
@@ -6,12 +6,12 @@ use crate::error::{Error, ErrorCode};
 use crate::query::FaultCode;
 use thiserror::Error;
 
-/// More signed headers than any client sends.
+/// The maximum number of signed headers, which is more than any client sends.
 pub(super) const MAX_SIGNED_HEADERS: usize = 100;
-/// How much of a client's text an error repeats, in characters.
+/// The maximum number of characters of client input that an error quotes.
 const MAX_SHOWN: usize = 256;
 
-/// One variant per situation; the text is what the client is told.
+/// Why a request's signature is rejected. The `Display` text is sent to the client.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Rejection {
     /// No `Authorization` header.
@@ -20,24 +20,24 @@ pub enum Rejection {
     /// Signed in a header and in the query string.
     #[error("The request is signed in the Authorization header and in the query string.")]
     SignedTwice,
-    /// A part of a signature in the query string is not there.
+    /// A signature parameter is missing from the query string.
     #[error(
         "AWS query-string parameters must include '{0}'. Re-examine the query-string parameters."
     )]
     MissingInQuery(&'static str),
-    /// Signed in the query string.
+    /// The request is presigned, which this endpoint does not accept.
     #[error("Presigned requests are not supported. Sign the request with an Authorization header.")]
     Presigned,
-    /// A header that decides about the signature came more than once.
+    /// A header that affects the signature occurs more than once.
     #[error("The '{0}' header must be present only once.")]
     RepeatedHeader(&'static str),
-    /// A header that decides about the signature is not printable ASCII, or too long.
+    /// A header that affects the signature is too long or not printable ASCII.
     #[error("The '{0}' header is too long or not printable ASCII.")]
     UnreadableHeader(&'static str),
     /// Another authorisation scheme or signature version.
     #[error("Unsupported AWS 'algorithm': '{0}'.")]
     UnsupportedAlgorithm(String),
-    /// A header of one word, which may be a token or a secret.
+    /// The header is a single word. It is not quoted, as it may be a token or a secret.
     #[error("Authorization header must be an algorithm, a space, and key=value pairs.")]
     NoAlgorithm,
     /// A part of the header without `=`. The header is not quoted: it has the signature.
@@ -49,8 +49,8 @@ pub enum Rejection {
     /// Parameters or the date are missing; one sentence for each.
     #[error("{}", .0.join(" "))]
     Missing(Vec<&'static str>),
-    /// A credential that is not five parts. It is not quoted: a secret access key in the place of
-    /// its id is a common cause, as secrets may have slashes.
+    /// The credential does not have five parts. It is not quoted, because a common cause is a
+    /// secret access key, which may contain slashes, in place of the access key id.
     #[error(
         "Credential must have exactly 5 slash-delimited elements, e.g. \
          keyid/date/region/service/term. Check that the access key id is not the secret access key."
@@ -68,16 +68,16 @@ pub enum Rejection {
          See http://en.wikipedia.org/wiki/ISO_8601"
     )]
     MalformedDate(String),
-    /// The scope's last part is another one.
+    /// The last part of the scope is not `aws4_request`.
     #[error("Credential should be scoped with a valid terminator: '{TERMINATOR}'.")]
     WrongTerminator,
     /// A Region that is not served here.
     #[error("Credential should be scoped to a valid region.")]
     WrongRegion,
-    /// Another service; carries the ones that will do.
+    /// The scope names another service. Holds the accepted services.
     #[error("Credential should be scoped to correct service: '{}'.", .0.join("' or '"))]
     WrongService(Vec<String>),
-    /// The scope's day is not the request's.
+    /// The scope's day differs from the request's date.
     #[error(
         "Date in Credential scope does not match YYYYMMDD from ISO-8601 version of date from \
          HTTP: '{scope}' != '{day}', from '{date}'."
@@ -90,24 +90,24 @@ pub enum Rejection {
         /// The request's date and time.
         date: String,
     },
-    /// Signed too long ago. All three in ISO 8601 basic form.
+    /// The signature is too old. The three dates are in ISO 8601 basic form.
     #[error("Signature expired: {signed} is now earlier than {limit} ({now} - {})", span(*.seconds))]
     Expired {
-        /// When it was signed.
+        /// The date of the signature.
         signed: String,
-        /// The earliest that will do.
+        /// The earliest accepted date.
         limit: String,
         /// The verifier's clock.
         now: String,
-        /// For how long it was good.
+        /// The lifetime of the signature, in seconds.
         seconds: i64,
     },
-    /// Signed in the future. All three in ISO 8601 basic form.
+    /// The signature is dated in the future. The three dates are in ISO 8601 basic form.
     #[error("Signature not yet current: {signed} is still later than {limit} ({now} + 5 min.)")]
     NotYetCurrent {
-        /// When it was signed.
+        /// The date of the signature.
         signed: String,
-        /// The latest that will do.
+        /// The latest accepted date.
         limit: String,
         /// The verifier's clock.
         now: String,
@@ -115,7 +115,7 @@ pub enum Rejection {
     /// An unknown access key, or a session token that does not belong to the key.
     #[error("The security token included in the request is invalid.")]
     InvalidToken,
-    /// A session whose time is over.
+    /// The session has expired.
     #[error("The security token included in the request is expired")]
     ExpiredToken,
     /// `host` is not among the signed headers.
@@ -130,10 +130,10 @@ pub enum Rejection {
     /// `UNSIGNED-PAYLOAD` or a chunked signature.
     #[error("Unsigned and streaming payloads are not supported. Sign the whole body.")]
     PayloadNotSigned,
-    /// The declared hash is not the body's.
+    /// The declared hash does not match the body.
     #[error("The provided 'x-amz-content-sha256' header does not match what was computed.")]
     ContentHashMismatch,
-    /// Another secret, or a request that was changed after signing.
+    /// The secret is wrong, or the request was changed after signing.
     #[error(
         "The request signature we calculated does not match the signature you provided. Check \
          your AWS Secret Access Key and signing method. Consult the service documentation for \
@@ -142,7 +142,7 @@ pub enum Rejection {
     SignatureMismatch,
 }
 
-/// One kind of error in the spellings of the two families of protocols.
+/// The code of one error in AWS JSON and in the query protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Codes {
     /// For AWS JSON, always with status 400.
@@ -160,7 +160,7 @@ impl Rejection {
         Codes { json: code.as_str(), query: fault.as_str(), query_status: fault.http_status() }
     }
 
-    /// The error's code, from which that of the query protocol follows.
+    /// Returns the AWS JSON error code, from which the query protocol's code is derived.
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::MissingAuthentication => ErrorCode::MissingAuthenticationTokenException,
@@ -207,12 +207,12 @@ impl From<AbsentHeader> for Rejection {
     }
 }
 
-/// A time as AWS writes it.
+/// Formats a duration as AWS does.
 fn span(seconds: i64) -> String {
     if seconds % 60 == 0 { format!("{} min.", seconds / 60) } else { format!("{seconds} sec.") }
 }
 
-/// A client's text for an error, cut to a bounded length. Only ASCII comes here.
+/// Truncates client input for an error message. The input is always ASCII.
 pub(super) fn shortened(text: &str) -> String {
     text.chars().take(MAX_SHOWN).collect()
 }

@@ -13,8 +13,8 @@ use crate::query::Xml;
 use crate::shape::{Kind, ValueShape};
 use crate::violations::Violations;
 
-/// Items of a list, and pairs of a map, at most: many times what any operation takes. Whatever has more
-/// is refused while it is read, so that it costs little.
+/// The maximum number of list items and map entries, far more than any operation accepts. Larger
+/// collections are rejected while they are decoded, so that they cost little.
 const MAX_ITEMS: usize = 1000;
 const MAX_PAIRS: usize = 4096;
 
@@ -167,7 +167,7 @@ impl<'de, V: Value> Visitor<'de> for List<'_, V> {
     }
 }
 
-/// A text, or a number or Boolean that stands for its text: AWS takes them alike.
+/// A string, or a number or Boolean converted to a string. AWS accepts all three.
 struct Text(String);
 
 impl<'de> Deserialize<'de> for Text {

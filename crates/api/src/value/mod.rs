@@ -1,5 +1,5 @@
-//! How each type of value is read from JSON, written to it and to XML, checked and shown. One file per type;
-//! the generated messages only hand over their members, each with its shape.
+//! Decoding, encoding, validation and `Debug` output for each type of value, one file per type. The
+//! generated messages only pass their members, each with its shape, to this code.
 
 mod blob;
 mod collection;
@@ -20,33 +20,33 @@ pub(crate) use structure::{
     debug_object, normalise, read_object, validate, write_elements, write_object,
 };
 
-/// A message as the sum of its members. Implemented by the generated messages only.
+/// Generic access to the members of a message. Implemented by the generated messages only.
 pub trait Members: Sized + Default {
     /// The table of the members.
     fn shape() -> &'static MessageShape;
 
-    /// Hands over every member, in order.
+    /// Calls the visitor for every member, in order.
     ///
     /// # Errors
-    /// The visitor's.
+    /// The error of the visitor.
     fn visit<V: Visit>(&self, visit: &mut V) -> Result<(), V::Error>;
 
-    /// Hands over the member with this index in the table, to be changed.
+    /// Calls the visitor with mutable access to the member at `index` in the table.
     ///
     /// # Errors
-    /// The visitor's.
+    /// The error of the visitor.
     fn assign<A: Assign>(&mut self, index: usize, assign: A) -> Result<(), A::Error>;
 }
 
-/// What is done with every member of a message.
+/// A visitor that reads every member of a message.
 pub trait Visit {
-    /// Why it may fail.
+    /// The visitor's error type.
     type Error;
 
-    /// Does it.
+    /// Visits one member.
     ///
     /// # Errors
-    /// As the implementation says.
+    /// Defined by the implementation.
     fn member<F: Field>(
         &mut self,
         shape: &'static MemberShape,
@@ -54,57 +54,57 @@ pub trait Visit {
     ) -> Result<(), Self::Error>;
 }
 
-/// What is done to one member of a message.
+/// A visitor that changes one member of a message.
 pub trait Assign: Sized {
-    /// Why it may fail.
+    /// The visitor's error type.
     type Error;
 
-    /// Does it.
+    /// Visits the member.
     ///
     /// # Errors
-    /// As the implementation says.
+    /// Defined by the implementation.
     fn member<F: Field>(
         self,
         shape: &'static MemberShape,
         field: &mut F,
     ) -> Result<(), Self::Error>;
 
-    /// There is no such member.
+    /// Handles an index that matches no member.
     ///
     /// # Errors
-    /// As the implementation says.
+    /// Defined by the implementation.
     fn unknown(self) -> Result<(), Self::Error>;
 }
 
-/// A value on its own: what is in a member that is set, or an item of a list.
+/// The value of a member that is set, or an item of a list.
 pub trait Value: Sized {
-    /// Reads it from JSON, noting what is wrong with it.
+    /// Deserializes the value and records its violations.
     ///
     /// # Errors
-    /// The deserializer's, if the value is of another type.
+    /// The error of the deserializer, if the value has another type.
     fn read<'de, D: Deserializer<'de>>(
         deserializer: D,
         shape: &'static ValueShape,
         violations: &mut Violations,
     ) -> Result<Self, D::Error>;
 
-    /// Writes it as JSON.
+    /// Serializes the value as JSON.
     ///
     /// # Errors
-    /// The serializer's.
+    /// The error of the serializer.
     fn write<S: Serializer>(&self, shape: &ValueShape, serializer: S) -> Result<S::Ok, S::Error>;
 
-    /// Writes it as what is between the tags of an XML element.
+    /// Writes the value as the content of an XML element.
     fn write_xml(&self, shape: &ValueShape, xml: &mut Xml);
 
-    /// Notes which of the shape's constraints it violates.
+    /// Records the constraints of `shape` that the value violates.
     fn check(&self, shape: &ValueShape, violations: &mut Violations);
 
-    /// Shows it to developers; never what is hidden.
+    /// Formats the value for `Debug`, without any hidden part.
     fn show(&self, shape: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result;
 
-    /// Brings what arrived as protobuf to the form that JSON gives; `false` if it stands for
-    /// nothing.
+    /// Converts a value decoded from protobuf to the form that JSON gives. Returns `false` if the
+    /// value means that the member is absent.
     fn normalise(&mut self, _shape: &ValueShape) -> bool {
         true
     }
@@ -112,16 +112,16 @@ pub trait Value: Sized {
 
 /// A member, which may be absent.
 pub trait Field {
-    /// What it has when it is set.
+    /// The type of the member's value.
     type Value: Value;
 
     /// The value, if it is set; lists and maps are set if they have items.
     fn get(&self) -> Option<&Self::Value>;
 
-    /// The value of an absent list or map, for those that are written all the same.
+    /// Returns the value of an absent list or map, for members that are written even if empty.
     fn empty(&self) -> Option<&Self::Value>;
 
-    /// Sets it, or clears it.
+    /// Sets or clears the member.
     fn set(&mut self, value: Option<Self::Value>);
 
     /// See [`Value::normalise`].
@@ -190,7 +190,7 @@ impl Field for BTreeMap<String, String> {
     fn normalise(&mut self, _: &ValueShape) {}
 }
 
-/// Shows a value with its shape.
+/// Formats a value for `Debug`, or `***` if its shape is hidden.
 struct Shown<'a, V>(&'a V, &'a ValueShape);
 
 impl<V: Value> fmt::Debug for Shown<'_, V> {

@@ -10,8 +10,8 @@ use crate::query::Xml;
 use crate::shape::{EnumShape, Kind, ValueShape};
 use crate::violations::Violations;
 
-/// Stands for a text that no member of an enumeration has; never leaves the decoder, as the text
-/// is a violation.
+/// The placeholder for an unknown enumeration name. It never leaves the decoder, because such a
+/// name is a violation.
 const UNKNOWN: i32 = -1;
 
 impl Value for String {

@@ -1,4 +1,4 @@
-//! Messages: what is done with their members, whatever they are.
+//! Generic decoding, encoding, validation and `Debug` output of messages.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -32,24 +32,24 @@ pub(crate) fn write_object<M: Members, S: Serializer>(
     writer.0.end()
 }
 
-/// Writes a message as the elements of its members.
+/// Writes each member of a message as an XML element.
 pub(crate) fn write_elements<M: Members>(message: &M, xml: &mut Xml) {
     let Ok(()) = message.visit(&mut ElementWriter(xml));
 }
 
-/// Notes every violation in a message.
+/// Records every violation in a message.
 pub(crate) fn validate<M: Members>(message: &M, violations: &mut Violations) {
     let Ok(()) = message.visit(&mut Checker(violations));
 }
 
-/// Brings a message from protobuf to the form that JSON gives: an enumeration's zero is absence.
+/// Converts a protobuf message to the form that JSON gives: an enumeration's zero becomes absent.
 pub(crate) fn normalise<M: Members>(message: &mut M) {
     for index in 0..M::shape().members.len() {
         let Ok(()) = message.assign(index, Normaliser);
     }
 }
 
-/// Shows the members that are set.
+/// Formats the members that are set, for `Debug`.
 pub(crate) fn debug_object<M: Members>(message: &M, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let mut shower = Shower(f.debug_struct(M::shape().name));
     let Ok(()) = message.visit(&mut shower);
@@ -207,7 +207,7 @@ impl<'de, M: Members> Visitor<'de> for Object<'_, M> {
     }
 }
 
-/// The index of a member by its name; past the end for an unknown one.
+/// Reads a member's name as its index. An unknown name gives an index past the end.
 struct Key(&'static [MemberShape]);
 
 impl<'de> DeserializeSeed<'de> for Key {
@@ -231,7 +231,7 @@ impl Visitor<'_> for Key {
     }
 }
 
-/// Reads the value of the member whose name came last.
+/// Reads the value of the member whose name was just read.
 struct Reader<'a, 'de, A> {
     map: &'a mut A,
     violations: &'a mut Violations,
@@ -242,7 +242,7 @@ impl<'de, A: MapAccess<'de>> Assign for Reader<'_, 'de, A> {
     type Error = A::Error;
 
     fn member<F: Field>(self, shape: &'static MemberShape, field: &mut F) -> Result<(), A::Error> {
-        // Left only on success: a failure is reported with the place where it happened.
+        // `leave` is called only on success, so that an error reports the member's path.
         self.violations.enter(shape.path);
         let value = Nullable {
             shape: &shape.value,
@@ -259,7 +259,7 @@ impl<'de, A: MapAccess<'de>> Assign for Reader<'_, 'de, A> {
     }
 }
 
-/// Reads a value, or `null` as its absence.
+/// Reads a value, or `null` as an absent value.
 struct Nullable<'a, V> {
     shape: &'static ValueShape,
     violations: &'a mut Violations,

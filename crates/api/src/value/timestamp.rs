@@ -13,9 +13,9 @@ use crate::query::Xml;
 use crate::shape::ValueShape;
 use crate::violations::Violations;
 
-/// 0001-01-01T00:00:00Z, before which there is no `google.protobuf.Timestamp`.
+/// 0001-01-01T00:00:00Z, the earliest `google.protobuf.Timestamp`.
 const FIRST: i64 = -62_135_596_800;
-/// 9999-12-31T23:59:59Z, after which there is none either.
+/// 9999-12-31T23:59:59Z, the latest `google.protobuf.Timestamp`.
 const LAST: i64 = 253_402_300_799;
 
 impl Value for Timestamp {
@@ -54,7 +54,7 @@ impl Value for Timestamp {
     }
 }
 
-/// `2026-11-24T13:00:00Z`; what has no such date stops at the first or last one that has.
+/// Formats seconds like `2026-11-24T13:00:00Z`, clamped to the range of a timestamp.
 fn iso8601(seconds: i64) -> String {
     let utc = OffsetDateTime::from_unix_timestamp(seconds.clamp(FIRST, LAST))
         .expect("invariant: every second of these years has a date");
@@ -94,7 +94,7 @@ impl Visitor<'_> for EpochSeconds<'_> {
     }
 
     fn visit_f64<E: de::Error>(self, seconds: f64) -> Result<Timestamp, E> {
-        // The conversion saturates, and what is far away is out of range anyway.
+        // The conversion saturates, and a saturated value is rejected as out of range.
         #[allow(clippy::cast_possible_truncation, reason = "rounded before, saturating")]
         let millis = (seconds * 1000.0).round() as i128;
         self.at_millis(millis)

@@ -1,5 +1,5 @@
-//! Forms as botocore sends them, and replies for `tests/conformance/test_iam_wire.py` to read with
-//! botocore: kept in `data`, `KEYSTEAD_BLESS=1` accepts a change of the replies.
+//! Forms as botocore sends them, and responses that `tests/conformance/test_iam_wire.py` reads with
+//! botocore. Both are kept in `data`. `KEYSTEAD_BLESS=1` accepts changed responses.
 
 use std::path::Path;
 use std::{env, fs};
@@ -59,14 +59,14 @@ fn replies_are_as_kept() {
     assert!(fs::read_to_string(path).unwrap() == now, "accept with KEYSTEAD_BLESS=1");
 }
 
-/// A value that is hard to write, and tells which member it is.
+/// Returns a value that is hard to encode. Strings contain the member's name.
 fn sample(name: &str, shape: &'static ValueShape) -> Value {
     match shape.kind {
         Kind::Text | Kind::Blob => format!(" {name}\t<&>\"']]> é\u{2028}😀\r\n").into(),
         Kind::Integer => (-7).into(),
         Kind::Boolean => true.into(),
         Kind::Timestamp => 1_795_525_200.into(),
-        // Some clients read numbers in it.
+        // Some clients parse the values of the map as numbers.
         Kind::Map => json!({ "a": "7" }),
         Kind::Enum(of) => of().texts.last().copied().into(),
         Kind::Structure(of) => {

@@ -1,5 +1,5 @@
-//! Random forms: valid ones are read as their JSON is, with the same violations, and no form at
-//! all gets anything but a message or one of two faults.
+//! Tests with random forms. A well-formed form decodes like its JSON, with the same violations, and
+//! every form gives either a message or one of two errors.
 
 use keystead_api::query::{self, FaultCode, Params, encode_document, parse};
 use keystead_api::shape::{Kind, MessageShape, ValueShape};
@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use crate::operations::{self, Visitor};
 
-/// Members of a message, most of them there, many of them wrong.
+/// Generates the members of a message. Most are present, and many are invalid.
 fn object(shape: &'static MessageShape) -> BoxedStrategy<Value> {
     let members: Vec<_> = shape
         .members
@@ -50,7 +50,7 @@ fn value(shape: &'static ValueShape) -> BoxedStrategy<Value> {
     }
 }
 
-/// The parameters of a JSON value, as AWS's clients name them.
+/// Flattens a JSON value into parameters, named as AWS's clients name them.
 fn flatten(name: &str, value: &Value, pairs: &mut Vec<(String, String)>) {
     let below =
         |part: &str| if name.is_empty() { part.to_owned() } else { format!("{name}.{part}") };
@@ -76,7 +76,7 @@ fn form(pairs: &[(String, String)]) -> Params {
     parse(pairs.join("&").as_bytes()).unwrap()
 }
 
-/// Whether some structure has no members: a form cannot say that it is there.
+/// Whether the value contains an empty structure, which a form cannot express.
 fn has_empty_structure(value: &Value) -> bool {
     match value {
         Value::Object(members) => members.is_empty() || members.values().any(has_empty_structure),
@@ -101,7 +101,7 @@ fn forms_say_what_json_says() {
                 (Just(json), Just(pairs).prop_shuffle())
             });
             let result = runner.run(&shuffled, |(json, pairs)| {
-                // A form cannot say that there is a structure with nothing in it.
+                // A form cannot express an empty structure.
                 let nothing = json.as_object().is_some_and(Map::is_empty);
                 prop_assume!(nothing || !has_empty_structure(&json));
                 let by_form = query::decode::<I>(&form(&pairs));
@@ -128,7 +128,7 @@ fn forms_say_what_json_says() {
     assert!(compared.accepted > 100, "only {} forms were valid", compared.accepted);
 }
 
-/// Reads a form as a message; if it is one, it is valid in every other way too.
+/// Decodes a form and, if that succeeds, checks that the message is valid in other formats too.
 fn read<I: Message + PartialEq>(params: &Params) {
     match query::decode::<I>(params) {
         Ok(message) => {
@@ -175,7 +175,7 @@ fn no_form_does_anything_but_be_read_or_refused() {
     let text =
         prop_oneof![select(vec!["", "a", "1", "true", "-0", "1e9"]), Just("\u{0}\u{10ffff}")];
     let pairs = proptest::collection::btree_map(name, text.prop_map(str::to_owned), 0..12);
-    // A form is quick to read.
+    // Forms are quick to decode, so run more cases.
     let cases = Config::default().cases * 100;
     let mut runner = TestRunner::new(Config::with_cases(cases));
     let result = runner.run(&pairs, |pairs| {

@@ -1,4 +1,4 @@
-//! The query protocol: what is read from forms and how it is refused, what is written as XML.
+//! Tests of the query protocol: decoding and rejecting forms, and writing XML.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
@@ -11,7 +11,7 @@ use keystead_api::query::{
 };
 use keystead_api::{Message, Timestamp, iam};
 
-/// A form of these parameters.
+/// Builds a form from name-value pairs.
 fn params(pairs: &[(&str, &str)]) -> Params {
     let encoded: Vec<_> = pairs
         .iter()

@@ -1,13 +1,13 @@
-//! IAM's messages by the names of their operations, made from JSON without validation.
+//! Visits IAM's messages by operation name, and builds them from JSON without validation.
 
 use keystead_api::shape::{MemberShape, MessageShape};
 use keystead_api::value::{Assign, Field, Members, Value as _};
 use keystead_api::{Violations, Wire};
 use serde_json::{Map, Value};
 
-/// What a test does with the messages of each operation.
+/// A test that runs on the messages of each operation.
 pub trait Visitor {
-    /// Does it.
+    /// Visits one operation, with its request type `I` and response type `O`.
     fn operation<I, O>(&mut self, name: &'static str)
     where
         I: keystead_api::Message + PartialEq,
@@ -113,7 +113,7 @@ operations! {
     UpdateUser UpdateUserRequest UpdateUserResponse,
 }
 
-/// A message with these members, whether or not they are valid.
+/// Builds a message from JSON without validating it.
 pub fn message<M: Members>(json: &Value) -> M {
     let mut message = M::default();
     for (index, MemberShape { name, .. }) in M::shape().members.iter().enumerate() {
