@@ -1,5 +1,5 @@
-//! What a node remembers of what members acknowledged, and whether it may take part.
-//! `crate::setback` says why.
+//! The log indexes that members have acknowledged, and the guard that keeps a starting node out of
+//! consensus. `crate::rollback_detection` explains why.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,11 +13,11 @@ use tokio::time::Instant;
 use crate::seams::{Batch, Column, NoAnswer, Store};
 use crate::types::{LogId, Vote};
 
-/// In the column `raft_meta`.
+/// The key of the table in the column `raft_meta`.
 const KEY: [u8; 1] = [0x07];
 
-/// Up to which index of the log each member has acknowledged, as far as this node knows. All of it is
-/// committed: it can be lost by no election.
+/// The highest log index that each member has acknowledged, as far as this node knows. All these
+/// entries are committed, so no election can lose them.
 pub(crate) struct Acknowledged {
     store: Arc<dyn Store>,
     known: Mutex<BTreeMap<u64, u64>>,
@@ -30,7 +30,6 @@ struct Form {
 }
 
 impl Acknowledged {
-    /// What the store remembers.
     pub(crate) fn load(store: Arc<dyn Store>) -> io::Result<Self> {
         let found = store.get(Column::RaftMeta, &KEY)?.unwrap_or_default();
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
@@ -38,7 +37,7 @@ impl Acknowledged {
         Ok(Self { store, known })
     }
 
-    /// Remembers more; what is known never becomes less.
+    /// Merges indexes into the table and stores it. An index never decreases.
     pub(crate) fn note(&self, more: &BTreeMap<u64, u64>) -> io::Result<()> {
         let mut known = self.lock();
         let mut changed = false;
@@ -59,7 +58,7 @@ impl Acknowledged {
         self.lock().get(&node.0).copied().unwrap_or_default()
     }
 
-    /// What is known of these nodes.
+    /// Returns the known indexes of these nodes.
     pub(crate) fn of_all(&self, nodes: impl Iterator<Item = u64>) -> BTreeMap<u64, u64> {
         let known = self.lock();
         nodes.filter_map(|node| Some((node, *known.get(&node)?))).collect()
@@ -70,36 +69,36 @@ impl Acknowledged {
     }
 }
 
-/// Whether a node that started may take part.
+/// Keeps a starting node out of consensus until its disk is known not to be rolled back.
 #[derive(Debug, Default)]
 pub(crate) struct RollbackGuard {
     cleared: AtomicBool,
-    /// It votes in later terms only.
+    /// The node votes only in terms after this one.
     term: AtomicU64,
-    /// The last entry of the longest log that it heard of, and until when that counts.
+    /// The last entry of the longest log that a member reported, and when its priority expires.
     longest: Mutex<Option<(LogId, Instant)>>,
 }
 
 impl RollbackGuard {
-    /// Whether it is certain that the node has all that it acknowledged.
+    /// Whether the node is known to have every entry that it acknowledged.
     pub(crate) fn is_cleared(&self) -> bool {
         self.cleared.load(Ordering::Acquire)
     }
 
     /// # Errors
-    /// The node takes no part yet.
+    /// Fails while the node may not take part in consensus.
     pub(crate) fn check(&self) -> Result<(), NoAnswer> {
         let text =
             "this node has just started, and nobody has confirmed yet that it forgot nothing";
         if self.is_cleared() { Ok(()) } else { Err(NoAnswer(text.to_owned())) }
     }
 
-    /// Whether the node may have voted in the term of a vote before it started.
+    /// Whether the node may have voted in the term of `vote` before it started.
     pub(crate) fn is_about(&self, vote: &Vote) -> bool {
         vote.leader_id.term <= self.term.load(Ordering::Acquire)
     }
 
-    /// Whether a member with a longer log than this one takes precedence still.
+    /// Whether a member whose log goes beyond `last` still has priority in elections.
     pub(crate) fn prefers_another(&self, last: Option<LogId>, now: Instant) -> bool {
         let longest = *self.longest.lock().unwrap_or_else(PoisonError::into_inner);
         longest.is_some_and(|(longest, until)| now < until && last < Some(longest))

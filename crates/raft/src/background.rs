@@ -1,5 +1,5 @@
-//! What a node does all the time: rounds for those who wait, a look at the clocks, one at the disk,
-//! snapshots, and comparisons of the state.
+//! The background tasks of a node: barrier rounds, clock and disk checks, snapshots, rollback
+//! detection and state comparisons.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,23 +12,23 @@ use crate::node_core::Core;
 use crate::options::Timings;
 use crate::rounds::Rounds;
 
-/// For so long a request waits for a leader; a node that had none for longer says so at once.
+/// How long requests wait for a leader. Once it is missing for longer, they fail at once.
 const PATIENCE: Duration = Duration::from_secs(3);
 /// How often the voters' clocks are compared.
 const COMPARE_CLOCKS: Duration = Duration::from_millis(500);
-/// For so long an unfit node leaves it to others to lead.
+/// How long an unfit node waits for another leader before it stands for election.
 const OTHERS_FIRST: Duration = Duration::from_secs(2);
-/// By so much the region's time may be ahead of all clocks: it never goes back when they are set.
+/// How far the Region's time may be ahead of all clocks. It never goes back when clocks are reset.
 const AHEAD_MS: u64 = 60_000;
-/// How often a node looks at its disk.
+/// How often a node checks its free disk space.
 const WATCH_DISK: Duration = Duration::from_millis(500);
 
-/// Starts all of it.
+/// Starts all background tasks.
 pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> {
     let clock = || Arc::clone(&core.clock);
     let views = ConfirmView::new(Arc::clone(core));
     let views = Rounds::new(Arc::clone(&core.views), views, clock(), PATIENCE);
-    // Whoever asks a leader waits for another one itself.
+    // These rounds do not wait for a leader, because the requesting node does that.
     let indexes = ConfirmLeader::new(Arc::clone(core));
     let indexes = Rounds::new(Arc::clone(&core.indexes), indexes, clock(), Duration::ZERO);
     vec![
@@ -61,8 +61,8 @@ async fn compare_clocks(core: Arc<Core>) {
     }
 }
 
-/// A node without space or with a diverged state can propose nothing. So it leads only if no other can:
-/// without a leader, reads would fail, too, and a member with a shorter log would never catch up.
+/// A node with a full disk or a diverged state cannot propose, so it leads only if no other can.
+/// Without a leader, reads would fail too, and a member with a shorter log would never catch up.
 async fn avoid_leading_if_unfit(core: Arc<Core>) {
     loop {
         tokio::time::sleep(WATCH_DISK).await;
@@ -79,7 +79,7 @@ async fn compare_states(core: Arc<Core>) {
     core.compare_states_forever().await;
 }
 
-/// Logs who leads, whenever that changes.
+/// Logs every change of the leader.
 async fn tell_leaders(core: Arc<Core>) {
     let (mut servers, mut last) = (core.servers.clone(), None);
     loop {
@@ -95,15 +95,15 @@ async fn tell_leaders(core: Arc<Core>) {
     }
 }
 
-/// A node that started takes part once it is certain that it forgot nothing; then it helps others to know
-/// the same.
+/// Waits until this node is known not to be rolled back, then broadcasts acknowledged indexes so
+/// that other members can make the same check.
 async fn remember(core: Arc<Core>) {
     core.clear_doubt().await;
     core.spread_acknowledgements().await;
 }
 
-/// Makes a snapshot once enough was applied since the last one. A snapshot writes the whole state,
-/// so with a large state it is made more seldom: what it costs, for each entry, stays the same.
+/// Builds a snapshot once enough entries were applied since the last one. A snapshot writes the
+/// whole state, so a large state gets fewer snapshots, which keeps the cost per entry constant.
 async fn make_snapshots(core: Arc<Core>, timings: Timings) {
     let mut last = core.snapshots.current_digest().map_or(0, |(index, _)| index);
     loop {
@@ -112,7 +112,7 @@ async fn make_snapshots(core: Arc<Core>, timings: Timings) {
         let enough = timings.snapshot_every.max(rows / timings.snapshot_rows_per_entry);
         let view = core.published.at_least(last + enough).await;
         last = view.applied();
-        // One that cannot be written would end the node.
+        // A snapshot that cannot be written would stop the node.
         while core.disk.is_full(core.clock.monotonic()) {
             tokio::time::sleep(WATCH_DISK).await;
         }

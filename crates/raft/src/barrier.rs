@@ -1,17 +1,16 @@
-//! The read barrier: proof that a View includes everything acknowledged before a moment.
+//! The read barrier: proves that a View includes everything acknowledged before a request.
 //!
 //! ```text
 //! any node    request ─► round ─► read index from the leader ─► wait until the View includes it
 //! the leader  read index ─► round ─► a majority of the voters still follow this leader
 //! ```
 //!
-//! Openraft's own confirmation is an empty append, which a follower answers only once its log is
-//! on disk. Here a voter is asked whether it has seen a higher vote, which its memory tells: a
-//! leader that was replaced before the round began is not confirmed, because the majority that
-//! elected the other one and the majority that confirms have a voter in common, and that voter
-//! knows the higher vote. So whatever was acknowledged before the round was committed by this
-//! leader or an earlier one, and stands at or below its commit index, provided that an entry of
-//! its own term is committed.
+//! Openraft confirms leadership with an empty append, which a follower answers only once its log is
+//! on disk. This barrier asks each voter whether it has seen a higher vote, which the voter knows
+//! from memory. A leader that was replaced before the round began is not confirmed: the majority
+//! that elected its successor and the confirming majority share a voter, which knows the higher
+//! vote. So everything acknowledged before the round was committed by this leader or an earlier
+//! one, and is at or below its commit index, provided that an entry of its own term is committed.
 
 use std::sync::Arc;
 
@@ -47,8 +46,8 @@ impl ConfirmView {
         let Some((leader, member)) = self.core.leader() else { return Err(Unavailable::NoLeader) };
         if leader == self.core.node_id {
             let index = self.core.read_index(attempt).await;
-            // A leader whose followers are silent is none, and may be one again: the next attempt
-            // tells.
+            // A leader whose followers do not respond counts as no leader. The next attempt shows
+            // whether it has a quorum again.
             return index.map_err(|error| match error {
                 Unavailable::Timeout => Unavailable::NoLeader,
                 error => error,
@@ -93,7 +92,7 @@ pub(crate) struct ConfirmLeader {
     servers: Servers,
 }
 
-/// What a leader knows of itself, taken in one moment.
+/// A consistent copy of the leader's Raft state.
 struct LeaderState {
     vote: Vote,
     committed: Option<LogId>,
@@ -123,7 +122,7 @@ impl Confirm for ConfirmLeader {
         let leader_state = self.leader_state().await?;
         let leads = leader_state.vote.committed
             && leader_state.vote.leader_id.node_id == self.core.node_id.0;
-        // Before an entry of its own term is committed, a leader does not know what is.
+        // A leader knows the commit index only once an entry of its own term is committed.
         let own = leader_state.committed.filter(|id| id.leader_id == leader_state.vote.leader_id);
         let Some(committed) = own.filter(|_| leads) else { return Err(Unavailable::NoLeader) };
         let followed =
@@ -136,8 +135,8 @@ impl Confirm for ConfirmLeader {
     }
 }
 
-/// Asks the other voters whether they follow this vote, until a majority does: of each set of
-/// voters while the membership changes. Notes what their clocks say.
+/// Asks the other voters whether they follow this vote, until a majority does. A joint membership
+/// needs a majority of each voter set. Also records the voters' clocks.
 async fn majority_follows(
     core: &Core,
     vote: Vote,

@@ -1,8 +1,8 @@
-//! Keeping calls that wait for a device off the async runtime's threads.
+//! Keeps blocking disk calls off the threads of the async runtime.
 
 use std::io;
 
-/// Runs a call: on a thread made for waiting if it `blocks`, else right here.
+/// Runs `call` on a blocking thread if `blocks` is set, and otherwise on the current thread.
 ///
 /// Simulated stores do not block, so that a simulation stays on one thread.
 pub(crate) async fn run_blocking<T: Send + 'static>(

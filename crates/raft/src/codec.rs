@@ -1,7 +1,7 @@
 //! The one place where payloads and values are encrypted and decrypted.
 //!
-//! Each is bound to the place it stands in, so that no two can be exchanged: a log payload to the
-//! cluster and its command's id, a state value to its row key, a snapshot record to the cluster
+//! Each ciphertext is bound to its location, so that no two can be swapped: a log payload to the
+//! cluster and the command id, a state value to its row key, and a snapshot record to the cluster
 //! and its row key.
 
 use std::io;
@@ -11,14 +11,14 @@ use keystead_crypto::keyring::{Keyring, Purpose};
 use keystead_crypto::seal::{self, SealedRoot};
 use keystead_types::ClusterId;
 
-/// Seals and opens what is stored.
+/// Encrypts and decrypts stored data.
 #[derive(Clone)]
 pub(crate) struct Codec {
     keyring: Arc<Keyring>,
     cluster_id: ClusterId,
 }
 
-/// What could not be sealed or opened. It says where, never why.
+/// An encryption or decryption failure. It names the kind of data, never the cause.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CodecError {
     #[error("the {0} could not be encrypted")]
@@ -53,16 +53,16 @@ impl Codec {
         &self.keyring
     }
 
-    /// As it was under these seals: what it seals, they open.
+    /// Returns a codec that encrypts with the root key that these seals wrap.
     pub(crate) fn under(&self, sealed: &[SealedRoot]) -> Self {
         let keyring = self.keyring.until_epoch(seal::newest_epoch(sealed));
         Self::new(Arc::new(keyring), self.cluster_id)
     }
 
-    /// Follows the cluster to the root key under these seals.
+    /// Switches to the root key that these seals wrap.
     ///
     /// # Errors
-    /// [`CodecError::Succession`]: what comes next cannot be read.
+    /// [`CodecError::RootRotated`]: this node lacks that key and cannot read later data.
     pub(crate) fn follow(&self, sealed: &[SealedRoot]) -> Result<(), CodecError> {
         self.keyring.follow(sealed, self.cluster_id).map_err(|_| CodecError::Succession)
     }

@@ -31,8 +31,8 @@ const CATCH_UP: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(2);
 
 impl Core {
-    /// The digest that this node had at a log index. `None` if it is far behind or far ahead, or has
-    /// started since.
+    /// Returns this node's digest at a log index. Returns `None` if the node is far behind or far
+    /// ahead, or has restarted since.
     pub(crate) async fn digest_at(&self, index: u64) -> Option<StateDigest> {
         timeout(CATCH_UP, self.published.at_least(index)).await.ok()?;
         self.published.digest_at(index)
@@ -52,7 +52,7 @@ impl Core {
         }
     }
 
-    /// Compares the states once, and acts on the result. The caller has the turn.
+    /// Compares the states once, and acts on the result. The caller holds `state_lock`.
     pub(crate) async fn compare_states(&self) -> Arc<Comparison> {
         let comparison = Arc::new(self.collect_digests().await);
         let verdict = comparison.verdict();
@@ -120,8 +120,8 @@ impl Core {
         }
     }
 
-    /// Writes the state to the archive: once for each time that the node diverges. The node may have the
-    /// only copy of a key that it acknowledged, so this comes before anything replaces its state.
+    /// Writes the state to the archive, once per divergence. The node may have the only copy of a
+    /// key that it acknowledged, so this must run before anything replaces its state.
     pub(crate) async fn keep_state(&self) -> io::Result<Option<PathBuf>> {
         let Some(archive) = self.archive.clone() else { return Ok(None) };
         if self.disk.is_full(self.clock.monotonic()) {

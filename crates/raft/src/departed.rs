@@ -1,5 +1,5 @@
-//! Nodes that were members and are none any more. Nobody listens to them, though their certificates are
-//! good for a while.
+//! The nodes that were removed from the cluster. Their requests are rejected, although their
+//! certificates stay valid for a while.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -11,10 +11,10 @@ use prost::Message;
 use crate::seams::{Batch, Column, Store};
 use crate::types::StoredMembership;
 
-/// In the column `raft_meta`.
+/// The key of the list in the column `raft_meta`.
 const KEY: [u8; 1] = [0x08];
 
-/// The ids of those whose departure this node has seen. None is ever used again.
+/// The ids of the members whose removal this node has seen. An id is never reused.
 #[derive(Debug)]
 pub(crate) struct Departed(Mutex<BTreeSet<u64>>);
 
@@ -25,7 +25,6 @@ struct Form {
 }
 
 impl Departed {
-    /// Those that the store remembers.
     pub(crate) fn load(store: &dyn Store) -> io::Result<Self> {
         let found = store.get(Column::RaftMeta, &KEY)?.unwrap_or_default();
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
@@ -37,8 +36,8 @@ impl Departed {
         self.lock().contains(&node.0)
     }
 
-    /// Remembers those who left between two memberships, from this moment on, and after a restart once the
-    /// batch is written.
+    /// Records the members that are in `old` but not in `new`. This takes effect at once, and
+    /// survives a restart once the batch is written.
     pub(crate) fn note(&self, batch: &mut Batch, old: &StoredMembership, new: &StoredMembership) {
         let left = |id: &u64| new.membership().get_node(id).is_none();
         let left: Vec<u64> = old.membership().nodes().map(|(id, _)| *id).filter(left).collect();

@@ -1,7 +1,7 @@
-//! Refusing mutations before the disk is full, while reads, votes and barriers go on.
+//! Rejects mutations before the disk is full, while reads, votes and barriers continue.
 //!
-//! Other members' entries still have to be written, and other programs may take what is left. So a
-//! file holds some space in reserve, and is removed when nearly nothing is left but it.
+//! Entries from other members must still be written, and other programs may use the remaining
+//! space. So a file reserves some space, and is removed when almost no other space is left.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -12,19 +12,19 @@ use std::{fmt, io};
 use tokio::time::Instant;
 
 const GIB: u64 = 1 << 30;
-/// In the data folder: the space that is held in reserve.
+/// The name of the file in the data directory that reserves space.
 const RESERVE: &str = "reserve";
-/// The most that is held in reserve.
+/// The maximum size of the reserve file.
 const MAX_RESERVE: u64 = 64 << 20;
-/// How long a look at the disk counts.
+/// How long a measurement of the free space is cached.
 const RECHECK: Duration = Duration::from_millis(500);
 
 /// The space of a file system, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Space {
-    /// What may still be written.
+    /// The space that is available for writing.
     pub free: u64,
-    /// All of it.
+    /// The size of the file system.
     pub total: u64,
 }
 
@@ -34,13 +34,13 @@ pub enum MinFree {
     /// The smaller of 1 GiB and 5 % of the file system.
     #[default]
     Automatic,
-    /// So many bytes.
+    /// A fixed number of bytes.
     Bytes(u64),
 }
 
 type Probe = Box<dyn Fn() -> io::Result<Space> + Send + Sync>;
 
-/// Watches the free space of a disk. It recovers by itself when there is space again.
+/// Monitors the free space of a disk. It recovers automatically when space is freed.
 pub struct DiskGuard {
     probe: Option<Probe>,
     min_free: MinFree,
@@ -49,13 +49,13 @@ pub struct DiskGuard {
 }
 
 impl DiskGuard {
-    /// Watches the file system of this folder, and holds some of it in reserve.
+    /// Monitors the file system of this directory, and reserves some of its space.
     pub fn of_folder(folder: &Path, min_free: MinFree) -> Self {
         let (probed, reserve) = (folder.to_owned(), Some(folder.join(RESERVE)));
         Self { reserve, ..Self::with_probe(move || space_of(&probed), min_free) }
     }
 
-    /// Watches whatever `probe` measures.
+    /// Monitors the space that `probe` reports.
     pub fn with_probe(
         probe: impl Fn() -> io::Result<Space> + Send + Sync + 'static,
         min_free: MinFree,
@@ -63,19 +63,18 @@ impl DiskGuard {
         Self { probe: Some(Box::new(probe)), min_free, reserve: None, last: Mutex::new(None) }
     }
 
-    /// Watches nothing: for nodes that write no disk.
+    /// Monitors nothing. Used by nodes that do not write to a disk.
     pub fn off() -> Self {
         let min_free = MinFree::default();
         Self { probe: None, min_free, reserve: None, last: Mutex::new(None) }
     }
 
-    /// Makes room for starting, if there is none, by giving up the reserve.
+    /// Releases the reserve if the disk is too full for the node to start.
     pub fn make_room(&self) {
         self.is_full(Instant::now());
     }
 
-    /// Whether there is less free space than there must be. Space that cannot be measured counts
-    /// as none.
+    /// Whether the free space is below the minimum. A failed measurement counts as a full disk.
     pub(crate) fn is_full(&self, now: Instant) -> bool {
         let Some(probe) = &self.probe else { return false };
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
@@ -105,7 +104,7 @@ impl DiskGuard {
         full
     }
 
-    /// Gives the reserve up when little else is left, and takes it again when there is enough.
+    /// Releases the reserve when little other space is left, and restores it when there is enough.
     fn keep_reserve(&self, space: Space) {
         let Some(path) = &self.reserve else { return };
         let min_free = self.min_free.bytes(space.total);
@@ -132,7 +131,7 @@ impl DiskGuard {
     }
 }
 
-/// Makes a file that holds so much space.
+/// Creates a file that occupies `bytes` bytes.
 fn set_aside(path: &Path, bytes: u64) -> io::Result<()> {
     let file = File::create(path)?;
     let set_aside = rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, bytes);

@@ -1,4 +1,4 @@
-//! What a node knows of how its state compares with those of the other members.
+//! The result of comparing this node's state with the states of the other members.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -12,7 +12,7 @@ use keystead_types::NodeId;
 use crate::blocking::run_blocking;
 use crate::seams::{Batch, Column, Store};
 
-/// In the column `raft_meta`: the [`Mark`], as its index and its digest.
+/// The key in the column `raft_meta` of the [`DivergenceMark`], stored as index and digest.
 const KEY: [u8; 1] = [0x09];
 
 /// The result of a comparison, for the node that made it.
@@ -20,7 +20,7 @@ const KEY: [u8; 1] = [0x09];
 pub enum Verdict {
     /// A majority of the voters has the state of this node.
     Agrees,
-    /// All members that answered have the state of this node, but they are no majority.
+    /// All members that responded have the state of this node, but they are not a majority.
     Unconfirmed,
     /// Members differ, and no majority of the voters has the same state.
     NoMajority,
@@ -29,7 +29,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// Its name in metrics and in the status.
+    /// Returns the name used in metrics and in the status.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Agrees => "agrees",
@@ -54,7 +54,7 @@ pub struct Comparison {
 }
 
 impl Comparison {
-    /// `voters` has two sets while the membership changes. A majority must then be one in both.
+    /// `voters` has two sets while the membership changes. A majority is then needed in both.
     pub(crate) fn new(
         index: u64,
         own: StateDigest,
@@ -72,7 +72,7 @@ impl Comparison {
         Self { index, own, majority, digests }
     }
 
-    /// What follows from it.
+    /// Returns the verdict for this node.
     pub fn verdict(&self) -> Verdict {
         match self.majority {
             Some(majority) if majority == self.own => Verdict::Agrees,
@@ -82,7 +82,7 @@ impl Comparison {
         }
     }
 
-    /// Whether this node agrees with the majority, and that member does not.
+    /// Whether this node agrees with the majority, and `member` does not.
     pub(crate) fn outvotes(&self, member: NodeId) -> bool {
         self.verdict() == Verdict::Agrees && self.differing().any(|id| id == member)
     }
@@ -93,7 +93,7 @@ impl Comparison {
     }
 }
 
-/// Where the state of this node was found to differ from the majority's.
+/// The log index and digest at which this node's state was found to differ from the majority's.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Mark {
     pub(crate) index: u64,
@@ -112,15 +112,15 @@ impl Mark {
     }
 }
 
-/// The last comparison, and whether the node has diverged. That mark outlasts a restart, and only a repair
-/// removes it.
+/// The last comparison, and whether the node has diverged. The divergence mark survives a restart,
+/// and only a repair removes it.
 pub(crate) struct Divergence {
     store: Arc<dyn Store>,
     mark: ArcSwapOption<Mark>,
     pub(crate) last: ArcSwapOption<Comparison>,
     /// Whether an operator has repaired another member from this one since it was marked.
     pub(crate) is_chosen: AtomicBool,
-    /// Held during a comparison or a replacement, so that no verdict is about a state that is gone.
+    /// Held during a comparison or a replacement, so that no verdict refers to a replaced state.
     pub(crate) turn: tokio::sync::Mutex<()>,
     /// Held during a repair.
     pub(crate) repairing: tokio::sync::Mutex<()>,
@@ -149,7 +149,7 @@ impl Divergence {
         self.mark.load().is_some()
     }
 
-    /// Whether this node agreed with the majority at the last comparison, and that member did not.
+    /// Whether this node agreed with the majority at the last comparison, and `member` did not.
     pub(crate) fn is_outvoted(&self, member: NodeId) -> bool {
         self.last.load().as_deref().is_some_and(|last| last.outvotes(member))
     }

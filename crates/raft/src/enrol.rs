@@ -1,4 +1,4 @@
-//! How a node becomes a member of its cluster, and learns that it is none any more.
+//! Enrols a node in its cluster, and detects that the node was removed.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::seams::Link;
 const SEED_TIMEOUT: Duration = Duration::from_secs(12);
 
 impl Node {
-    /// Changes the membership, through whichever node leads.
+    /// Changes the membership through the current leader.
     ///
     /// # Errors
     /// See [`ChangeError`].
@@ -21,11 +21,11 @@ impl Node {
         Box::pin(self.core.change(change))
     }
 
-    /// Takes the next step towards being a member: asks the leader or, where none is known, the
-    /// members at these addresses. Safe to be repeated until the standing is what it should be.
+    /// Takes the next step towards membership. Asks the leader, or the seeds if no leader is known.
+    /// The caller can safely repeat this until the node has the desired standing.
     ///
     /// # Errors
-    /// See [`ChangeError`]: the last one, if nobody did anything.
+    /// Returns the last [`ChangeError`] if no member made the change.
     pub fn enrol<'a>(
         &'a self,
         seeds: &'a [String],
@@ -38,8 +38,8 @@ impl Node {
         })
     }
 
-    /// Whether this node was removed from its cluster, as far as it knows or the one that leads. The others
-    /// stop talking to a member that they remove, so that it may never see the entry that says it.
+    /// Whether this node or the leader knows that this node was removed. Members stop replicating
+    /// to a node that they remove, so the node may never see the entry that removes it.
     pub fn was_removed<'a>(&'a self, seeds: &'a [String]) -> BoxFuture<'a, bool> {
         Box::pin(async move {
             let id = self.core.node_id;
@@ -51,7 +51,7 @@ impl Node {
         })
     }
 
-    /// Hands a change to the leader or, where none is known, to the members at these addresses.
+    /// Sends a change to the leader, or to the seeds if no leader is known.
     async fn change_through(
         &self,
         seeds: &[String],
@@ -76,7 +76,7 @@ impl Node {
         self.core.decides_alone()
     }
 
-    /// Whether the voters without these members are a majority still.
+    /// Whether the voters still have a majority without the `absent` members.
     pub fn is_majority_without(&self, absent: &[NodeId]) -> bool {
         let membership = self.core.membership();
         let is_there = |id: &&u64| !absent.contains(&NodeId(**id));

@@ -1,11 +1,11 @@
-//! Taking off the disk what the state has lost.
+//! Erases data from the disk after it was deleted from the state.
 //!
 //! ```text
 //! lost at index i ─► snapshot that covers i ─► log purged up to i ─► store written anew
 //! ```
 //!
-//! Until then the bytes are in log entries before i, in the snapshot before, and in files of the
-//! store whose rows were replaced or removed since.
+//! Until then the bytes remain in log entries before i, in the previous snapshot, and in store
+//! files whose rows have since been replaced or removed.
 
 use std::io;
 use std::sync::Arc;
@@ -19,29 +19,29 @@ use crate::node_core::Core;
 use crate::requests::Unavailable;
 use crate::seams::Store;
 
-/// How often it is looked whether a step is done; it is asked for again each time.
+/// How often to check whether a step is done. Each check triggers the step again.
 const LOOK: Duration = Duration::from_millis(100);
-/// How long a snapshot may take, and how long the log may be in use.
+/// How long to wait for the snapshot, and for the log to be purged.
 const PATIENCE: Duration = Duration::from_secs(600);
 
-/// Something that is lost may still be on the disk.
+/// An erasure failed, so deleted data may still be on the disk.
 #[derive(Debug, thiserror::Error)]
 pub enum EraseError {
-    /// There is too little space to write anything anew.
+    /// There is too little space to rewrite the data.
     #[error("the disk is full")]
     DiskFull,
     /// A snapshot or the purging of the log takes too long.
     #[error("{0} takes too long")]
     Slow(&'static str),
-    /// The node stops.
+    /// The node is stopping.
     #[error(transparent)]
     Stopped(#[from] Unavailable),
-    /// The store could not be written anew.
+    /// The store could not be rewritten.
     #[error("cannot rewrite the database: {0}")]
     Store(#[from] io::Error),
 }
 
-/// Takes everything that was lost up to a log index off this node's disk.
+/// Erases from this node's disk everything that was deleted up to the log index `through`.
 pub(crate) async fn run(
     core: &Core,
     log: &LogStore,
@@ -57,7 +57,7 @@ pub(crate) async fn run(
         core.raft.trigger().snapshot().await.map_err(|_| Unavailable::Stopped)?;
         wait(core, deadline, "the snapshot").await?;
     }
-    // The leader keeps entries that it is sending just now.
+    // The leader does not purge entries while it is sending them.
     while log.purged().is_none_or(|purged| purged < through) {
         core.raft.trigger().purge_log(through).await.map_err(|_| Unavailable::Stopped)?;
         wait(core, deadline, "purging the log").await?;

@@ -1,4 +1,4 @@
-//! Named points at which a test lets the process die.
+//! Named points at which a test can crash the process.
 //!
 //! With the feature `failpoints` and `KEYSTEAD_CRASH_AT=name:count` in the environment, the
 //! process aborts when it passes the point of that name for the `count`-th time. Without the
@@ -48,12 +48,12 @@ pub(crate) const INSTALL_AFTER_WIPE: &str = "install_after_wipe";
 pub(crate) const INSTALL_AFTER_ROWS: &str = "install_after_rows";
 pub(crate) const INSTALL_AFTER_CLEAR: &str = "install_after_clear";
 
-/// Dies here, if this is the place and the time.
+/// Does nothing, because the feature `failpoints` is off.
 #[cfg(not(feature = "failpoints"))]
 #[inline(always)]
 pub(crate) fn crash_point(_name: &str) {}
 
-/// Dies here, if this is the place and the time.
+/// Aborts the process if `KEYSTEAD_CRASH_AT` names this point and its count is reached.
 #[cfg(feature = "failpoints")]
 pub(crate) fn crash_point(name: &str) {
     use std::sync::OnceLock;

@@ -1,4 +1,4 @@
-//! What a data folder says about itself, in clear, before anything in it can be decrypted.
+//! The unencrypted metadata of a data directory, which is needed before anything is decrypted.
 
 use std::io;
 
@@ -9,17 +9,17 @@ use prost::Message;
 use crate::peer::Realm;
 use crate::seams::{Batch, Column, Store};
 
-/// The newest layout of a data folder that this version understands, and the one it writes.
+/// The newest data directory layout that this version can read, and the one that it writes.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// In the column `raft_meta`.
+/// The key of the node's identity in the column `raft_meta`.
 const KEY: [u8; 1] = [0x01];
 
-/// In the same column: the root key under the seals that there are. Apart from the identity, which is
-/// written once: a seal that was removed must open nothing any more.
+/// The key in `raft_meta` of the root key, wrapped by each current seal. It is separate from the
+/// identity, which is written only once, because a removed seal must no longer unwrap anything.
 const SEALED_ROOTS: [u8; 1] = [0x06];
 
-/// Before the version, so that a foreign database is told from a newer one.
+/// Precedes the version, to distinguish a foreign database from a newer one.
 const MAGIC: [u8; 4] = *b"KSTD";
 
 /// The identity of a node and how its root key is sealed. The identity is written once: a node that
@@ -28,13 +28,13 @@ const MAGIC: [u8; 4] = *b"KSTD";
 pub struct Format {
     /// The cluster the node belongs to.
     pub cluster_id: ClusterId,
-    /// The node: random, never used again once its disk is lost.
+    /// The node's random id. It is never reused once the disk is lost.
     pub node_id: NodeId,
     /// The Region the cluster serves.
     pub region: Region,
     /// The root key, wrapped by each seal.
     pub sealed_roots: Vec<SealedRoot>,
-    /// Which life of the cluster it is.
+    /// The incarnation of the cluster.
     pub incarnation: Incarnation,
 }
 
@@ -47,21 +47,21 @@ pub enum FormatError {
         {FORMAT_VERSION}: use the keystead version that wrote it, or a newer one"
     )]
     TooNew {
-        /// Its format version.
+        /// The format version of the data directory.
         found: u32,
     },
-    /// Not what this project writes.
+    /// The format is damaged, or was not written by Keystead.
     #[error(
         "the data directory has no valid format file ({0}): it is damaged or does not belong to \
         keystead"
     )]
     Damaged(String),
-    /// There is one already.
+    /// The data directory already has a format.
     #[error("the data directory already belongs to node {node_id} of cluster {cluster_id}")]
     AlreadyFormatted {
-        /// Whose it is.
+        /// The node that owns the data directory.
         node_id: NodeId,
-        /// And of which cluster.
+        /// The cluster of that node.
         cluster_id: ClusterId,
     },
     /// The disk failed.
@@ -70,12 +70,12 @@ pub enum FormatError {
 }
 
 impl Format {
-    /// Who is a member beside this node.
+    /// Returns the cluster and incarnation that this node belongs to.
     pub fn realm(&self) -> Realm {
         Realm { cluster: self.cluster_id, incarnation: self.incarnation }
     }
 
-    /// Reads the format; `None` where there is none yet.
+    /// Reads the format. Returns `None` if the store has none yet.
     ///
     /// # Errors
     /// See [`FormatError`].
@@ -96,10 +96,10 @@ impl Format {
         form.into_format(roots).map(Some).ok_or_else(|| damaged("a field is out of range"))
     }
 
-    /// Writes the format of a new data folder, durably.
+    /// Writes the format of a new data directory, durably.
     ///
     /// # Errors
-    /// See [`FormatError`]; an existing format stays.
+    /// See [`FormatError`]. An existing format is not overwritten.
     pub fn write(&self, store: &dyn Store) -> Result<(), FormatError> {
         if let Some(existing) = Self::read(store)? {
             let Self { node_id, cluster_id, .. } = existing;
@@ -119,7 +119,7 @@ impl Format {
     }
 }
 
-/// Writes down by which seals the node can be opened from now on.
+/// Stores the wrapped root keys with which the node can be unsealed from now on.
 pub(crate) fn put_sealed_roots(batch: &mut Batch, roots: &[SealedRoot]) {
     let roots = roots.iter().map(Into::into).collect();
     batch.put(Column::RaftMeta, SEALED_ROOTS, SealedRootsForm { roots }.encode_to_vec());
@@ -139,7 +139,7 @@ struct FormatForm {
     node_id: u64,
     #[prost(string, tag = "3")]
     region: String,
-    // Tag 4 was that of seals.
+    // Tag 4 is reserved: it held the seals.
     #[prost(fixed64, tag = "5")]
     incarnation: u64,
 }

@@ -1,14 +1,14 @@
-//! Whether the node may go on. The first failure of the disk is the last word.
+//! Tracks fatal errors. The first disk failure stops the node permanently.
 
 use std::io;
 use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// A latch that the first failure closes for good.
+/// A latch that the first failure closes permanently.
 ///
-/// After a write or a sync has failed nothing is known about what is on disk, and a second try may
-/// succeed without having written anything. So nothing is tried again: every later call fails.
+/// After a failed write or sync, the contents of the disk are unknown, and a retry may succeed
+/// without writing anything. So nothing is retried: every later call fails.
 #[derive(Debug, Clone)]
 pub(crate) struct Health {
     failure: Arc<watch::Sender<Option<Arc<str>>>>,
@@ -28,7 +28,7 @@ impl Health {
         }
     }
 
-    /// Closes the latch and gives the error back.
+    /// Closes the latch and returns the error.
     pub(crate) fn fail(&self, what: &str, error: io::Error) -> io::Error {
         let reason: Arc<str> = format!("{what}: {error}").into();
         let first = self.failure.send_if_modified(|failure| {
@@ -53,7 +53,7 @@ impl Health {
         self.failure.borrow().clone()
     }
 
-    /// Ends with the first failure.
+    /// Waits for the first failure and returns its reason.
     pub(crate) async fn failed(&self) -> Arc<str> {
         let mut failures = self.failure.subscribe();
         let seen = failures.wait_for(Option::is_some).await;

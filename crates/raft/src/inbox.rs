@@ -1,4 +1,4 @@
-//! What a node answers to other nodes, whatever the transport.
+//! Handles requests from other nodes, independently of the transport.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use crate::seams::{Appends, Confirmation, NoAnswer, PeerSnapshot};
 use crate::stale_commit;
 use crate::types::{Proposal, TypeConfig, Vote};
 
-/// The side of a node that its peers talk to: each method answers the one of the same name of
+/// The server side of a node. Each method handles the method of the same name of
 /// [`Peer`](crate::seams::Peer).
 #[derive(Clone)]
 pub struct Inbox(Arc<Core>);
@@ -37,22 +37,22 @@ impl Inbox {
         Self(core)
     }
 
-    /// The node.
+    /// Returns the id of this node.
     pub fn node_id(&self) -> NodeId {
         self.0.node_id
     }
 
-    /// Its cluster.
+    /// Returns the id of this node's cluster.
     pub fn cluster_id(&self) -> ClusterId {
         self.0.codec.cluster_id()
     }
 
-    /// What another node is by the membership in effect here.
+    /// Returns the standing of a node in the effective membership.
     pub fn standing(&self, id: NodeId) -> Standing {
         self.0.standing(id)
     }
 
-    /// Whether a node was a member and is none any more.
+    /// Whether a node was removed from the cluster.
     pub fn has_left(&self, id: NodeId) -> bool {
         self.0.departed.contains(id)
     }
@@ -61,7 +61,7 @@ impl Inbox {
         &self.0.snapshots
     }
 
-    /// Log entries or, empty, a heartbeat.
+    /// Appends log entries. An empty request is a heartbeat.
     ///
     /// # Errors
     /// The node has stopped.
@@ -73,7 +73,7 @@ impl Inbox {
         self.0.raft.append_entries(stale_commit::remove(request)).await.map_err(no_answer)
     }
 
-    /// The same as a pipeline.
+    /// Appends log entries from a pipelined stream of requests.
     pub fn append_all(
         &self,
         requests: Appends,
@@ -85,7 +85,7 @@ impl Inbox {
         answers.map(|answer| answer.map_err(|error| NoAnswer(error.to_string()))).boxed()
     }
 
-    /// A vote or, with `pre`, whether it would be granted.
+    /// Handles a vote request, or a pre-vote request if `pre` is set.
     ///
     /// # Errors
     /// The node has stopped.
@@ -96,7 +96,7 @@ impl Inbox {
     ) -> Answer<VoteResponse<TypeConfig>> {
         self.0.doubt.check()?;
         if self.0.membership().voter_ids().next().is_none() {
-            // It may have voted in another life of its disk.
+            // This node may have voted before its disk was emptied.
             return Err(NoAnswer("this node has no log yet".to_owned()));
         }
         let raft = &self.0.raft;
@@ -112,10 +112,10 @@ impl Inbox {
         answer.map_err(no_answer)
     }
 
-    /// A whole snapshot, to be installed.
+    /// Installs a complete snapshot.
     ///
     /// # Errors
-    /// The node has stopped, or cannot keep its diverged state.
+    /// The node has stopped, or cannot archive its diverged state.
     pub async fn snapshot(
         &self,
         vote: Vote,
@@ -129,7 +129,7 @@ impl Inbox {
         installed.map_err(|error| NoAnswer(error.to_string()))
     }
 
-    /// A request to become leader.
+    /// Handles a request to take over the leadership.
     ///
     /// # Errors
     /// The node has stopped.
@@ -142,7 +142,7 @@ impl Inbox {
         answer.map_err(|error| NoAnswer(error.to_string()))
     }
 
-    /// Whether this node has seen no vote above this one, and what its clock says.
+    /// Returns whether this node has seen no vote above `vote`, and its wall clock time.
     ///
     /// # Errors
     /// The node has stopped.
@@ -153,7 +153,7 @@ impl Inbox {
         Ok(Confirmation { follows: seen == vote, clock: self.0.clock.unix_millis() })
     }
 
-    /// As leader: an index that includes everything acknowledged before the call.
+    /// On the leader, returns an index that includes everything acknowledged before the call.
     ///
     /// # Errors
     /// The node has stopped.
@@ -168,7 +168,7 @@ impl Inbox {
         }
     }
 
-    /// What this node says of itself.
+    /// Returns this node's supported cluster version and health.
     pub fn condition(&self) -> Condition {
         self.0.condition()
     }
@@ -178,7 +178,7 @@ impl Inbox {
         self.0.digest_at(index).await
     }
 
-    /// A snapshot of the present state that includes a log index.
+    /// Returns a snapshot of the current state that includes the given log index.
     ///
     /// # Errors
     /// The node lags, has a full disk or has stopped.
@@ -186,7 +186,7 @@ impl Inbox {
         self.0.snapshot_for_repair(at_least).await
     }
 
-    /// What this node knows of what another one acknowledged.
+    /// Reports up to which index another node has acknowledged the log, as far as this node knows.
     ///
     /// # Errors
     /// The node has stopped.
@@ -194,8 +194,7 @@ impl Inbox {
         self.0.testify(of).await
     }
 
-    /// Remembers up to which index each member has acknowledged the log, by the word of the leader of this
-    /// term.
+    /// Records the log index that each member has acknowledged, as sent by the leader of `term`.
     ///
     /// # Errors
     /// The disk failed, or this node had acknowledged more than it has.
@@ -203,23 +202,23 @@ impl Inbox {
         self.0.remember(acknowledged, term).await
     }
 
-    /// New keys, for one letter to this node.
+    /// Generates keys for one sealed message to this node, and returns the public keys.
     ///
     /// # Errors
-    /// The library failed.
+    /// The cryptographic library failed.
     pub fn letter_keys(&self) -> Answer<Vec<u8>> {
         self.0.letter_keys()
     }
 
-    /// Keeps the next root key until the cluster uses it. Gives it under the seals that are open here.
+    /// Holds the next root key until it is used. Returns it wrapped by this node's open seals.
     ///
     /// # Errors
-    /// The letter is not for the keys that were made last.
+    /// The message is not encrypted for the most recently generated keys.
     pub fn expect_root(&self, next: NextRoot) -> Answer<Vec<SealedRoot>> {
         self.0.expect_root(next)
     }
 
-    /// As leader: proposes a command of another member.
+    /// On the leader, proposes a command that another member forwarded.
     pub async fn propose(
         &self,
         command: Proposal,
@@ -228,8 +227,8 @@ impl Inbox {
         self.0.propose_forwarded(command, limit).await
     }
 
-    /// Makes a change of the membership; a node that does not lead passes it on, once: `passed_on`
-    /// says that it was.
+    /// Changes the membership. A node that does not lead forwards the change, unless `passed_on`
+    /// says that it was already forwarded.
     ///
     /// # Errors
     /// See [`ChangeError`].

@@ -6,8 +6,8 @@
 //!    └────────────────────► waits until the View includes it ◄─────────────────┘
 //! ```
 //!
-//! No other crate names openraft or RocksDB. A [`Node`] is made of parts behind the seams in
-//! [`seams`]: time, randomness, peers, and the disk.
+//! No other crate names openraft or RocksDB. A [`Node`] reaches time, randomness, peers and the
+//! disk through the traits in [`seams`].
 #![forbid(unsafe_code)]
 
 mod acknowledged;

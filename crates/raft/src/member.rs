@@ -1,16 +1,16 @@
-//! A member of a cluster, as the membership in the log has it.
+//! A member of a cluster, as recorded in the Raft membership.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// What is known of a member besides its node id.
+/// The name and address of a member.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Member {
     /// The name its operators gave it. A member that lost its disk comes back as another node of
     /// the same name.
     pub name: String,
-    /// Where other members reach it: host and port.
+    /// The host and port at which other members reach this member.
     pub address: String,
 }
 

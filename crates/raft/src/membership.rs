@@ -1,6 +1,6 @@
-//! Who belongs to the cluster: nodes enrol, get a vote, are removed; leadership moves.
+//! Membership changes: enrolling, promoting and removing nodes, and transferring leadership.
 //!
-//! Every change is carried out by the leader; any member may be asked and passes it on once.
+//! The leader executes every change. Any member accepts a request and forwards it at most once.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,12 +25,12 @@ const ALIVE: Duration = Duration::from_secs(3);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a transfer of the leadership may take.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a member may take to say whether it can lead.
+/// How long a member may take to report whether it can lead.
 const SAY_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(10);
 
 impl Core {
-    /// Makes a change, through whichever node leads.
+    /// Makes a change through the current leader.
     pub(crate) async fn change(&self, change: Change) -> Result<Standing, ChangeError> {
         match self.leader() {
             Some((id, _)) if id == self.node_id => self.change_here(change).await,
@@ -53,7 +53,7 @@ impl Core {
         }
         match change {
             Change::Enrol { id, member, learner, returning } => {
-                // Whatever it says: it may have a certificate still.
+                // Do not rely on `returning` alone: a removed node may still have a certificate.
                 let was_here = returning || self.departed.contains(id);
                 if was_here && self.standing(id) == Standing::Absent {
                     return was_removed(id);
@@ -61,11 +61,11 @@ impl Core {
                 self.enrol(id, member, learner).await
             }
             Change::Stay(id) => {
-                // Else it may be one that leads no more, and never heard of a member.
+                // Confirm leadership first: a deposed leader may not know of a new member.
                 let confirmed = self.read_index(self.clock.monotonic() + CHANGE_TIMEOUT).await;
                 confirmed.map_err(|_| ChangeError::NoLeader { leader: None })?;
                 match self.standing(id) {
-                    // Not by a change that may still come to nothing.
+                    // An uncommitted removal may still be lost, so it does not count.
                     Standing::Absent if !self.was_member(id).await => was_removed(id),
                     standing => Ok(standing),
                 }
@@ -76,7 +76,7 @@ impl Core {
         }
     }
 
-    /// What a node is by the membership in effect.
+    /// Returns the standing of a node in the effective membership.
     pub(crate) fn standing(&self, id: NodeId) -> Standing {
         let membership = self.membership();
         if membership.voter_ids().any(|voter| voter == id.0) {
@@ -88,13 +88,13 @@ impl Core {
         }
     }
 
-    /// Whether a node is or was a member: by the last membership that was committed as far as is known here,
-    /// so that all who lead from then on know whether it still is one.
+    /// Whether a node is in the last membership that this node knows to be committed. If so, every
+    /// later leader knows whether the node is still a member.
     pub(crate) async fn was_member(&self, id: NodeId) -> bool {
         let known = self.raft.with_raft_state(move |state| {
             state.membership_state.committed().membership().get_node(&id.0).is_some()
         });
-        // A node that has stopped asks nobody.
+        // If Raft has stopped, return false: a stopped node sends no requests.
         known.await.unwrap_or_default()
     }
 
@@ -121,7 +121,7 @@ impl Core {
             (Standing::Learner, _) if !learner && self.has_caught_up(id) => {
                 return self.promote(id).await;
             }
-            // What gave it its vote was interrupted, and nobody else will end it.
+            // Its promotion was interrupted, and nothing else would complete it.
             (Standing::Voter, _)
                 if is_changing(&membership) && next_voters(&membership).contains(&id.0) =>
             {
@@ -132,7 +132,7 @@ impl Core {
         Ok(self.standing(id))
     }
 
-    /// Gives a learner a vote, and takes it from a dead member of the same name.
+    /// Promotes a learner to voter, and removes a dead member of the same name.
     async fn promote(&self, id: NodeId) -> Result<Standing, ChangeError> {
         let membership = self.membership();
         match self.standing(id) {
@@ -185,7 +185,7 @@ impl Core {
         Ok(self.standing(id))
     }
 
-    /// The other members of this name, which must be dead.
+    /// Returns the other members with this name. Fails if one of them is alive.
     fn replaceable(&self, id: NodeId, name: &str) -> Result<Vec<u64>, ChangeError> {
         let membership = self.membership();
         let same = membership
@@ -266,7 +266,7 @@ impl Core {
         }
     }
 
-    /// Hands the leadership over, if this node has it and anybody can take it.
+    /// Transfers the leadership, if this node leads and another voter can take over.
     pub(crate) async fn hand_over(&self) {
         if !self.leads() || self.decides_alone() {
             return;
@@ -329,13 +329,13 @@ impl Core {
     }
 }
 
-/// Whether a change of the voters is under way, or was when its leader ended.
+/// Whether the membership is joint: a change of voters is in progress or was interrupted.
 fn is_changing(membership: &StoredMembership) -> bool {
     membership.membership().get_joint_config().len() > 1
 }
 
-/// The voters; while they change, those that there are to be. A vote that a change takes from a node
-/// must not come back with the next one.
+/// Returns the voters, or the new voters during a change. The next change must not restore a vote
+/// that this change removes.
 fn next_voters(membership: &StoredMembership) -> BTreeSet<u64> {
     membership.membership().get_joint_config().last().cloned().unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! Openraft's network on a [`Transport`].
+//! Implements openraft's network traits on a [`Transport`].
 
 use std::future::Future;
 use std::sync::Arc;
@@ -54,20 +54,20 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-/// Between two requests to a peer that does not answer.
+/// The delay between two requests to a peer that does not respond.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// One peer.
+/// Openraft's client for one peer.
 pub(crate) struct Client {
     peer: Box<dyn Peer>,
     divergence: Arc<Divergence>,
 }
 
-/// What openraft's `stream_append` gives.
+/// The result of openraft's `stream_append`.
 type Answers<'s> =
     Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>, RpcError>;
 
-/// Every method is passed on. Openraft's default for `pre_vote` would grant without asking.
+/// Forwards every method to the peer. Openraft's default `pre_vote` would grant without asking.
 impl RaftNetworkV2<TypeConfig> for Client {
     type SnapshotData = SnapshotData;
 
@@ -122,8 +122,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
         self.peer.snapshot(vote, snapshot, Box::pin(cancel), option.hard_ttl()).await
     }
 
-    /// A peer that did not answer for a while is asked again soon: openraft's own pause of a second comes before
-    /// each request, also when the peer is back.
+    /// Retries an unresponsive peer quickly. Openraft's default waits one second before each
+    /// request, even when the peer is back.
     fn backoff(&self) -> Option<Backoff> {
         Some(Backoff::new(std::iter::repeat(PAUSE)))
     }

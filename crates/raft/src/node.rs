@@ -1,4 +1,4 @@
-//! One member of a region's cluster.
+//! One member of a Region's cluster.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -39,27 +39,27 @@ use crate::seams::{Clock, Link, NoAnswer, Store, Transport};
 use crate::time::ReplicatedTime;
 use crate::types::TypeConfig;
 
-/// How long a member has to show that it is there.
+/// The timeout of a reachability check.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a node that is its cluster's only voter may take to apply its log at start.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long the first election may take.
 const INITIALISE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long entries that are being applied may take at the end.
+/// How long a shutdown waits for entries that are being applied.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A node that could not be started.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// What is on disk could not be read.
+    /// The stored data could not be read.
     #[error("the stored log or state cannot be read")]
     Storage(#[from] io::Error),
-    /// The state is another cluster's.
+    /// The state belongs to another cluster.
     #[error("the state belongs to cluster {found}, the data directory to {expected}")]
     ForeignState {
-        /// Whose the state is.
+        /// The cluster of the state.
         found: ClusterId,
-        /// Whose the folder is.
+        /// The cluster of the data directory.
         expected: ClusterId,
     },
     /// The timings contradict each other.
@@ -73,10 +73,10 @@ pub enum StartError {
 /// A cluster that could not be initialised.
 #[derive(Debug, thiserror::Error)]
 pub enum InitialiseError {
-    /// It is one already.
+    /// The node is already a member of a cluster.
     #[error("the node is a member of a cluster already")]
     AlreadyInitialised,
-    /// No leader came of it.
+    /// No leader was elected.
     #[error("the new cluster has no leader")]
     NoLeader(#[from] Unavailable),
     /// Consensus refused or stopped.
@@ -96,10 +96,10 @@ pub struct Node {
 }
 
 impl Node {
-    /// Loads what the store holds and takes part in the cluster.
+    /// Loads the log and the state from the store, and starts taking part in the cluster.
     ///
-    /// A node that is its cluster's only voter has applied its whole log when this returns. Any
-    /// other recovers from its peers afterwards; [`Node::barrier`] never gives an older View.
+    /// A sole voter has applied its whole log when this returns. Any other node catches up from its
+    /// peers afterwards; [`Node::barrier`] never returns an outdated View.
     ///
     /// # Errors
     /// See [`StartError`].
@@ -130,7 +130,7 @@ impl Node {
             let started =
                 Raft::new(format.node_id.0, Arc::new(config), network, log.clone(), machine).await;
             let raft = started.map_err(|error| StartError::Raft(error.to_string()))?;
-            // Until it is certain that this node forgot nothing.
+            // Elections stay off until this node is known not to be rolled back.
             raft.runtime_config().elect(false);
             recover(&raft, format.node_id).await?;
 
@@ -170,8 +170,8 @@ impl Node {
         })
     }
 
-    /// Makes this node the only member of a new cluster. Once in the life of a cluster, on one
-    /// node that has never been a member of any.
+    /// Makes this node the only member of a new cluster. Call this once per cluster, on one node
+    /// that has never been a member of any cluster.
     ///
     /// # Errors
     /// See [`InitialiseError`].
@@ -190,18 +190,18 @@ impl Node {
         })
     }
 
-    /// Proposes a command through whichever node leads and waits until this node has applied it.
-    /// Gives what came of it and the log index at which it was applied; [`Node::view`] includes
-    /// it by then. The leader sets the command's time.
+    /// Proposes a command through the current leader and waits until this node has applied it.
+    /// Returns the outcome and the log index, which [`Node::view`] then includes. The leader sets
+    /// the command's time.
     ///
     /// # Errors
-    /// See [`ProposeError`]: most of them leave the fate of the command open.
+    /// See [`ProposeError`]. After some errors the command may still take effect.
     pub fn propose(&self, command: Command) -> BoxFuture<'_, Result<(Outcome, u64), ProposeError>> {
         Box::pin(self.core.propose(command))
     }
 
-    /// A View that includes every mutation acknowledged before this call, on any node; under
-    /// [`Reads::Bounded`] every mutation acknowledged so long before it.
+    /// Returns a View that includes every mutation acknowledged on any node before this call. With
+    /// [`Reads::Bounded`], the View may lack the mutations acknowledged within the bound.
     ///
     /// # Errors
     /// See [`Unavailable`].
@@ -220,7 +220,7 @@ impl Node {
         self.newest(deadline).await
     }
 
-    /// A View that includes every mutation acknowledged before this call, whatever [`Reads`] allow.
+    /// Like [`Node::barrier`], but ignores [`Reads::Bounded`], so the View is never outdated.
     ///
     /// # Errors
     /// See [`Unavailable`].
@@ -234,43 +234,43 @@ impl Node {
         self.core.views.pass(deadline).await
     }
 
-    /// Confirms a View for those who come next.
+    /// Confirms a View in the background, for later requests.
     fn refresh(&self, deadline: Instant) {
         let views = Arc::clone(&self.core.views);
         tokio::spawn(async move {
-            // Whoever needs it and does not find it asks for itself.
+            // A failure is harmless: a request that finds no recent View confirms one itself.
             let _ = views.pass(deadline).await;
         });
     }
 
-    /// The View as this node has it. It may be older than what another node has acknowledged.
+    /// Returns the local View. It may lack mutations that another node has acknowledged.
     pub fn view(&self) -> Arc<View> {
         self.core.published.view()
     }
 
-    /// Lets consensus panic.
+    /// Causes a panic in the Raft task.
     #[cfg(any(test, feature = "testkit"))]
     pub async fn panic_in_consensus(&self) {
         let _ = self.core.raft.with_raft_state(|_| panic!("for a test")).await;
     }
 
-    /// Its snapshots, as they are after a power failure.
+    /// Returns the snapshot store as it would be after a power failure.
     #[cfg(any(test, feature = "testkit"))]
     pub fn snapshots_after_crash(&self) -> crate::SnapshotStore {
         self.core.snapshots.after_crash()
     }
 
-    /// The side that other nodes talk to.
+    /// Returns the handler for requests from other nodes.
     pub fn inbox(&self) -> Inbox {
         Inbox::new(Arc::clone(&self.core))
     }
 
-    /// What this node is by the membership in effect here.
+    /// Returns the standing of this node in the effective membership.
     pub fn standing(&self) -> Standing {
         self.core.standing(self.core.node_id)
     }
 
-    /// Whether this node leads, as far as it knows. One that has diverged does none of a leader's work.
+    /// Whether this node leads, as far as it knows. A diverged node does no work as a leader.
     pub fn leads(&self) -> bool {
         self.core.leads() && !self.core.divergence.has_diverged()
     }
@@ -280,23 +280,23 @@ impl Node {
         self.core.reached_time()
     }
 
-    /// The greatest cluster version that this node understands.
+    /// Returns the highest cluster version that this node supports.
     pub fn understands(&self) -> u32 {
         self.core.understands
     }
 
-    /// The greatest cluster version that all members understand, learners too. `None` if this node
-    /// does not lead, or if one of them does not say.
+    /// Returns the highest cluster version that all members support, including learners. Returns
+    /// `None` if this node does not lead, or if a member does not respond.
     pub fn understood_by_all(&self) -> BoxFuture<'_, Option<u32>> {
         Box::pin(self.core.understood_by_all())
     }
 
-    /// What all members say of themselves; `None` of those who do not answer.
+    /// Asks all members for their [`MemberInfo`], which is `None` if a member does not respond.
     pub fn conditions(&self) -> BoxFuture<'_, Vec<(Member, Option<Condition>)>> {
         Box::pin(self.core.conditions())
     }
 
-    /// Notes which step to a new authority the connections of this node go by.
+    /// Records which step of a CA rotation this node's connections use.
     pub fn go_by_authority(&self, step: u64) {
         self.core.authority.store(step, Ordering::Relaxed);
     }
@@ -323,9 +323,9 @@ impl Node {
         })
     }
 
-    /// Takes off this node's disk what the state lost up to a log index: makes a snapshot that
-    /// covers it, purges the log behind it, and lets the store write everything anew. What was lost
-    /// later may be there still. Safe to be repeated.
+    /// Erases from this node's disk the data that was deleted up to a log index. Builds a snapshot
+    /// that covers the index, purges the log, and rewrites the store. Data that was deleted later
+    /// may remain. The call is safe to repeat.
     ///
     /// # Errors
     /// See [`EraseError`].
@@ -333,18 +333,18 @@ impl Node {
         Box::pin(erase::run(&self.core, &self.log, &self.store, through))
     }
 
-    /// The address at which other members reach it.
+    /// Returns the address at which other members reach this node.
     pub fn address(&self) -> &str {
         &self.core.member.address
     }
 
-    /// Its id.
+    /// Returns the id of this node.
     pub fn id(&self) -> NodeId {
         self.core.node_id
     }
 
-    /// Ends when consensus or the disk has failed for good, with the reason: the process must
-    /// exit. After [`Node::shutdown`] it never ends.
+    /// Resolves with the reason when consensus or the disk has failed permanently. The process must
+    /// then exit. Never resolves after [`Node::shutdown`].
     pub fn stopped(&self) -> impl Future<Output = String> + Send + use<> {
         let health = self.core.health.clone();
         let mut metrics = self.core.raft.metrics();
@@ -359,7 +359,7 @@ impl Node {
                         Ok(()) => {}
                     }
                     if metrics.changed().await.is_err() {
-                        // It ended without a word: by an orderly stop, or by a panic.
+                        // Raft ended without an error, by an orderly stop or by a panic.
                         if core.upgrade().is_none_or(|core| core.is_stopping()) {
                             std::future::pending::<()>().await;
                         }
@@ -375,8 +375,8 @@ impl Node {
         }
     }
 
-    /// Tells every other member a root key that is about to come into use, and under which seals. Gives it
-    /// under the seals that are open on them, and the members that could not be told.
+    /// Sends the next root key and its wrapped forms to every other member. Returns the key wrapped
+    /// by the members' open seals, and the members that did not receive it.
     pub fn tell_root<'a>(
         &'a self,
         root: &'a RootKey,
@@ -385,7 +385,7 @@ impl Node {
         Box::pin(self.core.tell_root(root, sealed))
     }
 
-    /// Whether a member answers under its own name at the moment.
+    /// Whether the member with this id responds at the moment.
     pub fn is_answered_by(&self, id: NodeId) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let membership = self.core.membership();
@@ -395,15 +395,15 @@ impl Node {
         })
     }
 
-    /// Hands the leadership over, if this node has it and anybody can take it.
+    /// Transfers the leadership, if this node leads and another voter can take over.
     pub fn hand_over(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.core.hand_over())
     }
 
-    /// Stops taking part, writes everything to disk and lets go of the store.
+    /// Stops consensus, writes everything to disk and closes the store.
     ///
     /// # Errors
-    /// The disk failed at last.
+    /// The disk failed.
     pub fn shutdown(&self) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(async move {
             if self.core.stopping.swap(true, Ordering::Relaxed) {
@@ -434,11 +434,11 @@ impl Node {
         }
     }
 
-    /// Asks at these addresses what this node had acknowledged: where its disk is a copy from before the others
-    /// joined, it does not know of them.
+    /// Asks the seeds what this node had acknowledged. If its disk is a copy from before the other
+    /// members joined, its own membership does not list them.
     ///
     /// # Errors
-    /// Its disk was set back: it has stopped for good.
+    /// The disk was rolled back, and the node has stopped permanently.
     pub fn ask_who_joined<'a>(
         &'a self,
         seeds: &'a [String],
@@ -479,8 +479,8 @@ fn check_cluster(view: &View, expected: ClusterId) -> Result<(), StartError> {
     }
 }
 
-/// Lets the only voter of a cluster apply its whole log. It needs nobody else for that, and
-/// nobody else's lease to run out.
+/// Makes a sole voter apply its whole log. It needs no other node for that, and does not have to
+/// wait for another leader's lease to expire.
 async fn recover(raft: &Raft<TypeConfig, Machine>, node_id: NodeId) -> Result<(), StartError> {
     let failed = |error: &dyn std::fmt::Display| StartError::Raft(error.to_string());
     let voters = raft
@@ -495,5 +495,5 @@ async fn recover(raft: &Raft<TypeConfig, Machine>, node_id: NodeId) -> Result<()
     recovered.map(|_| ()).map_err(|error| failed(&error))
 }
 
-/// The same for a seed, with which there is no connection yet.
+/// How long a seed may take to respond, including the time to connect.
 const SEED_LIMIT: Duration = Duration::from_secs(2);

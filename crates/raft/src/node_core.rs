@@ -1,4 +1,4 @@
-//! What all parts of a running node share.
+//! The state that all parts of a running node share.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -30,14 +30,14 @@ use crate::seams::{Archive, Clock, Entropy};
 use crate::time::ReplicatedTime;
 use crate::types::{StoredMembership, TypeConfig};
 
-/// The inside of a node.
+/// The shared internals of a node.
 pub(crate) struct Core {
     pub(crate) node_id: NodeId,
     pub(crate) realm: Realm,
     pub(crate) member: Member,
-    /// The greatest cluster version that this node answers for.
+    /// The highest cluster version that this node supports.
     pub(crate) understands: u32,
-    /// The step to a new authority that its connections go by.
+    /// The step of a CA rotation that this node's connections use.
     pub(crate) authority: AtomicU64,
     pub(crate) raft: Raft<TypeConfig, Machine>,
     pub(crate) servers: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
@@ -60,11 +60,11 @@ pub(crate) struct Core {
     pub(crate) indexes: Arc<Waiting<u64>>,
     pub(crate) propose_timeout: Duration,
     pub(crate) stopping: AtomicBool,
-    /// What all members have acknowledged.
+    /// The log index that each member has acknowledged.
     pub(crate) acknowledged: Acknowledged,
     pub(crate) doubt: RollbackGuard,
     pub(crate) log: LogStore,
-    /// The keys for a letter that this node awaits.
+    /// The keys for decrypting the sealed message with the next root key.
     pub(crate) letters: Mutex<Option<Receiver>>,
 }
 
@@ -73,12 +73,12 @@ impl Core {
         self.stopping.load(Ordering::Relaxed)
     }
 
-    /// The membership that is in effect here.
+    /// Returns the effective membership of this node.
     pub(crate) fn membership(&self) -> Arc<StoredMembership> {
         Arc::clone(&self.servers.borrow_watched().membership_config)
     }
 
-    /// Who leads, as far as this node knows.
+    /// Returns the leader, as far as this node knows.
     pub(crate) fn leader(&self) -> Option<(NodeId, Member)> {
         let servers = self.servers.borrow_watched();
         let id = servers.current_leader?;
@@ -94,20 +94,20 @@ impl Core {
         self.servers.borrow_watched().state == ServerState::Leader
     }
 
-    /// Whether no leader has been heard from for so long.
+    /// Whether no leader has contacted this node for `duration`.
     pub(crate) async fn has_missed_leader(&self, for_so_long: Duration) -> bool {
-        // The library notes every heartbeat of a leader at the vote.
+        // Openraft updates the vote's timestamp at every heartbeat of a leader.
         let heard = self.raft.with_raft_state(|state| state.vote_last_modified()).await;
         heard.is_ok_and(|heard| heard.is_none_or(|at| at.elapsed() >= for_so_long))
     }
 
-    /// Whether this node leads as the only voter: then nothing is acknowledged that it has not
-    /// applied, and there is nobody to ask.
+    /// Whether this node leads as the only voter. It has then applied everything that was
+    /// acknowledged, and needs no confirmation.
     ///
-    /// Safe without a round trip. `Node::start` has applied what earlier lives acknowledged; a
-    /// membership of one is in effect only after everything before it was applied here; and
-    /// before another voter can lead, this node has to commit a joint membership, which shows
-    /// here first.
+    /// This is safe without a round trip. `Node::start` has applied what was acknowledged before
+    /// the restart. A membership of one takes effect only after this node has applied all earlier
+    /// entries. And before another voter can lead, this node must commit a joint membership, which
+    /// it sees first.
     pub(crate) fn decides_alone(&self) -> bool {
         if self.is_stopping() || self.health.failure().is_some() {
             return false;
@@ -128,8 +128,8 @@ impl Core {
         }
     }
 
-    /// Asks all voters for their clocks, by the way of a confirmation that nobody else needs, and
-    /// logs those that are off. Returns by how many milliseconds the region's time is ahead of all.
+    /// Collects the voters' clocks with an extra confirmation round, and logs the skewed ones.
+    /// Returns by how many milliseconds the Region's time is ahead of all clocks.
     pub(crate) async fn compare_clocks(&self) -> u64 {
         let now = self.clock.unsuspended();
         self.time.observe(self.published.view().clock(), self.clock.shift_ms(), now);
@@ -138,7 +138,7 @@ impl Core {
             offset.set(0);
             return 0;
         }
-        // Whether it was confirmed is of no interest; the reports are noted on the way.
+        // The result does not matter: the round records the clocks as a side effect.
         let _ = self.read_index(self.clock.monotonic() + Duration::from_secs(1)).await;
         let membership = self.membership();
         let mut greatest_ms = 0;

@@ -1,4 +1,4 @@
-//! What a node is made of.
+//! The configuration of a node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,41 +16,41 @@ use crate::seams::{
     Archive, Clock, Entropy, NoPeers, Store, SystemClock, SystemEntropy, Transport,
 };
 
-/// Everything that a node is given.
+/// The dependencies and settings of a node.
 #[derive(Debug)]
 pub struct NodeOptions {
-    /// Who it is.
+    /// The identity of the node.
     pub format: Format,
-    /// Its disk.
+    /// The store for the log and the state.
     pub store: Arc<dyn Store>,
-    /// Where it keeps its snapshot.
+    /// The store for snapshots.
     pub snapshots: SnapshotStore,
-    /// Where it keeps a state that has diverged.
+    /// The archive for a state that has diverged.
     pub archive: Option<Arc<dyn Archive>>,
-    /// The keys that its log and state are sealed with.
+    /// The keys that encrypt the log and the state.
     pub keyring: Arc<Keyring>,
-    /// How it reaches other nodes.
+    /// The transport to other nodes.
     pub transport: Arc<dyn Transport>,
-    /// Its name, and the address at which other nodes reach it.
+    /// The name of the node, and the address at which other nodes reach it.
     pub member: Member,
-    /// The greatest cluster version that it answers for; that of this software, but in tests.
+    /// The highest cluster version to report as supported. Only tests override the default.
     pub understands: u32,
-    /// Its time.
+    /// The source of time.
     pub clock: Arc<dyn Clock>,
-    /// Its randomness.
+    /// The source of randomness.
     pub entropy: Arc<dyn Entropy>,
-    /// How much of its disk stays free.
+    /// The monitor of free disk space.
     pub disk: DiskGuard,
     /// Raft's timings and sizes.
     pub timings: Timings,
-    /// How fresh what a request sees must be.
+    /// The consistency of reads.
     pub reads: Reads,
-    /// How long a proposal may take before its fate is left open.
+    /// How long a proposal may take before it fails with an unknown outcome.
     pub propose_timeout: Duration,
 }
 
 impl NodeOptions {
-    /// A node that is alone, with the system's time and randomness and no watch on its disk.
+    /// Options for a single node, with system time and randomness and no disk monitoring.
     pub fn alone(
         format: Format,
         store: Arc<dyn Store>,
@@ -76,13 +76,13 @@ impl NodeOptions {
     }
 }
 
-/// How fresh what a request sees must be.
+/// How fresh the View of a request must be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Reads {
-    /// It includes everything acknowledged before the request came.
+    /// The View includes everything acknowledged before the request arrived.
     #[default]
     Strict,
-    /// It includes everything acknowledged so long before the request came.
+    /// The View includes everything acknowledged at least this long before the request arrived.
     Bounded(Duration),
 }
 
@@ -92,16 +92,16 @@ pub enum Reads {
 /// time that a peer has to answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timings {
-    /// Between two heartbeats of a leader.
+    /// The interval between two heartbeats of a leader.
     pub heartbeat: Duration,
     /// The shortest time without a leader after which a node stands for election.
     pub election_min: Duration,
-    /// The longest.
+    /// The longest time without a leader before a node stands for election.
     pub election_max: Duration,
-    /// Entries after which a snapshot is made at the earliest.
+    /// The minimum number of entries between two snapshots.
     pub snapshot_every: u64,
-    /// Rows of snapshots that may be written for each entry: with a state of more rows than that,
-    /// snapshots are made more seldom, and the log is longer.
+    /// How many snapshot rows may be written per log entry. A larger state therefore gets fewer
+    /// snapshots, and a longer log.
     pub snapshot_rows_per_entry: u64,
     /// Entries kept although a snapshot covers them, so that a peer that was away for a moment
     /// needs no snapshot.
@@ -136,14 +136,14 @@ impl Timings {
             install_snapshot_timeout: millis(SNAPSHOT_TIMEOUT),
             max_payload_entries: 1024,
             max_append_entries: Some(4096),
-            // A peer that lags less gets entries, one that lags more a snapshot.
+            // A peer that lags by fewer entries receives entries; any other receives a snapshot.
             replication_lag_threshold: self.snapshot_every.saturating_mul(2),
             // See `background::make_snapshots`.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: self.keep_entries,
             enable_pre_vote: Some(true),
-            // A leader without a majority falls silent, so that those it still reaches can elect
-            // another one. The library asks for the lease and one election at least.
+            // A leader without a majority pauses, so that the nodes it still reaches can elect
+            // another leader. Openraft requires at least the lease plus one election.
             quorum_loss_probe_interval: Some(2 * millis(self.election_max)),
             // A restarted leader must be elected again before it leads.
             enable_leader_restore: Some(false),

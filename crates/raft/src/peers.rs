@@ -1,4 +1,4 @@
-//! Handles to other members, kept for as long as their addresses stay.
+//! Caches handles to other members until their addresses change.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -24,7 +24,6 @@ impl Peers {
         Self { transport, known: Mutex::new(BTreeMap::new()) }
     }
 
-    /// The handle to a member.
     pub(crate) fn get(&self, id: NodeId, member: &Member, link: Link) -> Arc<dyn Peer> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(found) = known.get(&(id, link))

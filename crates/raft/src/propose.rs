@@ -1,4 +1,4 @@
-//! From any node to the log: a command goes to the leader, as often as it takes.
+//! Proposes commands from any node: forwards them to the leader, and retries.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,12 +17,12 @@ use crate::seams::Link;
 use crate::time::ReplicatedTime;
 use crate::types::{Proposal, TypeConfig};
 
-/// How long one attempt may take before the leader is looked for again.
+/// How long one attempt may take before the leader is looked up again.
 const ATTEMPT: Duration = Duration::from_secs(2);
 /// How long to wait before the next attempt.
 const RETRY: Duration = Duration::from_millis(20);
 
-/// A question to the replicated clock, and what this node knows that it takes.
+/// The signature of `ReplicatedTime::next` and `ReplicatedTime::reached`.
 type AskTime = fn(
     &ReplicatedTime,
     (NodeId, UnixMillis),
@@ -33,10 +33,10 @@ type AskTime = fn(
 ) -> UnixMillis;
 
 impl Core {
-    /// Proposes a command through whichever node leads, and waits until this node has applied it.
+    /// Proposes a command through the current leader, and waits until this node has applied it.
     ///
-    /// A command with a request id is tried again until it is acknowledged or the time is over:
-    /// the state gives a repeated command the result of the first.
+    /// A command with a request id is retried until it is acknowledged or times out. That is safe,
+    /// because the state returns the first result for a repeated command.
     pub(crate) async fn propose(&self, command: Command) -> Result<(Outcome, u64), ProposeError> {
         if self.disk.is_full(self.clock.monotonic()) {
             return Err(ProposeError::DiskFull);
@@ -111,7 +111,7 @@ impl Core {
         Proposal { id, sealed }: Proposal,
         limit: Duration,
     ) -> Result<(Outcome, u64), ProposeError> {
-        // Sealed by a root key that has not come here yet, or by something that no member would do.
+        // Fails if this node does not have the root key yet, or if the payload is invalid.
         let unreadable = |_| ProposeError::NoLeader { leader: None };
         let plain = self.codec.open_command(&id, &sealed).map_err(unreadable)?;
         let command =
@@ -131,7 +131,7 @@ impl Core {
         if self.disk.is_full(self.clock.monotonic()) {
             return Err(ProposeError::DiskFull);
         }
-        // Its outcome could be wrong. The command waits for the next leader.
+        // A diverged node could compute a wrong outcome. The command waits for the next leader.
         if self.divergence.has_diverged() {
             return Err(ProposeError::NoLeader { leader: None });
         }
@@ -140,7 +140,7 @@ impl Core {
         let written = timeout(limit, self.raft.client_write(proposal)).await;
         let response = written.map_err(|_| ProposeError::Timeout)?.map_err(propose_error)?;
         let index = response.log_id.index;
-        // Only a command's own reply holds an outcome, and this is the reply to a command.
+        // The reply to a command always has an outcome; only other entries have none.
         response.data.0.map(|outcome| (outcome, index)).ok_or(ProposeError::Stopped)
     }
 
@@ -171,7 +171,7 @@ fn propose_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> 
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
             ProposeError::NoLeader { leader: forward.leader_id.map(NodeId) }
         }
-        // It was in a log, and another member may have it still.
+        // The entry was in a log, so another member may still have it.
         RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => ProposeError::Timeout,
         RaftError::APIError(_) => ProposeError::NoLeader { leader: None },
         RaftError::Fatal(_) => ProposeError::Stopped,

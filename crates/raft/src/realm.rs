@@ -1,17 +1,17 @@
-//! Who is a member: the names in the certificates of nodes.
+//! The DNS names in node certificates, which identify the members of a cluster.
 
 use keystead_types::{ClusterId, Incarnation, NodeId};
 use rustls::pki_types::CertificateDer;
 
-/// Under this name nobody can have a certificate.
+/// A reserved domain, for which no public CA issues certificates.
 const SUFFIX: &str = "keystead.internal";
 
-/// Who is a member: the nodes of a cluster in one of its incarnations.
+/// One incarnation of a cluster. Only nodes of the same realm accept each other as members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Realm {
     /// The cluster.
     pub cluster: ClusterId,
-    /// Which life of it.
+    /// The incarnation of the cluster.
     pub incarnation: Incarnation,
 }
 
@@ -40,7 +40,7 @@ impl Realm {
         }
     }
 
-    /// The node that a certificate of this cluster's authority is for.
+    /// Returns the node that a certificate from this cluster's CA names.
     pub(crate) fn node_of(self, certificate: &CertificateDer<'_>) -> Option<NodeId> {
         let names = node_labels(certificate, &self.suffix())?;
         match names.as_slice() {
@@ -50,7 +50,7 @@ impl Realm {
     }
 }
 
-/// The DNS name by which nodes of other regions know members of this cluster.
+/// Returns the DNS name by which other Regions identify members of this cluster.
 pub fn member_name(cluster: ClusterId) -> String {
     format!("member.{}", cluster_suffix(cluster))
 }
@@ -59,7 +59,7 @@ pub(crate) fn cluster_suffix(cluster: ClusterId) -> String {
     format!("{cluster}.{SUFFIX}")
 }
 
-/// What stands in a certificate's names of nodes between the mark and this suffix.
+/// Returns the text between `n-` and `suffix` in each node name of a certificate.
 pub(crate) fn node_labels(certificate: &CertificateDer<'_>, suffix: &str) -> Option<Vec<String>> {
     let certificate = webpki::EndEntityCert::try_from(certificate).ok()?;
     let suffix = format!(".{suffix}");
@@ -72,7 +72,7 @@ pub(crate) fn node_id(digits: &str) -> Option<NodeId> {
     u64::from_str_radix(digits, 16).ok().map(NodeId)
 }
 
-/// What the letter to a new node is bound to.
+/// Returns the data that binds a sealed message with the root key to its receiving node.
 pub fn letter_to(cluster: ClusterId, node: NodeId) -> Vec<u8> {
     [cluster.bytes(), &node.0.to_be_bytes()[..]].concat()
 }

@@ -25,25 +25,25 @@ const CATCH_UP: Duration = Duration::from_secs(30);
 /// Why a node was not repaired.
 #[derive(Debug, thiserror::Error)]
 pub enum RepairError {
-    /// The state is that of the majority.
+    /// This node has the state of the majority.
     #[error("this node has the state of the majority; there is nothing to repair")]
     NotDiverged,
-    /// No state is that of a majority.
+    /// No majority of the voters has the same state.
     #[error(
         "no majority of the voters is known to have the same state. Start or upgrade the missing \
          members, or name the member whose state is right with --from"
     )]
     NoMajority,
-    /// The source is this node, or no member.
+    /// The source is this node, or is not a member.
     #[error("the state must come from another member of the cluster")]
     NoSource,
     /// The disk has no room for a snapshot.
     #[error("the disk of this node is full")]
     DiskFull,
-    /// Another repair has not ended.
+    /// Another repair is running.
     #[error("a repair of this node is already running")]
     Running,
-    /// The present state could not be kept.
+    /// The current state could not be archived.
     #[error("cannot keep a copy of the present state: {0}; nothing was changed")]
     Keep(io::Error),
     /// No snapshot arrived.
@@ -51,10 +51,10 @@ pub enum RepairError {
     NoSnapshot {
         /// The name of the source.
         member: String,
-        /// What went wrong.
+        /// The error of the request.
         cause: NoAnswer,
     },
-    /// This node does not get the log.
+    /// This node has not caught up with the source's log.
     #[error("this node lags behind the other member; try again when it has caught up")]
     Lagging,
     /// The state could not be replaced.
@@ -69,7 +69,7 @@ pub struct Repaired {
     pub source: String,
     /// The log index at which the state was replaced.
     pub index: u64,
-    /// The file with its former state, if it has an archive.
+    /// The file with the previous state, if the node has an archive.
     pub kept: Option<PathBuf>,
 }
 
@@ -117,13 +117,13 @@ impl Core {
         self.divergence.set_mark(None).await?;
         let source = self.names([source].into_iter());
         tracing::info!(index, source, "replaced the state by that of another member");
-        // openraft purges the log only up to a snapshot that it has asked for.
+        // openraft purges the log only up to a snapshot that it requested itself.
         let _ = self.raft.trigger().snapshot().await;
         self.compare_states().await;
         Ok(Repaired { source, index, kept })
     }
 
-    /// The state of a member, at a log index that this node has applied.
+    /// Fetches a member's snapshot, and waits until this node has applied its last entry.
     async fn fetch_snapshot(&self, id: NodeId) -> Result<PeerSnapshot, RepairError> {
         let membership = self.membership();
         let member = membership.membership().get_node(&id.0).filter(|_| id != self.node_id);
@@ -138,7 +138,7 @@ impl Core {
         reached.map(|_| snapshot).map_err(|_| RepairError::Lagging)
     }
 
-    /// A snapshot of the present state that includes this log index, for a member that repairs itself.
+    /// Returns a snapshot of the current state that includes this index, for a member's repair.
     pub(crate) async fn snapshot_for_repair(
         &self,
         at_least: u64,

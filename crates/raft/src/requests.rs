@@ -1,4 +1,4 @@
-//! What members ask each other for, and how it ends.
+//! The requests between members, with their results and errors.
 
 use keystead_crypto::seal::SealedRoot;
 use keystead_types::NodeId;
@@ -9,10 +9,10 @@ use crate::types::{LogId, StoredMembership};
 /// Why no View could be confirmed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Unavailable {
-    /// The region has no leader with a quorum.
+    /// The Region has no leader with a quorum.
     #[error("the cluster has no leader with a quorum")]
     NoLeader,
-    /// The deadline came first.
+    /// The deadline passed.
     #[error("the state could not be confirmed in time")]
     Timeout,
     /// The node is stopping or has failed.
@@ -23,42 +23,42 @@ pub enum Unavailable {
     Diverged,
 }
 
-/// The node that was asked does not lead, or not with a quorum.
+/// The requested node is not the leader, or has no quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the node does not lead")]
 pub struct NotLeading {
-    /// Who leads, as far as it knows.
+    /// The leader, as far as that node knows.
     pub leader: Option<NodeId>,
 }
 
 /// A change of the membership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    /// A node wants to be a member. Asked again, it moves on: unknown, learner, voter.
+    /// Enrols a node. Each repeated request advances it one step: absent, learner, voter.
     Enrol {
-        /// The node.
+        /// The id of the node.
         id: NodeId,
-        /// Its name and address. A dead member of the same name is replaced.
+        /// The node's name and address. A dead member of the same name is replaced.
         member: Member,
-        /// It stays without a vote.
+        /// Whether the node stays a learner.
         learner: bool,
-        /// It was a member before. One that was removed is not taken back.
+        /// Whether the node was a member before. A removed node is not readmitted.
         returning: bool,
     },
-    /// A member goes on as it is. One that was removed is refused.
+    /// Changes nothing, but is rejected if the member was removed.
     Stay(NodeId),
-    /// A learner gets a vote.
+    /// Promotes a learner to voter.
     Promote(NodeId),
-    /// A member goes.
+    /// Removes a member.
     Remove(NodeId),
-    /// Another node shall lead: this one, or the one that has most of the log.
+    /// Transfers leadership to the given node or, with `None`, to the voter with the longest log.
     TransferLeader(Option<NodeId>),
 }
 
-/// What the node that was asked about is now.
+/// The standing of a node in the membership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
-    /// No member.
+    /// Not a member.
     Absent,
     /// A member without a vote.
     Learner,
@@ -66,33 +66,33 @@ pub enum Standing {
     Voter,
 }
 
-/// A change that was not made.
+/// A failed membership change.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
-    /// Nobody leads, or not with a quorum.
+    /// There is no leader with a quorum.
     #[error("the cluster has no leader with a quorum; try again")]
     NoLeader {
-        /// Who leads, as far as is known.
+        /// The leader, if known.
         leader: Option<NodeId>,
     },
-    /// It would be wrong.
+    /// The leader rejected the change, for the given reason.
     #[error("{0}")]
     Refused(String),
 }
 
-/// A command of which no outcome is known.
+/// A proposal that returned no outcome.
 ///
-/// It may still take effect if [`ProposeError::is_open`].
-/// Whoever tries again uses the same request id, so that it takes effect once.
+/// The command may still take effect if [`ProposeError::may_take_effect`] is true. A retry must use
+/// the same request id, so that the command takes effect only once.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// No node leads, or the one that was asked does not. Nothing was proposed.
+    /// There is no leader, or the requested node is not the leader. Nothing was proposed.
     #[error("the cluster has no leader")]
     NoLeader {
-        /// Who leads, as far as is known.
+        /// The leader, if known.
         leader: Option<NodeId>,
     },
-    /// It took too long.
+    /// The command was not acknowledged in time.
     #[error("the command was not acknowledged in time")]
     Timeout,
     /// The node is stopping or has failed.
@@ -116,37 +116,37 @@ impl ProposeError {
     }
 }
 
-/// What a member says of itself.
+/// The supported cluster version and the health that a member reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Condition {
-    /// The greatest cluster version that its software understands.
+    /// The highest cluster version that the member's software supports.
     pub understands: u32,
-    /// Whether its disk has too little free space for changes.
+    /// Whether the member's disk has too little free space for changes.
     pub is_short_of_space: bool,
-    /// Whether it has found that its state differs from the majority's.
+    /// Whether the member has found that its state differs from the majority's.
     pub has_diverged: bool,
-    /// The step to a new authority that its connections go by.
+    /// The step of a CA rotation that the member's connections use.
     pub authority: u64,
 }
 
-/// What a member says to a node that starts.
+/// A member's report to a starting node, which uses it to detect a rolled-back disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AckReport {
-    /// Index up to which the node had acknowledged the log; 0 where nothing is known.
+    /// The log index that the starting node had acknowledged, or 0 if unknown.
     pub acknowledged: u64,
     /// The greatest term that the member has seen.
     pub term: u64,
-    /// Its own last entry.
+    /// The member's last log entry.
     pub last: Option<LogId>,
-    /// Who is a member, as it knows it.
+    /// The member's effective membership.
     pub membership: StoredMembership,
 }
 
-/// A root key on its way to one member.
+/// The next root key, as sent to one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NextRoot {
-    /// The root key, in a letter to the member.
+    /// The root key, in a sealed message to the member.
     pub letter: Vec<u8>,
-    /// The seals under which the cluster will have it.
+    /// The root key, wrapped by the seals that the cluster will use.
     pub sealed: Vec<SealedRoot>,
 }

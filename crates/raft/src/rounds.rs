@@ -1,4 +1,4 @@
-//! Questions that many ask at once, answered in rounds.
+//! Batches concurrent barrier requests into rounds.
 //!
 //! ```text
 //! request ─► waits for the next round ─► round: one confirmation ─► the same proof for all
@@ -16,16 +16,16 @@ use tokio::time::{Instant, timeout_at};
 use crate::requests::Unavailable;
 use crate::seams::Clock;
 
-/// How long to wait for a leader before asking again.
+/// The delay between two attempts while there is no leader.
 const RETRY: Duration = Duration::from_millis(20);
 /// How long one attempt may take.
 const ATTEMPT: Duration = Duration::from_millis(250);
-/// The same, once there is nobody left who could be patient.
+/// How long one attempt may take once the wait for a leader has expired.
 const QUICK_ATTEMPT: Duration = Duration::from_millis(60);
 
 type Answer<P> = oneshot::Sender<Result<P, Unavailable>>;
 
-/// Where requests wait for the next round.
+/// The queue of requests that wait for the next round.
 pub(crate) struct Waiting<P> {
     // `None` once the node is stopping.
     waiters: Mutex<Option<Vec<Waiter<P>>>>,
@@ -47,7 +47,7 @@ impl<P> Waiting<P> {
         }
     }
 
-    /// What a round that starts after this call confirms.
+    /// Waits for a round that starts after this call, and returns its proof.
     pub(crate) async fn pass(&self, deadline: Instant) -> Result<P, Unavailable> {
         let (answer, answered) = oneshot::channel();
         let first = {
@@ -61,19 +61,19 @@ impl<P> Waiting<P> {
         }
         match timeout_at(deadline, answered).await {
             Ok(Ok(result)) => result,
-            // Rounds let go of whoever is late, perhaps a moment before that one's own timer.
+            // A round drops expired waiters, possibly just before their own timeout fires.
             Ok(Err(_)) if Instant::now() < deadline => Err(Unavailable::Stopped),
             Ok(Err(_)) | Err(_) => Err(Unavailable::Timeout),
         }
     }
 
-    /// How long ago the last round began that confirmed something.
+    /// Returns how long ago the last successful round began.
     pub(crate) fn age(&self, clock: &dyn Clock) -> Option<Duration> {
         let began = *self.confirmed.lock().unwrap_or_else(PoisonError::into_inner);
         Some(clock.unsuspended().saturating_duration_since(began?))
     }
 
-    /// Lets everybody go, now and from now on.
+    /// Fails all current and future waiters.
     pub(crate) fn close(&self) {
         self.waiters.lock().unwrap_or_else(PoisonError::into_inner).take();
     }
@@ -88,18 +88,18 @@ impl<P> Waiting<P> {
     }
 }
 
-/// The inside of a round.
+/// The confirmation that a round performs.
 #[async_trait::async_trait]
 pub(crate) trait Confirm: Send + Sync + 'static {
-    /// What a round gives to all that wait for it.
+    /// The result that a round returns to all its waiters.
     type Proof: Clone + Send + 'static;
 
-    /// A proof that is true of a moment after this call. To find who can give it may take until
-    /// `attempt`; to wait for what it says, until `latest`.
+    /// Returns a proof that holds at some moment after this call. `attempt` is the deadline for
+    /// reaching the leader or its quorum, and `latest` for applying the confirmed index.
     async fn confirm(&self, attempt: Instant, latest: Instant) -> Result<Self::Proof, Unavailable>;
 
-    /// Ends when whether there is a leader may have changed; the answer is what is known.
-    /// `None`: the node has stopped.
+    /// Waits until the leader may have changed, and returns whether a leader is known. Returns
+    /// `None` if the node has stopped.
     async fn leader_changed(&mut self) -> Option<bool>;
 }
 
@@ -108,7 +108,7 @@ pub(crate) struct Rounds<C: Confirm> {
     waiting: Arc<Waiting<C::Proof>>,
     confirm: C,
     clock: Arc<dyn Clock>,
-    /// For so long requests wait for a leader. A node that had none for longer says so at once.
+    /// How long requests wait for a leader. Once it is missing for longer, they fail at once.
     patience: Duration,
     leaderless_since: Option<Instant>,
     leader_known: bool,
@@ -137,11 +137,11 @@ impl<C: Confirm> Rounds<C> {
         }
     }
 
-    /// Rounds until nobody waits any more.
+    /// Runs rounds until no request is waiting.
     async fn serve(&mut self) {
         let mut joined: Vec<Waiter<C::Proof>> = Vec::new();
         loop {
-            // Whoever is here by now arrived before the round that follows.
+            // All these waiters arrived before the next round starts.
             joined.extend(self.waiting.take());
             let (now, began) = (self.clock.monotonic(), self.clock.unsuspended());
             joined.retain(|waiter| waiter.deadline > now && !waiter.answer.is_closed());
@@ -162,14 +162,14 @@ impl<C: Confirm> Rounds<C> {
                 continue;
             }
             for waiter in joined.drain(..) {
-                // Whoever left in the meantime has its own answer.
+                // A waiter that is gone has already timed out or was cancelled.
                 let _ = waiter.answer.send(result.clone());
             }
         }
     }
 
-    /// Notes whether a leader is known by now. Only one that was not known before counts: whether
-    /// one that was known all the time has a quorum is told by rounds.
+    /// Records whether a leader is known. Only a newly known leader resets the wait, because only a
+    /// round can show whether a leader that was already known has a quorum.
     fn note_change(&mut self, known: bool) {
         if !known || !self.leader_known {
             self.note_leader(known);
@@ -238,7 +238,7 @@ mod tests {
         start_with(mpsc::unbounded_channel().1)
     }
 
-    /// The same, told of changes of the leader.
+    /// Starts rounds that receive leader changes from `leader`.
     fn start_with(leader: mpsc::UnboundedReceiver<bool>) -> Running {
         let barrier = Arc::new(Waiting::new());
         let (began, rounds) = mpsc::unbounded_channel();
@@ -324,7 +324,7 @@ mod tests {
         }
         assert_eq!(request.await.unwrap().unwrap_err(), Unavailable::NoLeader);
         assert!(began.elapsed() > PATIENCE / 2);
-        // From now on there is no waiting.
+        // From now on, requests fail without waiting.
         let (next, began) = (pass(&barrier), Instant::now());
         rounds.recv().await.unwrap().send(Err(Unavailable::NoLeader)).unwrap();
         assert_eq!(next.await.unwrap().unwrap_err(), Unavailable::NoLeader);
@@ -340,13 +340,13 @@ mod tests {
         tokio::time::sleep(PATIENCE).await;
         changes.send(true).unwrap();
         settle().await;
-        // Nobody asked meanwhile, and this request waits for the leader as the first one does.
+        // No request came meanwhile, and this one gets the full wait for a leader.
         let patient = pass(&barrier);
         rounds.recv().await.unwrap().send(Err(Unavailable::NoLeader)).unwrap();
         rounds.recv().await.unwrap().send(Ok(1)).unwrap();
         assert!(patient.await.unwrap().is_ok());
 
-        // The same leader, once more: not a new one, and it had a quorum all the time or none.
+        // Reporting the same leader again says nothing about its quorum, so the wait is not reset.
         changes.send(true).unwrap();
         let request = pass(&barrier);
         tokio::spawn(async move {

@@ -1,7 +1,7 @@
-//! A node whose disk was set back: by a snapshot of its machine, or by a volume from a backup.
+//! Detects that a node's disk was rolled back, by a machine snapshot or a restored volume.
 //!
-//! Raft rests on every node remembering what it acknowledged. So the members remember it for each other,
-//! and a node that starts takes no part before enough of them have said that it has everything:
+//! Raft relies on every node remembering what it acknowledged. So the members record this for each
+//! other, and a starting node takes no part until enough of them confirm that it lost nothing:
 //!
 //! ```text
 //! leader, each second: up to where each member has acknowledged ─► all members, on their disks
@@ -10,14 +10,14 @@
 //!                one knows that it had more                 ─► it stops for good
 //! ```
 //!
-//! A disk that was set back is found if a member answers that heard of what is missing, as all have that
-//! were connected with a leader a second or two later. What it acknowledged last, the leader knows, and a
-//! former leader has it in its log. So a node that starts also refuses its vote to candidates whose log is shorter
-//! than one it heard of, for as long as the member with that log may take to be elected. And it votes in no term
-//! that another member has seen: it may have voted there.
+//! A rollback is detected if a responding member knows of the missing entries. Every member that
+//! was connected to a leader a second or two later does. The most recent entries are known to the
+//! leader, and are in a former leader's log. So a starting node also denies its vote to candidates
+//! whose log is shorter than a reported one, for as long as the member with that log may take to be
+//! elected. And it votes in no term that another member has seen, because it may have voted there.
 //!
-//! A disk that loses its last entries while the process is away is found by the node itself
-//! (`crate::log::promised`), unless the power failed.
+//! A node itself detects a disk that lost its last entries while the process was down
+//! (`crate::log::ack_watermark`), unless the power failed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -34,7 +34,7 @@ use crate::requests::AckReport;
 use crate::seams::{Link, NoAnswer};
 use crate::types::{LogId, StoredMembership, Vote, VoteRequest};
 
-/// How often the leader tells what was acknowledged.
+/// How often the leader broadcasts the acknowledged indexes.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a member may take to answer, and how long to wait before all are asked again.
 const LIMIT: Duration = Duration::from_millis(500);
@@ -43,7 +43,7 @@ const RETRY: Duration = Duration::from_millis(50);
 const PRECEDENCE: Duration = Duration::from_secs(3);
 
 impl Core {
-    /// What this node knows of what another one acknowledged.
+    /// Reports up to which index another node has acknowledged the log, as far as this node knows.
     pub(crate) async fn testify(&self, of: NodeId) -> Result<AckReport, NoAnswer> {
         let term = self.term().await?;
         let live = if self.leads() { self.acknowledged_by(of) } else { 0 };
@@ -52,7 +52,7 @@ impl Core {
         Ok(AckReport { acknowledged, term, last: self.log.last(), membership })
     }
 
-    /// On the leader: up to which committed index a member, itself included, has the log on its disk.
+    /// On the leader, returns the highest committed index that any given member has on its disk.
     fn acknowledged_by(&self, id: NodeId) -> u64 {
         let watch = self.raft.metrics();
         let metrics = watch.borrow_watched();
@@ -61,7 +61,7 @@ impl Core {
         flushed.min(self.published.applied().unwrap_or_default())
     }
 
-    /// As it is on the disk: the metrics may not know it yet.
+    /// Reads the membership from Raft's state, because the metrics may lag behind the disk.
     async fn effective_membership(&self) -> Result<StoredMembership, NoAnswer> {
         let found = self
             .raft
@@ -75,8 +75,8 @@ impl Core {
         term.map_err(|error| NoAnswer(error.to_string()))
     }
 
-    /// A leader's word: what all members have acknowledged. It clears the doubt of this node, also where
-    /// the members that it knows of are gone, or shows that its disk was set back.
+    /// Records the acknowledged indexes that a leader sent. This either detects a rollback or
+    /// clears this node, even if all members that it knows of are gone.
     pub(crate) async fn remember(
         &self,
         acknowledged: &BTreeMap<u64, u64>,
@@ -91,7 +91,7 @@ impl Core {
         Ok(())
     }
 
-    /// Stops a node that had acknowledged more than it has.
+    /// Stops this node if it had acknowledged more entries than it has.
     pub(crate) fn compare(&self, acknowledged: u64) -> Result<(), NoAnswer> {
         let own = self
             .log
@@ -110,8 +110,8 @@ impl Core {
         Err(NoAnswer(text))
     }
 
-    /// Takes part from now on. The node's own next term is later than this one, too. It stands for election
-    /// once no member with a longer log takes precedence.
+    /// Lets this node take part in consensus. Its own next term is also later than `term`. It
+    /// stands for election once no member with a longer log has priority.
     async fn be_cleared(&self, term: u64, longest: Option<LogId>) -> Result<(), NoAnswer> {
         let seen = VoteRequest::new(Vote::new(term, 0), self.log.last());
         self.raft.vote(seen).await.map_err(|error| NoAnswer(error.to_string()))?;
@@ -124,14 +124,14 @@ impl Core {
         Ok(())
     }
 
-    /// Tells all members, for ever, what each of them has acknowledged.
+    /// While this node leads, regularly sends all members the index that each has acknowledged.
     pub(crate) async fn spread_acknowledgements(&self) {
         loop {
             sleep(INTERVAL).await;
             if !self.leads() || self.is_stopping() {
                 continue;
             }
-            // One that was cut off does not know what the others acknowledged since.
+            // A partitioned leader does not know what the others have acknowledged since.
             if self.read_index(self.clock.monotonic() + INTERVAL).await.is_err() {
                 continue;
             }
@@ -143,19 +143,19 @@ impl Core {
             if let Err(error) = self.acknowledged.note(&table) {
                 tracing::warn!(%error, "cannot save the log positions acknowledged by the members");
             }
-            // What earlier leaders knew of them, too.
+            // Include the indexes that earlier leaders recorded.
             let known = self.acknowledged.of_all(table.into_keys());
             let Ok(term) = self.term().await else { continue };
             let others = members().filter(|(id, _)| *id != self.node_id).map(|(id, member)| {
                 let (peer, known) = (self.peers.get(id, member, Link::Request), known.clone());
                 async move { peer.remember(known, term, LIMIT).await }
             });
-            // Who does not hear it now hears the next one.
+            // A member that misses this broadcast receives the next one.
             future::join_all(others).await;
         }
     }
 
-    /// Asks the other members until the doubt is cleared.
+    /// Asks the other members until this node is known not to be rolled back.
     pub(crate) async fn clear_doubt(&self) {
         let mut membership = StoredMembership::default();
         while !self.doubt.is_cleared() && !self.is_stopping() && self.health.failure().is_none() {
@@ -166,7 +166,7 @@ impl Core {
         }
     }
 
-    /// `membership` is the newest that was heard of: the members that this node knows may be gone.
+    /// `membership` is the newest one reported so far, since this node's own may be outdated.
     async fn ask_for_confirmation(
         &self,
         membership: &mut StoredMembership,

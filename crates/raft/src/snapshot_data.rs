@@ -1,4 +1,4 @@
-//! The bytes of a snapshot, wherever they are.
+//! The bytes of a snapshot, in a file or in memory.
 
 use std::fmt;
 use std::fs::File;
@@ -17,12 +17,12 @@ enum Source {
 }
 
 impl SnapshotData {
-    /// The snapshot in these bytes; it is checked when it is installed.
+    /// Wraps the bytes of a snapshot. They are verified at installation.
     pub fn from_bytes(bytes: impl Into<Arc<[u8]>>) -> Self {
         Self(Source::Memory(bytes.into()))
     }
 
-    /// The snapshot in this file; it is checked when it is installed.
+    /// Wraps a snapshot file. It is verified at installation.
     ///
     /// # Errors
     /// The length of the file is not known.
@@ -31,7 +31,7 @@ impl SnapshotData {
         Ok(Self(Source::File { file: Arc::new(file), bytes }))
     }
 
-    /// How many bytes it has.
+    /// Returns the size in bytes.
     pub fn len(&self) -> u64 {
         match &self.0 {
             Source::File { bytes, .. } => *bytes,
@@ -39,12 +39,12 @@ impl SnapshotData {
         }
     }
 
-    /// Whether it has no bytes, and is not a snapshot then.
+    /// Whether the data is empty, which a valid snapshot never is.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// A reader of the bytes from the first on. Readers are independent of each other.
+    /// Returns a reader from the first byte on. Readers are independent of each other.
     pub fn reader(&self) -> Reader {
         self.reader_at(0)
     }
@@ -92,14 +92,14 @@ impl Read for Reader {
 /// A snapshot that is being received.
 #[derive(Debug)]
 pub enum Incoming {
-    /// In a file without a name.
+    /// Received into an unnamed file.
     File(File),
-    /// In memory.
+    /// Received into memory.
     Memory(Vec<u8>),
 }
 
 impl Incoming {
-    /// The snapshot, once all of it is here; it is checked when it is installed.
+    /// Returns the snapshot after all of it was received. It is verified at installation.
     ///
     /// # Errors
     /// The length of the file is not known.

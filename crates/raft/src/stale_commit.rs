@@ -10,7 +10,7 @@
 
 use crate::types::AppendRequest;
 
-/// The request without a commit position that belongs to a later leader than its vote.
+/// Removes the request's commit position if it belongs to a later leader than the request's vote.
 pub(crate) fn remove(mut request: AppendRequest) -> AppendRequest {
     request.leader_commit.take_if(|committed| committed.leader_id > request.vote.leader_id);
     request

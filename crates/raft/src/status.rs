@@ -1,4 +1,4 @@
-//! What a node tells of itself and of the other members.
+//! The status that a node reports about itself and the other members.
 
 use keystead_types::NodeId;
 use openraft::ServerState;
@@ -9,7 +9,7 @@ use crate::member::Member;
 use crate::node::Node;
 use crate::peer::Realm;
 
-/// What a node does in its cluster.
+/// The Raft role of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// Receives the log and has no vote.
@@ -20,22 +20,22 @@ pub enum Role {
     Candidate,
     /// Decides the order of the log.
     Leader,
-    /// Stops.
+    /// Is shutting down.
     Stopping,
 }
 
-/// A look at a node.
+/// The status of a node at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
-    /// The node.
+    /// The id of the node.
     pub node_id: NodeId,
-    /// Its cluster.
+    /// The cluster and its incarnation.
     pub realm: Realm,
-    /// What it does there.
+    /// The Raft role of the node.
     pub role: Role,
     /// Raft's term.
     pub term: u64,
-    /// Who leads, as far as this node knows.
+    /// The leader, as far as this node knows.
     pub leader: Option<NodeId>,
     /// Index of the last log entry.
     pub last_log: Option<u64>,
@@ -50,7 +50,7 @@ pub struct Status {
     pub failure: Option<String>,
     /// Whether mutations are refused because of the disk.
     pub disk_full: bool,
-    /// The log index at which it found that its state differs from the majority's.
+    /// The log index at which the node found that its state differs from the majority's.
     pub diverged_at: Option<u64>,
     /// The last comparison of the members' states.
     pub comparison: Option<Comparison>,
@@ -58,23 +58,23 @@ pub struct Status {
     pub members: Vec<MemberStatus>,
 }
 
-/// A member, as another one knows it.
+/// The status of a member, as this node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// Its node id.
+    /// The member's node id.
     pub id: NodeId,
-    /// Its name and address.
+    /// The member's name and address.
     pub member: Member,
-    /// Whether it has a vote.
+    /// Whether the member is a voter.
     pub voter: bool,
-    /// Index up to which it has the log; the leader alone knows.
+    /// The index up to which the member has the log. Known only on the leader.
     pub matched: Option<u64>,
-    /// Whether it answered in the last seconds; the leader alone knows.
+    /// Whether the member responded in the last seconds. Known only on the leader.
     pub answers: Option<bool>,
 }
 
 impl Node {
-    /// A look at the node.
+    /// Returns the current status of this node.
     pub fn status(&self) -> Status {
         let core = &self.core;
         let members = self.members();

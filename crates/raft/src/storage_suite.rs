@@ -68,8 +68,8 @@ async fn on_rocksdb() {
     let builder = Builder::new(Kind::Rocks);
     let opened = Arc::clone(&builder.opened);
     Suite::test_all(builder).await.unwrap();
-    // The flushers' threads let go of the stores a moment later than their logs, and a database
-    // that is open when the process ends may take it down.
+    // The flusher threads release the stores shortly after their logs do. A database that is still
+    // open at exit may crash the process.
     let is_open = || opened.lock().unwrap().iter().any(|store| store.strong_count() > 0);
     for _ in 0..1000 {
         if !is_open() {
@@ -78,7 +78,7 @@ async fn on_rocksdb() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     assert!(!is_open(), "a store is kept open");
-    // To close the last one takes a moment, too.
+    // Closing the last store also takes a moment.
     tokio::time::sleep(Duration::from_millis(200)).await;
 }
 

@@ -1,8 +1,8 @@
-//! The next root key, told to all members before it comes into use.
+//! Root key rotation: sends the next root key to all members before it is used.
 //!
-//! It goes from member to member, and into no log: whoever has an older root key can read the log up to
-//! there. It is in a letter that only the member can open which made the keys for it, so that not even
-//! a recording of the connection with its TLS keys tells it.
+//! The key goes from member to member and never into the log, which anyone with the previous root
+//! key can read. It travels in a sealed message that only the receiving member can decrypt, so even
+//! a recording of the connection with its TLS keys does not reveal it.
 
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -23,7 +23,7 @@ use crate::seams::{Link, NoAnswer};
 const LIMIT: Duration = Duration::from_secs(2);
 
 impl Core {
-    /// New keys, for one letter to this node.
+    /// Generates keys for one sealed message to this node, and returns the public keys.
     pub(crate) fn letter_keys(&self) -> Result<Vec<u8>, NoAnswer> {
         let receiver = Receiver::generate().map_err(|error| NoAnswer(error.to_string()))?;
         let public = receiver.public().to_vec();
@@ -31,7 +31,7 @@ impl Core {
         Ok(public)
     }
 
-    /// Keeps the next root key until the cluster uses it. Gives it under the seals that stay and are open here.
+    /// Holds the next root key until it is used. Returns it wrapped by the remaining open seals.
     pub(crate) fn expect_root(&self, next: NextRoot) -> Result<Vec<SealedRoot>, NoAnswer> {
         let receiver = self.letters.lock().unwrap_or_else(PoisonError::into_inner).take();
         let receiver = receiver.ok_or_else(|| NoAnswer("no letter is expected".to_owned()))?;
@@ -48,8 +48,9 @@ impl Core {
         keyring.under_open_seals(root, self.codec.cluster_id(), view.sealed_roots())
     }
 
-    /// Tells every other member the next root key. Gives it under the seals that stay and are open on any
-    /// member, this one included, and the members that could not be told.
+    /// Sends the next root key to every other member. Returns the key wrapped by the remaining
+    /// seals that are open on any member, including this one, and the members that did not receive
+    /// it.
     pub(crate) async fn tell_root(
         &self,
         root: &RootKey,

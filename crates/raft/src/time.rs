@@ -1,10 +1,9 @@
-//! The replicated clock, on the side of whoever proposes.
+//! The proposer's side of the replicated clock.
 //!
-//! A leader proposes the greatest time that a majority of the voters' clocks have reached, but
-//! never more than a second beyond the last proposed time plus what a monotonic clock measured
-//! since. So neither a clock that is wrong nor one that jumps moves the region's time, be it the
-//! leader's own. It begins with the first time that a majority agrees on: of two clocks that contradict
-//! each other, either may be the wrong one.
+//! A leader proposes the greatest time that a majority of the voters' clocks have reached, but at
+//! most one second beyond the last proposed time plus the monotonic time elapsed since. So a wrong
+//! or jumping clock does not move the Region's time, even if it is the leader's. The limit applies
+//! once a majority has agreed on a time, because either of two conflicting clocks may be wrong.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,14 +14,14 @@ use tokio::time::Instant;
 
 /// How far the proposed time may run ahead of the time that has passed.
 const SLACK_MS: u64 = 1000;
-/// For how long what a voter said about its clock counts.
+/// How long a voter's clock report is valid.
 const REPORT_COUNTS: Duration = Duration::from_secs(3);
-/// Within this time an answer tells what a clock says now.
+/// A clock report that takes longer to arrive is ignored.
 const PROMPT: Duration = Duration::from_secs(1);
 /// A voter's clock that is off by more raises an alarm.
 const ALARM_MS: u64 = 2000;
 
-/// The time to propose.
+/// Computes the time to propose.
 #[derive(Debug, Default)]
 pub(crate) struct ReplicatedTime {
     state: Mutex<State>,
@@ -30,32 +29,32 @@ pub(crate) struct ReplicatedTime {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The replicated clock as last seen, to notice when somebody moves it.
+    /// The last observed value of the replicated clock, to detect that another node advanced it.
     seen: Option<UnixMillis>,
-    /// A replicated time, and when it was the present. None before the first one in this life of
-    /// the process: how much time has passed since the last one is not known then.
+    /// A replicated time, and the instant at which it was current. `None` until the first one since
+    /// the process started, because the elapsed time is unknown until then.
     anchor: Option<(UnixMillis, Instant)>,
-    /// Whether a majority's clocks have agreed in this life of the process.
+    /// Whether the clocks of a majority have agreed since the process started.
     agreed: bool,
     reports: BTreeMap<NodeId, (UnixMillis, Instant)>,
 }
 
 impl ReplicatedTime {
-    /// Notes what a voter, asked at a certain moment, says about its wall clock. An answer that waited
-    /// while this process did not run tells what time it was, and is not noted.
+    /// Records the wall clock of a voter that was asked at `asked`. A delayed response, for example
+    /// after this process was paused, is outdated and is ignored.
     pub(crate) fn report(&self, id: NodeId, clock: UnixMillis, asked: Instant, now: Instant) {
         if now.saturating_duration_since(asked) <= PROMPT {
             self.lock().reports.insert(id, (clock, now));
         }
     }
 
-    /// Notes where the replicated clock stands, `shift` included.
+    /// Records the current value of the replicated clock, which includes `shift`.
     pub(crate) fn observe(&self, clock: UnixMillis, shift: u64, now: Instant) {
         self.lock().observe(clock, shift, now);
     }
 
-    /// The time to propose now, given this node's wall clock and the sets of voters, whose
-    /// members' reports count. Not before `floor`, the replicated clock as it stands.
+    /// Returns the time to propose, from this node's wall clock and the reports of `voters`. The
+    /// result is never before `floor`, the current value of the replicated clock.
     pub(crate) fn next(
         &self,
         own: (NodeId, UnixMillis),
@@ -77,7 +76,7 @@ impl ReplicatedTime {
                 reached.map_or(passed, |reached| reached.min(limit)).max(time)
             }
         };
-        // The region was there before.
+        // The Region has already reached `floor`.
         let time = time.max(UnixMillis(floor.0.saturating_sub(shift)));
         state.anchor = Some((time, now));
         state.agreed |= voters.iter().all(|set| state.majority_agrees(set, now));
@@ -111,7 +110,7 @@ impl ReplicatedTime {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // A panic while holding the lock cannot leave a pair half written.
+        // Ignore poisoning: a panic under the lock cannot leave a pair half written.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -124,7 +123,7 @@ impl State {
         self.seen = self.seen.max(Some(clock));
     }
 
-    /// What a voter's clock should say now.
+    /// Estimates the current time on a voter's clock.
     fn clock_of(&self, id: u64, now: Instant) -> Option<UnixMillis> {
         let (clock, at) = self.reports.get(&NodeId(id))?;
         let age = now.saturating_duration_since(*at);
@@ -136,7 +135,7 @@ impl State {
         voters.iter().map(|set| self.reached_by_majority(set, now)).min().flatten()
     }
 
-    /// The greatest time that a majority has reached, if so many have said anything.
+    /// Returns the greatest time that a majority has reached, if a majority has reported.
     fn reached_by_majority(&self, voters: &BTreeSet<u64>, now: Instant) -> Option<UnixMillis> {
         self.clocks(voters, now).get(voters.len() / 2).copied()
     }
@@ -148,7 +147,7 @@ impl State {
         clocks.windows(voters.len() / 2 + 1).any(|some| spread(some) <= ALARM_MS)
     }
 
-    /// What the voters' clocks should say now, the latest time first.
+    /// Estimates the current times on the voters' clocks, the latest first.
     fn clocks(&self, voters: &BTreeSet<u64>, now: Instant) -> Vec<UnixMillis> {
         let mut clocks: Vec<_> = voters.iter().filter_map(|id| self.clock_of(*id, now)).collect();
         clocks.sort_unstable_by(|a, b| b.cmp(a));
@@ -181,7 +180,7 @@ mod tests {
             Self { time, began: Instant::now(), clock }
         }
 
-        /// What is proposed `after` milliseconds, when the clocks are off by so much.
+        /// Returns the time proposed after `after` milliseconds, with the clock offsets `off`.
         fn propose(&mut self, after: u64, off: [i64; 3]) -> UnixMillis {
             let now = self.began + Duration::from_millis(after);
             let clock = |off: i64| START.plus(after).0.saturating_add_signed(off);

@@ -1,5 +1,5 @@
-//! Those of the known traps whose tests need the inside of the crate. The others are in
-//! `tests/traps.rs`.
+//! Tests for the known Raft pitfalls that need the crate's internals. The others are in
+//! `tests/it/traps.rs`.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -146,7 +146,7 @@ async fn trap_12_an_installed_snapshot_is_what_its_label_says() {
 
     target.machine.install_snapshot(&meta, data).await.unwrap();
     assert_eq!(rows(&target.view()), rows(&source.view()));
-    // And it is on disk, without a sync by anybody else.
+    // The state is durable without any further sync.
     let crashed = Arc::new(target.store.crash(0));
     let mut back = open(&crashed, &target.codec).await.unwrap();
     assert_eq!(rows(&back.published().view()), rows(&source.view()));
@@ -174,7 +174,7 @@ async fn a_request_is_known_to_whoever_got_the_snapshot() {
     let before = rows(&target.view());
     target.machine = open(&target.store, &target.codec).await.unwrap();
     for index in 7..9 {
-        // Carried out once more it would be refused, and that be remembered.
+        // A second execution would be rejected, and the stored rejection would change the rows.
         target.send(index, request.clone()).await;
         assert_eq!(rows(&target.view()), before);
     }
@@ -206,7 +206,7 @@ async fn a_damaged_snapshot_changes_nothing() {
     assert_eq!(rows(&target.view()), rows(&source.view()));
 }
 
-/// A node that was away while the root key was replaced starts again by the seals of a snapshot.
+/// A node that missed a root key rotation restarts with the seals from a snapshot.
 #[tokio::test]
 async fn a_damaged_snapshot_brings_no_seals() {
     let root = RootKey::generate().unwrap();
@@ -231,7 +231,7 @@ async fn a_damaged_snapshot_brings_no_seals() {
     }
 }
 
-/// Another root key may come between the View of a snapshot and its writing.
+/// The root key may be rotated between taking a snapshot's View and writing the snapshot.
 #[tokio::test]
 async fn a_snapshot_is_for_the_seals_it_names() {
     let root = RootKey::generate().unwrap();
@@ -364,7 +364,7 @@ async fn a_hole_in_the_log_is_an_error() {
     assert!(reopened.is_err(), "a log that lost its beginning is not a shorter log");
 }
 
-/// Of several changes of one row in one batch the last one is stored.
+/// If one batch changes a row several times, the last change is stored.
 #[tokio::test]
 async fn the_rows_on_disk_are_the_views() {
     let mut made = Made::of(&RootKey::generate().unwrap()).await;

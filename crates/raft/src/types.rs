@@ -1,4 +1,4 @@
-//! The types openraft is instantiated with, and short names for what follows from them.
+//! Openraft's type configuration, and aliases for the types derived from it.
 
 use std::fmt;
 
@@ -15,7 +15,7 @@ type Runtime = openraft::impls::TokioRuntime;
 type Runtime = crate::runtime::Seedable;
 
 openraft::declare_raft_types!(
-    /// What this crate puts into openraft.
+    /// The types that this crate uses with openraft.
     pub TypeConfig:
         D = Proposal,
         R = Reply,
@@ -27,65 +27,65 @@ openraft::declare_raft_types!(
 /// A log id: the leader's term and node, and the index.
 pub type LogId = alias::LogIdOf<TypeConfig>;
 
-/// Who leads, or wants to, in which term.
+/// A leader or candidate, and its term.
 pub type Vote = alias::VoteOf<TypeConfig>;
 
 /// A log entry.
 pub type Entry = alias::EntryOf<TypeConfig>;
 
-/// Who is a member.
+/// The voters and learners of a cluster.
 pub type Membership = openraft::Membership<u64, crate::member::Member>;
 
 /// A membership and the log id that set it.
 pub type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
 
-/// What a snapshot covers.
+/// The last log id and the membership that a snapshot includes.
 pub type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
 
-/// A snapshot: what it covers, and a handle to its bytes.
+/// A snapshot's metadata, and a handle to its bytes.
 pub type Snapshot<Data> = alias::SnapshotOf<TypeConfig, Data>;
 
-/// A request of replication that brought no answer.
+/// A failed Raft request.
 pub type RpcError = openraft::errors::RPCError<TypeConfig>;
 
-/// A snapshot that was not sent to the end.
+/// A failed snapshot transfer.
 pub type StreamingError = openraft::errors::StreamingError<TypeConfig>;
 
 /// Says that replication to a node has ended.
 pub type ReplicationClosed = openraft::errors::ReplicationClosed;
 
-/// Log entries for a follower or, empty, a heartbeat.
+/// Log entries for a follower. An empty request is a heartbeat.
 pub type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
 
-/// What the follower says to it.
+/// A follower's response to an append request.
 pub type AppendResponse = openraft::raft::AppendEntriesResponse<TypeConfig>;
 
-/// What the follower says to one request of a pipeline.
+/// A follower's response to one append request of a pipeline.
 pub type StreamAppended = openraft::raft::StreamAppendResult<TypeConfig>;
 
-/// Asks for a vote.
+/// A request for a vote.
 pub type VoteRequest = openraft::raft::VoteRequest<TypeConfig>;
 
-/// Grants it or does not.
+/// The response that grants or denies a vote.
 pub type VoteResponse = openraft::raft::VoteResponse<TypeConfig>;
 
-/// What the receiver of a snapshot says to it.
+/// The response to a snapshot transfer.
 pub type SnapshotResponse = openraft::raft::SnapshotResponse<TypeConfig>;
 
-/// Asks a node to take the leadership over.
+/// A request to take over the leadership.
 pub type TransferRequest = openraft::raft::TransferLeaderRequest<TypeConfig>;
 
-/// What that node says to it.
+/// The response to a leadership transfer request.
 pub type TransferResponse = openraft::raft::TransferLeaderResponse<TypeConfig>;
 
 pub(crate) type LeaderId = alias::LeaderIdOf<TypeConfig>;
 
 pub(crate) type IoFlushed = openraft::storage::IOFlushed<TypeConfig>;
 
-/// A command as it stands in the log: sealed once by the proposer, then only copied.
+/// A command as stored in the log: encrypted once by the proposer, then only copied.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
-    /// Random; the sealed bytes are bound to it.
+    /// A random id, to which the ciphertext is bound.
     pub id: [u8; 16],
     /// The encrypted command.
     pub sealed: Bytes,
@@ -103,7 +103,7 @@ impl fmt::Display for Proposal {
     }
 }
 
-/// What applying an entry gave; nothing for entries that carry no command.
+/// The outcome of applying an entry; `None` for an entry without a command.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Reply(pub Option<Outcome>);
 

@@ -1,4 +1,4 @@
-//! What members say of themselves, such as which cluster version they understand.
+//! Collects each member's [`MemberInfo`], such as the cluster version that it supports.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -15,7 +15,6 @@ use crate::seams::Link;
 const LIMIT: Duration = Duration::from_secs(1);
 
 impl Core {
-    /// What this node says of itself.
     pub(crate) fn condition(&self) -> Condition {
         Condition {
             understands: self.understands,
@@ -25,7 +24,7 @@ impl Core {
         }
     }
 
-    /// What all members say of themselves; `None` of those who do not answer.
+    /// Asks all members for their [`MemberInfo`], which is `None` if a member does not respond.
     pub(crate) async fn conditions(&self) -> Vec<(Member, Option<Condition>)> {
         let membership = self.membership();
         let asked = membership.membership().nodes().map(|(id, member)| async move {
@@ -41,8 +40,8 @@ impl Core {
         future::join_all(asked).await
     }
 
-    /// On the leader: the greatest version that every member understands. A member of a software
-    /// that does not know the question gives no answer to it.
+    /// On the leader, returns the highest version that every member supports. A member whose
+    /// software does not know this request does not respond.
     pub(crate) async fn understood_by_all(&self) -> Option<u32> {
         if !self.leads() {
             return None;

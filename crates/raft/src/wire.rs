@@ -1,7 +1,7 @@
-//! The encodings of this crate's rows and of what snapshots say about themselves.
+//! The encodings of this crate's rows and of snapshot headers.
 //!
-//! Every value begins with a version byte, then follows one Protocol Buffers message. Log ids,
-//! votes and memberships are in clear; commands and records are sealed before they come here.
+//! Every value is a version byte followed by one Protocol Buffers message. Log ids, votes and
+//! memberships are not encrypted; commands and records are encrypted before they are encoded.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -18,13 +18,13 @@ const VERSION: u8 = 1;
 
 /// A value with its own encoding.
 pub(crate) trait Wire: Sized {
-    /// The message that stands for it.
+    /// The protobuf message that represents the value.
     type Form: Message + Default;
 
     fn to_form(&self) -> Self::Form;
     fn from_form(form: Self::Form) -> Option<Self>;
 
-    /// The bytes of a row.
+    /// Encodes the value as the bytes of a row.
     fn encode(&self) -> Vec<u8> {
         let form = self.to_form();
         let mut bytes = Vec::with_capacity(1 + form.encoded_len());
@@ -34,10 +34,10 @@ pub(crate) trait Wire: Sized {
         bytes
     }
 
-    /// The value in the bytes of a row.
+    /// Decodes a value from the bytes of a row.
     ///
     /// # Errors
-    /// `InvalidData`, naming `what` was being read. Damage is never taken for absence.
+    /// Returns `InvalidData` that names `what`. A damaged value is never treated as missing.
     fn decode(bytes: impl Into<Bytes>, what: &str) -> io::Result<Self> {
         let invalid =
             |why: &str| io::Error::new(io::ErrorKind::InvalidData, format!("stored {what}: {why}"));

@@ -1,4 +1,4 @@
-//! The end of the log in memory, so that in steady state nobody reads it from disk.
+//! Caches the tail of the log in memory, so that normal operation never reads it from disk.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,7 @@ use crate::types::Entry;
 
 /// How much of the log is kept in memory.
 const MAX_BYTES: usize = 32 << 20;
-/// What an entry costs besides its payload.
+/// The estimated size of an entry without its payload.
 const ENTRY_OVERHEAD: usize = 128;
 
 /// Consecutive entries up to the end of the log.
@@ -26,12 +26,12 @@ impl Cache {
         Self { entries: VecDeque::new(), next, bytes: 0 }
     }
 
-    /// Index of the first entry in memory; the next one, if there are none.
+    /// Returns the index of the first cached entry, or the next index if the cache is empty.
     pub(super) fn first(&self) -> u64 {
         self.next - self.entries.len() as u64
     }
 
-    /// The entries from `start`, which must not come before [`Cache::first`], on.
+    /// Returns the entries from `start` on. `start` must not be less than [`Cache::first`].
     pub(super) fn from(&self, start: u64) -> impl Iterator<Item = &Entry> {
         let skip = usize::try_from(start.saturating_sub(self.first())).unwrap_or(usize::MAX);
         self.entries.iter().skip(skip)
@@ -48,7 +48,7 @@ impl Cache {
         }
     }
 
-    /// Forgets the entries from `next` on.
+    /// Removes the entries from `next` on.
     pub(super) fn truncate(&mut self, next: u64) {
         while let Some(entry) = self.entries.pop_back_if(|entry| entry.log_id.index >= next) {
             self.bytes -= entry_bytes(&entry);
@@ -56,7 +56,7 @@ impl Cache {
         self.next = self.next.min(next);
     }
 
-    /// Forgets the entries up to `upto`, which may lie beyond the end.
+    /// Removes the entries up to `upto`, which may lie beyond the end.
     pub(super) fn purge(&mut self, upto: u64) {
         while self.entries.front().is_some_and(|entry| entry.log_id.index <= upto) {
             self.pop_front();
@@ -71,7 +71,7 @@ impl Cache {
     }
 }
 
-/// About what an entry takes in memory and on the wire.
+/// Estimates the size of an entry in memory and on the wire.
 pub(super) fn entry_bytes(entry: &Entry) -> usize {
     let payload = match &entry.payload {
         EntryPayload::Normal(proposal) => proposal.sealed.len(),

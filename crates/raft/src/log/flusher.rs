@@ -1,4 +1,4 @@
-//! The one place where the disk is waited for: a thread that syncs once for all that wait.
+//! Group commit: one thread syncs the log once for all pending writes.
 
 use std::io;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -14,7 +14,7 @@ use crate::health::Health;
 use crate::seams::{Clock, Store};
 use crate::types::{IoFlushed, Vote};
 
-/// Who waits for a sync.
+/// A write that waits for a sync.
 pub(super) enum Done {
     /// Entries that were appended.
     Append { callback: IoFlushed, entries: usize, end: End },
@@ -22,17 +22,17 @@ pub(super) enum Done {
     Vote { vote: Vote, waiter: oneshot::Sender<io::Result<()>> },
 }
 
-/// Syncs after writes, and says so in the order of the writes.
+/// Syncs after writes, and completes the waiters in the order of the writes.
 ///
-/// A store that blocks is synced on a thread of its own; while one sync runs, what arrives waits
-/// for the next and shares it. A store that does not block is told at once to sync.
+/// A blocking store is synced on a dedicated thread. Writes that arrive during a sync share the
+/// next one. A non-blocking store is asked to sync immediately.
 pub(super) struct Flusher {
     syncer: Arc<Syncer>,
     thread: Option<Thread>,
 }
 
 struct Thread {
-    // Taken when the flusher stops: the thread ends when nobody can send any more.
+    // Taken when the flusher stops. The thread ends once the sender is dropped.
     waiting: Mutex<Option<Sender<Done>>>,
     handle: Mutex<Option<JoinHandle<()>>>,
 }
@@ -59,7 +59,7 @@ impl Flusher {
         Ok(Self { syncer, thread })
     }
 
-    /// Answers once everything written before this call is on disk.
+    /// Completes `done` once everything written before this call is on disk.
     ///
     /// Calls must come in the order of the writes they stand for.
     pub(super) fn submit(&self, done: Done) {
@@ -76,7 +76,7 @@ impl Flusher {
         }
     }
 
-    /// Ends the thread after what waits has been answered.
+    /// Stops the thread after it has completed all waiters.
     pub(super) fn stop(&self) {
         let Some(thread) = &self.thread else { return };
         thread.waiting.lock().unwrap_or_else(PoisonError::into_inner).take();
@@ -141,7 +141,7 @@ impl Syncer {
         }
     }
 
-    /// Notes what these are about to be told.
+    /// Advances the watermark to the writes that are about to be acknowledged.
     fn note(&self, waiting: &[Done]) -> io::Result<()> {
         let vote = waiting.iter().rev().find_map(Done::vote);
         self.promises.note(waiting.iter().filter_map(Done::end), vote)
@@ -174,7 +174,7 @@ impl Done {
         match self {
             Self::Append { callback, .. } => callback.io_completed(result),
             Self::Vote { waiter, .. } => {
-                // Nobody waits any more when the node is being stopped.
+                // The receiver is gone if the node is stopping.
                 let _ = waiter.send(result);
             }
         }

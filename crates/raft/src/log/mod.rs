@@ -29,7 +29,7 @@ use crate::wire::Wire;
 
 pub(crate) use reader::LogReader;
 
-/// Keys in the column `raft_meta`. 0x01 is the format's.
+/// Keys in the column `raft_meta`. `crate::format` uses 0x01.
 mod meta {
     pub(super) const VOTE: [u8; 1] = [0x02];
     pub(super) const COMMITTED: [u8; 1] = [0x03];
@@ -42,7 +42,7 @@ pub(crate) struct LogStore {
     shared: Arc<Shared>,
 }
 
-/// What the log and its readers share.
+/// The state that the log shares with its readers.
 struct Shared {
     store: Arc<dyn Store>,
     health: Health,
@@ -51,7 +51,7 @@ struct Shared {
     state: Mutex<State>,
 }
 
-/// What is written, held in memory.
+/// An in-memory copy of the log's metadata and its tail.
 struct State {
     purged: Option<LogId>,
     // Index of the first entry, also when there is none yet.
@@ -60,16 +60,16 @@ struct State {
     vote: Option<Vote>,
     committed: Option<LogId>,
     cache: Cache,
-    // Counts the times that entries were taken away, so that readers of the store can tell.
+    // Counts truncations and purges, so that readers of the store can detect them.
     removals: u64,
 }
 
 impl LogStore {
-    /// Reads what the store holds.
+    /// Loads the log from the store.
     ///
     /// # Errors
-    /// The log is damaged, has a hole, or ends before what this node promised. None of it is ever taken for
-    /// an empty log.
+    /// The log is damaged, has a gap, or ends before the watermark of acknowledged entries. Such a
+    /// log is never treated as empty.
     pub(crate) fn open(
         store: Arc<dyn Store>,
         health: Health,
@@ -85,12 +85,12 @@ impl LogStore {
         Ok(Self { shared: Arc::new(shared) })
     }
 
-    /// Index up to which entries are gone, on the store too.
+    /// Returns the index up to which entries are purged, from the store as well.
     pub(crate) fn purged(&self) -> Option<u64> {
         self.shared.lock().purged.map(|log_id| log_id.index)
     }
 
-    /// The last entry, whether it is still there or purged.
+    /// Returns the id of the last entry, even if that entry was purged.
     pub(crate) fn last(&self) -> Option<LogId> {
         self.shared.lock().last
     }
@@ -185,7 +185,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         let mut state = self.shared.lock();
-        // Marker and removal in one batch: with one of them alone the node could not start again.
+        // One batch for marker and removal: with only one of them, the node could not restart.
         let mut batch = Batch::default();
         batch.put(Column::RaftMeta, meta::PURGED, log_id.encode());
         let end = log_id.index.saturating_add(1);
@@ -208,16 +208,16 @@ impl Shared {
     }
 }
 
-/// Lets a log that is empty begin after the state's last entry.
+/// Makes an empty log start after `last`, the last entry that the state includes.
 pub(crate) fn begin_after(batch: &mut Batch, last: LogId, vote: &Vote) {
     batch.put(Column::RaftMeta, meta::PURGED, last.encode());
     batch.put(Column::RaftMeta, meta::VOTE, vote.encode());
 }
 
-/// Hands over the entries from an index on, of a log that nobody writes to.
+/// Calls `each` for the entries in `indexes`. These entries must not change meanwhile.
 ///
 /// # Errors
-/// The log is damaged or has a hole, or one of the calls failed.
+/// The log is damaged or has a gap, or `each` failed.
 pub(crate) fn for_each(
     store: &dyn Store,
     indexes: RangeInclusive<u64>,
@@ -266,8 +266,8 @@ impl State {
         Ok(Self { purged, first: expected, last, vote, committed, cache, removals: 0 })
     }
 
-    /// Reads all entries, though most are applied: the one that cannot be read would end this node later, when a
-    /// member that lags needs it.
+    /// Reads all entries, although most are applied. An unreadable entry would otherwise stop this
+    /// node later, when a lagging member needs it.
     ///
     /// # Errors
     /// An entry is missing or cannot be read.
@@ -289,8 +289,7 @@ impl State {
     }
 
     /// # Errors
-    /// The entries would leave a hole. Raft looks at the last entry only, so nobody else would
-    /// notice.
+    /// The entries would leave a gap. Raft checks only the last entry, so it would not notice.
     fn batch_to_append(&self, entries: &[Entry]) -> io::Result<Batch> {
         let mut batch = Batch::default();
         let mut last = self.last.map(|log_id| log_id.index);
@@ -360,7 +359,7 @@ fn read_end(store: &dyn Store, order: Order) -> io::Result<Option<Entry>> {
     rows.into_iter().next().map(decode_row).transpose()
 }
 
-/// The entry in a row, if it stands where it says.
+/// Decodes the entry in a row, and checks that its index matches the row key.
 fn decode_row((key, value): crate::seams::Row) -> io::Result<Entry> {
     let key: [u8; 8] = key
         .try_into()

@@ -1,11 +1,11 @@
-//! What this node has promised to others, noted beside the log.
+//! The watermark: the last vote and log id that this node acknowledged, stored beside the log.
 //!
-//! RocksDB forgives a log that ends early, for the machine may have stopped while it was written. It cannot
-//! tell that from a disk that lost what was synced already. So the last vote and the last log id that were
-//! answered for are noted apart from it, and a node that starts with less takes no part.
+//! RocksDB tolerates a truncated log, because the machine may have stopped during a write. It
+//! cannot distinguish that from a disk that lost synced data. So the watermark is stored outside
+//! RocksDB, and a node whose log or vote is behind the watermark does not start.
 //!
-//! The note is not synced: it outlives the process, but a power failure may leave an earlier one. What is
-//! lost then, the other members know (`crate::setback`).
+//! The watermark is not synced. It survives a process crash, but a power failure may leave an older
+//! one. The other members then detect the loss (`crate::rollback_detection`).
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,7 +16,7 @@ use crate::seams::Store;
 use crate::types::{LogId, Vote};
 use crate::wire::{LogIdForm, VoteForm, Wire};
 
-/// Up to where a node has answered for its disk.
+/// The last vote and log id that a node has acknowledged as durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Promised {
     pub(super) vote: Option<Vote>,
@@ -45,7 +45,7 @@ impl Wire for Promised {
     }
 }
 
-/// The note of what was promised.
+/// Keeps the stored watermark up to date.
 pub(super) struct Promises {
     store: Arc<dyn Store>,
     noted: Mutex<Noted>,
@@ -53,7 +53,7 @@ pub(super) struct Promises {
 
 struct Noted {
     promised: Promised,
-    /// Counts the times that the end of the log was taken back.
+    /// Counts the truncations of the log.
     truncations: u64,
 }
 
@@ -65,10 +65,10 @@ pub(super) struct End {
 }
 
 impl Promises {
-    /// Compares what was promised with what the disk has.
+    /// Compares the stored watermark with the vote and log id `found` on the disk.
     ///
     /// # Errors
-    /// The disk has less: it lost what was synced.
+    /// The disk is behind the watermark: it lost synced data.
     pub(super) fn open(store: Arc<dyn Store>, found: Promised) -> io::Result<Self> {
         if let Some(bytes) = store.promised()? {
             found.check(&Promised::decode(bytes, "note of what was promised")?)?;
@@ -77,12 +77,12 @@ impl Promises {
         Ok(Self { store, noted: Mutex::new(noted) })
     }
 
-    /// The end of the log as it is now, to be promised once it is synced.
+    /// Returns the current end of the log, which becomes the watermark once it is synced.
     pub(super) fn end(&self, last: Option<LogId>) -> End {
         End { last, truncations: self.lock().truncations }
     }
 
-    /// Notes what is about to be answered for. All of it is on the disk.
+    /// Advances the watermark to synced writes that are about to be acknowledged.
     pub(super) fn note(
         &self,
         ends: impl Iterator<Item = End>,
@@ -90,7 +90,7 @@ impl Promises {
     ) -> io::Result<()> {
         let mut noted = self.lock();
         let mut promised = noted.promised;
-        // What was taken back meanwhile is not promised any more.
+        // Ignore log ends from before the last truncation.
         let truncations = noted.truncations;
         if let Some(end) = ends.filter(|end| end.truncations == truncations).last() {
             promised.last = end.last;
@@ -99,12 +99,12 @@ impl Promises {
         noted.set(&*self.store, promised, false)
     }
 
-    /// Takes promises back before the log is cut behind this entry.
+    /// Lowers the watermark before the log is truncated after `last`.
     pub(super) fn truncate(&self, last: Option<LogId>) -> io::Result<()> {
         let mut noted = self.lock();
         noted.truncations += 1;
         let promised = Promised { last: noted.promised.last.min(last), ..noted.promised };
-        // Synced: the cut may be on the disk before a note that the system writes when it likes.
+        // Sync, or the truncation could reach the disk before the lowered watermark.
         noted.set(&*self.store, promised, true)
     }
 

@@ -1,4 +1,4 @@
-//! Reading the log: from memory where possible, else from the store in bounded pieces.
+//! Reads the log: from the cache where possible, otherwise from the store in bounded chunks.
 
 use std::fmt::Debug;
 use std::io;
@@ -14,7 +14,7 @@ use crate::blocking::run_blocking;
 use crate::seams::{Column, Order};
 use crate::types::{Entry, TypeConfig, Vote};
 
-/// How much one limited read gives: what fits a message to a peer well.
+/// The size limit of a limited read, chosen to fit well into one message to a peer.
 const LIMITED_BYTES: usize = 2 << 20;
 /// How many rows are fetched from the store at a time.
 const ROWS_PER_SCAN: u64 = super::ROWS_PER_SCAN as u64;
@@ -30,8 +30,8 @@ impl LogReader {
         Self { shared }
     }
 
-    /// The entries of `[start, end)` that are there; after `max_bytes` no further ones, but
-    /// always one if there is one.
+    /// Returns the existing entries in `[start, end)`, up to `max_bytes`. The first entry is
+    /// returned even if it is larger.
     async fn read(&self, start: u64, end: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
         self.shared.health.check()?;
         loop {
@@ -41,7 +41,7 @@ impl LogReader {
             }
             let removals = part.removals;
             let entries = self.complete(part, max_bytes).await;
-            // Entries may have been removed or replaced between the two looks: then look again.
+            // Retry if entries were removed or replaced between reading the cache and the store.
             if self.shared.lock().removals == removals {
                 return entries;
             }
@@ -81,7 +81,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
         self.read(start, end, LIMITED_BYTES).await
     }
 
-    /// In pieces: after a restart the range may be most of the log.
+    /// Reads in chunks, because after a restart the range may cover most of the log.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -106,9 +106,9 @@ impl RaftLogReader<TypeConfig> for LogReader {
     }
 }
 
-/// What a look at the log in memory gave.
+/// The part of a read that the cache can serve.
 struct Part {
-    // The range that is there, of what was asked for.
+    // The first requested index that the log still has.
     start: u64,
     // From here on the entries come from memory.
     from_memory: u64,
@@ -132,7 +132,7 @@ impl Part {
     }
 }
 
-/// Moves entries until the budget is spent; the first into an empty list in any case.
+/// Moves entries to `list` until the budget is spent. An empty list always gets one entry.
 fn take_bytes(list: &mut Vec<Entry>, entries: impl Iterator<Item = Entry>, mut budget: usize) {
     for entry in entries {
         let bytes = entry_bytes(&entry);

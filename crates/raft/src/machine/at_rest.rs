@@ -1,6 +1,6 @@
-//! The state of a node that does not run: what a disk holds, and a disk made of a state.
+//! Reads the state from the disk of a stopped node, and writes a state to a new disk.
 //!
-//! With these a cluster goes on whose majority is gone for good, or that is gone altogether.
+//! This recovers a cluster that has permanently lost its majority, or all of its members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -21,24 +21,24 @@ use crate::member::Member;
 use crate::seams::{Batch, Store};
 use crate::types::{LeaderId, LogId, Membership, StoredMembership, Vote};
 
-/// What the disk of a node holds.
+/// The state on the disk of a stopped node.
 #[derive(Debug)]
 pub struct AtRest {
-    /// The state after all entries of the log. The node had not heard of each that it was committed:
-    /// but any of them may have been acknowledged.
+    /// The state after all log entries. It includes entries that the node did not know to be
+    /// committed, because any of them may have been acknowledged.
     pub view: View,
     /// Index of the last entry that the node had applied.
     pub applied: u64,
     /// Raft's term of the last entry.
     pub term: u64,
-    /// Where the other members were reached.
+    /// The addresses of the other members.
     pub others: Vec<String>,
 }
 
-/// Reads the newest state that there is on a disk. A snapshot that is newer than the state is installed.
+/// Reads the newest state on a disk. First installs the snapshot if it is newer than the state.
 ///
 /// # Errors
-/// Something is damaged or was sealed with another root key.
+/// The data is damaged, or was encrypted with another root key.
 pub fn read(
     format: &Format,
     store: &Arc<dyn Store>,
@@ -73,8 +73,8 @@ pub fn read(
     Ok(AtRest { view, applied, term: last.map_or(0, |log_id| log_id.leader_id.term), others })
 }
 
-/// Makes an empty store that of a node which is its cluster's only member and has this state. Its log
-/// goes on after it, in a later term than `term`.
+/// Initialises an empty store with this state, for a node that is the only member of its cluster.
+/// The log continues after the state, in a term later than `term`.
 ///
 /// # Errors
 /// See [`FormatError`]. Until this returns the store has no format, and no node starts on it.

@@ -1,4 +1,4 @@
-//! Replacing the state by a snapshot, so that a stop at any moment leaves a node that can start.
+//! Replaces the state with a snapshot, so that the node can restart after a crash at any point.
 
 use std::io;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::seams::{Batch, Column, Store};
 use crate::snapshot_data::SnapshotData;
 use crate::types::SnapshotMeta;
 
-/// In the column `raft_meta`: the state is being replaced and means nothing until this is gone.
+/// A key in the column `raft_meta`. While it exists, the state is being replaced and is invalid.
 const INSTALLING: [u8; 1] = [0x05];
 
 const MARK: [u8; 1] = [1];
@@ -33,11 +33,11 @@ pub(super) struct Installation {
 }
 
 impl Installation {
-    /// Checks the whole snapshot, keeps it, then replaces the state by it.
+    /// Verifies the whole snapshot, stores it, and then replaces the state with it.
     ///
     /// # Errors
-    /// A snapshot that is damaged or is not what `meta` says changes nothing. A failure of the
-    /// disk stops the node.
+    /// A snapshot that is damaged or does not match `meta` changes nothing. A disk failure stops
+    /// the node.
     pub(super) fn run(self, data: &SnapshotData) -> io::Result<View> {
         self.follow(data)?;
         let view = snapshot::read(data, &self.meta, &self.codec)?;
@@ -46,12 +46,12 @@ impl Installation {
         Ok(view)
     }
 
-    /// The snapshot may be sealed by a root key that came while this node was away.
+    /// Switches to the snapshot's root key, which may have been rotated while this node was down.
     fn follow(&self, data: &SnapshotData) -> io::Result<()> {
         let sealed_roots = snapshot::sealed_roots(data, self.codec.cluster_id())?;
         let Err(error) = self.codec.follow(&sealed_roots) else { return Ok(()) };
-        // When the node starts again it is one of these that opens it: nothing damaged may take the
-        // place of those it has.
+        // The next start unseals the node with one of these wrapped root keys, so damaged ones must
+        // not replace the stored ones.
         snapshot::check_bytes(data)?;
         let mut batch = Batch::default();
         format::put_sealed_roots(&mut batch, &sealed_roots);
@@ -92,8 +92,8 @@ impl Installation {
     }
 }
 
-/// Installs the current snapshot if the stored state does not include it, for a node that does not start: it
-/// was stopped while it did so, or just before.
+/// Installs the current snapshot on a stopped node if the stored state does not include it. That
+/// happens if the node stopped during an installation, or just before one.
 ///
 /// # Errors
 /// The snapshot is not there any more, or the store failed.

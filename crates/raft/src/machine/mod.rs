@@ -60,15 +60,15 @@ pub(crate) struct Machine {
     departed: Arc<Departed>,
     /// Held while the state is changed or written to a snapshot. A [`Replacer`] takes it exclusively.
     in_use: Arc<RwLock<()>>,
-    // Never sent on: its receiver learns when the machine is gone.
+    // Nothing is ever sent: the receiver only detects that the machine was dropped.
     _alive: oneshot::Sender<()>,
 }
 
-/// Tells when a machine is gone. Openraft applies on a task of its own, which may outlive it.
+/// Signals that the machine was dropped. Openraft applies on its own task, which may outlive Raft.
 pub(crate) struct Ended(oneshot::Receiver<()>);
 
 impl Ended {
-    /// Waits until the machine touches nothing any more, but not longer than `limit`.
+    /// Waits until the machine is dropped, but not longer than `limit`.
     pub(crate) async fn wait(self, limit: Duration) {
         if timeout(limit, self.0).await.is_err() {
             tracing::warn!("the state machine is still busy");
@@ -76,7 +76,7 @@ impl Ended {
     }
 }
 
-/// What has been applied.
+/// The last applied log id and membership.
 #[derive(Debug, Clone, Default)]
 struct Position {
     applied: Option<LogId>,
@@ -84,7 +84,7 @@ struct Position {
 }
 
 impl Position {
-    /// What a snapshot at this position covers.
+    /// Returns the metadata of a snapshot at this position.
     fn meta(&self) -> SnapshotMeta {
         SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() }
     }
@@ -93,11 +93,11 @@ impl Position {
 impl Machine {
     /// Loads the state that the store holds, and publishes it.
     ///
-    /// If the node stopped in the middle of installing a snapshot, what is there is neither the
-    /// old nor the new state: it is wiped, and the snapshot is installed again by openraft.
+    /// If the node stopped while installing a snapshot, the store has neither the old nor the new
+    /// state. The state is then wiped, and openraft installs the snapshot again.
     ///
     /// # Errors
-    /// A row is damaged or was sealed with another root key.
+    /// A row is damaged or was encrypted with another root key.
     pub(crate) async fn open(
         store: Arc<dyn Store>,
         codec: Codec,
@@ -128,12 +128,12 @@ impl Machine {
         Ok((machine, Ended(ended)))
     }
 
-    /// Where the current View can be read.
+    /// Returns the handle through which the current View is read.
     pub(crate) fn published(&self) -> Arc<Published> {
         Arc::clone(&self.published)
     }
 
-    /// The means to replace the state while the machine runs.
+    /// Returns a handle that can replace the state while the machine runs.
     pub(crate) fn replacer(&self) -> Replacer {
         Replacer {
             store: Arc::clone(&self.store),
@@ -145,12 +145,11 @@ impl Machine {
         }
     }
 
-    /// Who is not a member any more.
     pub(crate) fn departed(&self) -> Arc<Departed> {
         Arc::clone(&self.departed)
     }
 
-    /// Writes one batch, publishes the View, answers the writers: in this order.
+    /// Writes one batch, publishes the View, and responds to the proposers, in this order.
     fn commit(&mut self, pending: Pending) -> io::Result<()> {
         if pending.answers.is_empty() {
             return Ok(());
@@ -199,14 +198,14 @@ struct Pending {
     changes: Changes,
     answers: Vec<(Option<ApplyResponder<TypeConfig>>, Reply)>,
     digests: Vec<(u64, StateDigest)>,
-    /// The memberships that others took the place of.
+    /// The memberships that entries of this batch replaced.
     former: Vec<StoredMembership>,
 }
 
 impl Pending {
     /// # Errors
-    /// The entry cannot be understood. Skipping it would let this node drift from the others, so
-    /// the node stops. Or it brings a root key that this node does not learn.
+    /// The entry cannot be decoded or applied. Skipping it would make this node diverge, so the
+    /// node stops. Also fails if the entry activates a root key that this node does not have.
     fn apply(
         &mut self,
         codec: &Codec,
@@ -230,12 +229,12 @@ impl Pending {
         self.position.applied = Some(entry.log_id);
         self.answers.push((responder, reply));
         self.digests.push((index, self.view.digest()));
-        // The entry stands, whatever comes of this: its seals open the node when it starts again.
+        // The entry stays applied even if this fails: its seals unseal the node at the next start.
         Ok(codec.follow(self.view.sealed_roots())?)
     }
 
-    /// The View moves past entries that change nothing, too: right after an election the index
-    /// that a reader waits for is that of such an entry.
+    /// Advances the View past an entry without a command. Right after an election, readers wait for
+    /// the index of such an entry.
     fn pass(&mut self, index: u64) -> Reply {
         self.view = self.view.at_index(index);
         Reply(None)
@@ -278,7 +277,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             if let Err(error) = pending.apply(&self.codec, entry, responder) {
-                // What came before it is applied and may be answered.
+                // Commit the entries before the failed one, and respond to their proposers.
                 self.commit(pending)?;
                 return Err(self.health.fail("applying the log", error));
             }
@@ -292,7 +291,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
 
     async fn get_snapshot_builder(&mut self) -> Builder {
         let in_use = Some(Arc::clone(&self.in_use).read_owned().await);
-        // Taken together: what the snapshot says it covers is what it holds.
+        // View and position are taken together, so that the metadata matches the contents.
         Builder {
             in_use,
             view: self.published.view(),
@@ -334,7 +333,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 }
 
-/// Makes a snapshot of the state as it was when the builder was made.
+/// Builds a snapshot of the state as it was when the builder was created.
 pub(crate) struct Builder {
     /// A snapshot of the state from before a repair must not overwrite the one that the repair wrote.
     in_use: Option<OwnedRwLockReadGuard<()>>,

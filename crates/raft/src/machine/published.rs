@@ -1,4 +1,4 @@
-//! The View as the rest of the process sees it.
+//! Publishes the current View to the rest of the process.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -41,7 +41,6 @@ impl Published {
         Self { shown, moved: Notify::new(), digests: Mutex::new(digests) }
     }
 
-    /// The current View.
     pub(crate) fn view(&self) -> Arc<View> {
         Arc::clone(&self.shown.load().view)
     }
@@ -60,13 +59,13 @@ impl Published {
         self.digests.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Puts a View in place that does not follow from the last one.
+    /// Publishes a View that does not derive from the previous one.
     pub(super) fn replace(&self, view: View, applied: Option<LogId>) {
         let digest = applied.map(|applied| (applied.index, view.digest()));
         self.publish(view, applied, digest.as_slice());
     }
 
-    /// Puts a new View in place. `digests` has the index and the digest of each entry that led to it.
+    /// Publishes a new View. `digests` has the index and digest of each entry that led to it.
     pub(super) fn publish(
         &self,
         view: View,
@@ -82,10 +81,10 @@ impl Published {
         self.moved.notify_waiters();
     }
 
-    /// Waits until the View includes this index, and gives it.
+    /// Waits until the View includes this index, and returns the View.
     pub(crate) async fn at_least(&self, index: u64) -> Arc<View> {
         loop {
-            // Woken by whatever is published from here on, also before it is polled.
+            // This future sees every later notification, even before it is polled.
             let moved = self.moved.notified();
             let shown = self.shown.load();
             if shown.applied.is_some_and(|applied| applied >= index) {

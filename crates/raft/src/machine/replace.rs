@@ -52,11 +52,11 @@ impl Replacer {
         .await
     }
 
-    /// A snapshot of the present state in a file without a name. The current snapshot would not do: even at
-    /// the same log index, it may be from before the state diverged.
+    /// Writes a snapshot of the current state to an unnamed file. The stored snapshot is not
+    /// enough: even at the same log index, it may predate the divergence.
     ///
     /// # Errors
-    /// It cannot be written.
+    /// The snapshot cannot be written.
     pub(crate) async fn export(&self) -> io::Result<PeerSnapshot> {
         let exclusive = self.in_use.write().await;
         let (view, meta) = (self.published.view(), rows::position(&*self.store)?.meta());

@@ -1,4 +1,4 @@
-//! The rows of the column `state`: the View's, sealed, and this crate's own beside them.
+//! The rows of the column `state`: the encrypted rows of the View, and the applied position.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,7 +21,7 @@ const ROWS_PER_SCAN: usize = 1024;
 /// How many bytes of rows are written at a time.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// Changed rows in plain. Of several changes of one row the last counts, and only it is kept.
+/// Changed rows in plaintext. Only the last change of each row is kept.
 #[derive(Default)]
 pub(super) struct Changes {
     rows: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
@@ -40,7 +40,7 @@ impl Changes {
         }
     }
 
-    /// Bytes of the changes that count.
+    /// Returns the size of the retained changes.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -95,7 +95,7 @@ pub(super) fn wipe(batch: &mut Batch) {
 /// Loads the state.
 ///
 /// # Errors
-/// A row is damaged, misplaced, or was sealed with another root key.
+/// A row is damaged, is under the wrong key, or was encrypted with another root key.
 pub(super) fn load(store: &dyn Store, codec: &Codec) -> io::Result<(Position, View)> {
     let position = position(store)?;
     let mut rows = StateRows::new(store, codec);
@@ -105,10 +105,10 @@ pub(super) fn load(store: &dyn Store, codec: &Codec) -> io::Result<(Position, Vi
     Ok((position, view))
 }
 
-/// What the stored state includes.
+/// Returns the last log id and the membership that the stored state includes.
 ///
 /// # Errors
-/// It is damaged.
+/// A row is damaged.
 pub(super) fn position(store: &dyn Store) -> io::Result<Position> {
     let membership = store
         .get(Column::State, &MEMBERSHIP)?
@@ -121,13 +121,13 @@ pub(super) fn position(store: &dyn Store) -> io::Result<Position> {
 /// The last entry that the stored state includes.
 ///
 /// # Errors
-/// It is damaged.
+/// The row is damaged.
 pub(super) fn last_applied(store: &dyn Store) -> io::Result<Option<LogId>> {
     let found = store.get(Column::State, &LAST_APPLIED)?;
     found.map(|bytes| LogId::decode(bytes, "last applied log id")).transpose()
 }
 
-/// The View's rows in plain, in order. It ends early at the first failure and keeps it.
+/// Iterates over the View's decrypted rows in order. Stops at the first error and stores it.
 struct StateRows<'a> {
     store: &'a dyn Store,
     codec: &'a Codec,

@@ -1,4 +1,4 @@
-//! The way out: one HTTP/2 connection per peer and kind of traffic.
+//! The gRPC client for other members: one HTTP/2 connection per peer and kind of traffic.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -44,7 +44,7 @@ use crate::snapshot_data::Incoming;
 use crate::types::{Proposal, RpcError, StreamingError, TypeConfig, Vote};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long a member has to answer at its address before it is looked for elsewhere.
+/// How long to try a member's known address before also searching the seeds.
 const HEAD_START: Duration = Duration::from_millis(150);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// How long a peer may take to put entries on its disk.
@@ -58,13 +58,13 @@ pub struct GrpcTransport {
 }
 
 impl GrpcTransport {
-    /// A transport of a node that has no certificate yet, and no connections. It looks at the seeds for
-    /// members that are not where the membership says.
+    /// Creates a transport that has no certificate or connections yet. It searches the seeds for
+    /// members that are not at their address in the membership.
     pub fn new(seeds: &[String]) -> Self {
         Self { identity: Arc::default(), seeds: seeds.into() }
     }
 
-    /// Gives the node its certificate.
+    /// Sets the certificate of this node.
     pub fn identify(&self, identity: Arc<PeerIdentity>) {
         self.identity.store(Some(identity));
     }
@@ -85,7 +85,7 @@ impl Transport for GrpcTransport {
     }
 }
 
-/// How a connection to one peer is made.
+/// Opens connections to one peer.
 #[derive(Clone)]
 struct Connect {
     identity: Arc<ArcSwapOption<PeerIdentity>>,
@@ -97,7 +97,7 @@ struct Connect {
 
 impl Connect {
     fn client(self) -> Option<PeerClient<Channel>> {
-        // The scheme is that of HTTP/2 inside of TLS, which the connector makes.
+        // The scheme is `http` because the connector adds TLS itself.
         let endpoint = Endpoint::from_shared(format!("http://{}", self.address)).ok()?;
         let endpoint = endpoint
             .connect_timeout(CONNECT_TIMEOUT)
@@ -139,7 +139,7 @@ impl Connect {
 
 struct GrpcPeer {
     node_id: Option<NodeId>,
-    // `None` where the address is none.
+    // `None` if the address is invalid.
     client: Option<PeerClient<Channel>>,
     questions: Questions,
 }
@@ -149,7 +149,7 @@ impl GrpcPeer {
         self.client.clone().ok_or_else(|| NoAnswer("its address is none".into()))
     }
 
-    /// A call that says for whom it is.
+    /// Builds a request whose metadata names the target node.
     fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         if let Some(id) = self.node_id
@@ -173,7 +173,7 @@ fn beside() -> NoAnswer {
     NoAnswer("the answer is to another question".into())
 }
 
-/// What one call gave, within its time.
+/// Waits for the response to a call, for at most `limit`.
 async fn answered<T>(
     limit: Duration,
     call: impl Future<Output = Result<Response<T>, Status>>,
@@ -185,7 +185,7 @@ async fn answered<T>(
     }
 }
 
-/// One call: its client's method, its message, its time.
+/// Calls a gRPC method of a peer with a timeout.
 macro_rules! call {
     ($peer:expr, $method:ident, $message:expr, $limit:expr) => {{
         let (mut client, request) = ($peer.client()?, $peer.request($message));
@@ -389,8 +389,8 @@ impl Pipeline for GrpcPeer {
     }
 }
 
-/// Requests in the form in which they are sent. A type of its own, because the compiler cannot
-/// tell of a mapped stream that it may be sent to another thread.
+/// Converts append requests to their wire form. This is a named type because the compiler cannot
+/// prove that a mapped stream is `Send`.
 struct Outgoing(Appends);
 
 impl Stream for Outgoing {
@@ -409,7 +409,7 @@ fn read(answers: Streaming<proto::AppendResponse>) -> Appended {
             Ok(answer) => convert::read_pipeline_response(answer).map_err(NoAnswer::from),
             Err(status) => Err(NoAnswer(format!("{}: {}", status.code(), status.message()))),
         };
-        // After the first failure nothing is known about what follows.
+        // End the stream at the first failure, because the later results are unknown.
         let rest = answer.is_ok().then_some(answers);
         Some((answer.map_err(RpcError::from), rest))
     });

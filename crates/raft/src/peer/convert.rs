@@ -1,4 +1,4 @@
-//! Between openraft's messages and those on the wire.
+//! Converts between openraft's messages and the protobuf messages.
 
 use std::io;
 
@@ -18,7 +18,7 @@ use crate::requests::{AckReport, Change, ChangeError, NotLeading, ProposeError, 
 use crate::types::{Entry, LogId, Proposal, StoredMembership, TypeConfig, Vote};
 use crate::wire::Wire;
 
-/// A message that does not say what it should.
+/// Returns the error for a malformed message.
 pub(super) fn malformed(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("a peer's message is malformed: {what}"))
 }
@@ -81,7 +81,7 @@ fn accepted(whole: bool, last: Option<LogId>) -> proto::append_response::Result 
     proto::append_response::Result::Accepted(proto::Accepted { whole, last })
 }
 
-/// The answer to a single request.
+/// Encodes the response to a single append request.
 pub(super) fn single_response(answer: &AppendEntriesResponse<TypeConfig>) -> proto::AppendResponse {
     use proto::append_response::Result;
     append_response(match answer {
@@ -104,7 +104,7 @@ pub(super) fn read_single_response(
     })
 }
 
-/// The answer to one request of a pipeline.
+/// Encodes the response to one append request of a pipeline.
 pub(super) fn pipeline_response(answer: &StreamAppendResult<TypeConfig>) -> proto::AppendResponse {
     use proto::append_response::Result;
     append_response(match answer {
@@ -173,7 +173,7 @@ pub(super) fn testimony(known: &AckReport) -> proto::TestifyResponse {
 
 pub(super) fn read_testimony(answer: proto::TestifyResponse) -> io::Result<AckReport> {
     let proto::TestifyResponse { acknowledged, term, last, membership } = answer;
-    // The first release does not tell it.
+    // The first release does not send the membership.
     let membership =
         membership.map(|bytes| StoredMembership::decode(bytes, "membership of a peer"));
     let membership = membership.transpose()?.unwrap_or_default();

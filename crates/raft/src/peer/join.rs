@@ -1,9 +1,9 @@
-//! Joining: two nodes that know one secret and nothing else of each other.
+//! The join protocol, between two nodes that share only a secret.
 //!
-//! The connection is TLS with certificates that nobody checks. Each side proves the secret by
-//! `HMAC-SHA-256(secret, label ‖ exported)`, where `exported` is keying material of this very
-//! connection (RFC 8446, section 7.5): whoever sits in between has two connections and can use
-//! neither side's proof on the other.
+//! The connection uses TLS without certificate verification. Each side proves the secret with
+//! `HMAC-SHA-256(secret, label ‖ exported)`, where `exported` is keying material of this connection
+//! (RFC 8446, section 7.5). A man in the middle has two connections, and cannot use the proof from
+//! one on the other.
 
 use std::io;
 use std::sync::Arc;
@@ -33,35 +33,35 @@ use super::{Realm, is_member, member_name, proto, tls};
 
 pub use crate::realm::letter_to;
 
-/// By this name those who join ask for another kind of connection than members.
+/// The TLS server name that selects a join connection instead of a member connection.
 pub(super) const SERVER_NAME: &str = "join.keystead.internal";
 const EXPORT_LABEL: &[u8] = b"EXPORTER-keystead-join-v1";
 const CALLER: &[u8] = b"keystead.v1.join.caller";
 const HOST: &[u8] = b"keystead.v1.join.host";
-/// How long a seed may take.
+/// How long a seed may take to respond.
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
-/// The shortest secret: 32 characters of base 16 would be 128 bits.
+/// The minimum length of a secret: 32 hexadecimal characters are 128 bits.
 const MIN_SECRET: usize = 32;
 
-/// What those who join know, and nobody else: the join secret of the cluster, or that of a token, which
-/// lets one node in.
+/// The secret that authenticates a joining node: the join secret of the cluster, or the secret of a
+/// token, which admits one node.
 #[derive(Clone)]
 pub struct Secret {
     bytes: Arc<Zeroizing<Vec<u8>>>,
-    /// What the token says about itself; empty for the secret of the cluster.
+    /// The public part of the token; empty for the join secret of the cluster.
     token: Bytes,
 }
 
-/// A secret that is too short to be one.
+/// The error for a secret that is too short.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a join secret has at least {MIN_SECRET} random characters")]
 pub struct WeakSecret;
 
 impl Secret {
-    /// The secret in these bytes, without the white space around it.
+    /// Creates a secret from these bytes, without the surrounding white space.
     ///
     /// # Errors
-    /// It is too short.
+    /// The secret is too short.
     pub fn new(bytes: &[u8]) -> Result<Self, WeakSecret> {
         let trimmed = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes).trim_ascii();
         if trimmed.len() < MIN_SECRET {
@@ -70,12 +70,12 @@ impl Secret {
         Ok(Self { bytes: Arc::new(Zeroizing::new(trimmed.to_vec())), token: Bytes::new() })
     }
 
-    /// The secret of a token that says this about itself.
+    /// Creates the secret of a token whose public part is `about`.
     pub fn of_token(about: Vec<u8>, secret: &[u8; 32]) -> Self {
         Self { bytes: Arc::new(Zeroizing::new(secret.to_vec())), token: about.into() }
     }
 
-    /// Whether it is that of a token.
+    /// Whether this secret belongs to a token.
     pub fn is_of_token(&self) -> bool {
         !self.token.is_empty()
     }
@@ -95,7 +95,7 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-/// What is true of one connection only.
+/// Exported keying material, which is unique to one TLS connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Binding([u8; 32]);
 
@@ -106,88 +106,88 @@ impl Binding {
     }
 }
 
-/// Who is there.
+/// A node's description of itself, sent to a joining node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Greeting {
-    /// Its name.
+    /// The name of the node.
     pub name: String,
-    /// Whether it belongs to a cluster.
+    /// Whether the node belongs to a cluster.
     pub member: bool,
-    /// Of a new node: a random number, which tells two of one name apart.
+    /// A random number that distinguishes two new nodes with the same name.
     pub life: u64,
 }
 
-/// What a new node needs to become a member.
+/// The data that a new node needs to become a member.
 #[derive(Debug, Clone)]
 pub struct Admission {
     /// The cluster.
     pub realm: Realm,
-    /// The Region that it serves.
+    /// The Region that the cluster serves.
     pub region: Region,
     /// The certificate of the new node, DER.
     pub certificate: Vec<u8>,
-    /// The authority that signed it, DER.
+    /// The certificate of the CA that signed it, DER.
     pub authority: Vec<u8>,
-    /// The root key under each seal.
+    /// The root key, wrapped by each seal.
     pub roots: Vec<SealedRoot>,
-    /// The root key in a letter to the new node; empty unless a token let it in.
+    /// The root key in a sealed message to the new node; empty unless a token admitted the node.
     pub letter: Vec<u8>,
 }
 
-/// A node that wants to be let in.
+/// A node that asks to join.
 #[derive(Debug, Clone)]
 pub struct Applicant {
-    /// Its id.
+    /// The id of the node.
     pub node: NodeId,
-    /// Its public key: the uncompressed point on P-256.
+    /// The node's public key: an uncompressed point on P-256.
     pub public_key: Vec<u8>,
-    /// Its keys for a letter; empty where it needs none.
+    /// The node's public keys for a sealed message; empty if it needs none.
     pub letter_keys: Vec<u8>,
 }
 
-/// What a node says to those who ask to join.
+/// Handles the requests of joining nodes.
 #[tonic::async_trait]
 pub trait JoinHost: Send + Sync + 'static {
-    /// Who it is.
+    /// Describes this node.
     fn greet(&self) -> Greeting;
 
-    /// The secret of the token that says this about itself, if it is one of this cluster.
+    /// Returns the secret of the token with this public part, if the token is from this cluster.
     fn secret_of(&self, token: &[u8]) -> Option<Secret>;
 
-    /// Signs the certificate of a new node, which has a token or, without one, the join secret.
+    /// Signs the certificate of a new node that has a token or, failing that, the join secret.
     ///
     /// # Errors
-    /// A sentence about why not.
+    /// Returns a sentence that explains the rejection.
     async fn admit(&self, applicant: Applicant, token: Option<&[u8]>) -> Result<Admission, String>;
 
-    /// Adds a seal of the node that a token let in.
+    /// Adds a seal of the node that a token admitted.
     ///
     /// # Errors
-    /// A sentence about why not.
+    /// Returns a sentence that explains the rejection.
     async fn add_seal(&self, node: NodeId, token: &[u8], root: SealedRoot) -> Result<(), String>;
 
-    /// The root key in a letter to a member that is sealed, by a token that says that it may have it.
+    /// Encrypts the root key for a member that is still sealed, if the token permits that.
     ///
     /// # Errors
-    /// A sentence about why not.
+    /// Returns a sentence that explains the rejection.
     async fn unseal(&self, node: NodeId, token: &[u8], keys: &[u8]) -> Result<Vec<u8>, String>;
 }
 
-/// A node that could not be asked.
+/// A failed request of the join protocol.
 #[derive(Debug, thiserror::Error)]
 pub enum AskError {
-    /// It gave no answer.
+    /// The other node did not respond.
     #[error("{0}")]
     NoAnswer(String),
-    /// It knows another secret.
+    /// The other node has a different secret.
     #[error("the join secret does not match the one of the member")]
     Unproven,
-    /// It refused.
+    /// The other node rejected the request.
     #[error("the member refused: {0}")]
     Refused(String),
 }
 
-/// Asks who is at an address.
+/// Asks the node at an address to describe itself.
 ///
 /// # Errors
 /// See [`AskError`].
@@ -233,7 +233,7 @@ pub fn ask<'a>(
     })
 }
 
-/// Asks the member at an address to put a seal of a new node beside the others.
+/// Asks the member at an address to add a seal of a new node to the cluster's seals.
 ///
 /// # Errors
 /// See [`AskError`].
@@ -259,7 +259,7 @@ pub fn add_seal<'a>(
     })
 }
 
-/// Asks the member at an address for the root key, in a letter to these keys of a member that is sealed.
+/// Requests the root key for a member that is still sealed, encrypted for these public keys.
 ///
 /// # Errors
 /// See [`AskError`].
@@ -326,7 +326,7 @@ async fn connect(address: &str) -> Result<(JoinClient<Channel>, Binding), AskErr
         .map_err(|error| failed(&error))?;
     let exported = stream.get_ref().1.export_keying_material([0; 32], EXPORT_LABEL, None);
     let binding = exported.map(Binding).map_err(|error| failed(&error))?;
-    // The one connection that the proofs are bound to: it is never made anew.
+    // The proofs are bound to this connection, so the channel must never reconnect.
     let mut stream = Some(TokioIo::new(stream));
     let connector = tower::service_fn(move |_| {
         let stream = stream.take().ok_or(io::Error::from(io::ErrorKind::NotConnected));
@@ -337,7 +337,7 @@ async fn connect(address: &str) -> Result<(JoinClient<Channel>, Binding), AskErr
     Ok((JoinClient::new(channel.map_err(|error| failed(&error))?), binding))
 }
 
-/// Answers those who join.
+/// The gRPC service for joining nodes.
 pub(super) struct JoinService {
     secret: Option<Secret>,
     host: Arc<dyn JoinHost>,
@@ -348,7 +348,7 @@ impl JoinService {
         Self { secret, host }
     }
 
-    /// The caller's connection and what it has proven on it to know: the join secret, or that of a token.
+    /// Verifies the caller's proof. Returns the channel binding, and the join or token secret.
     fn proven<T>(
         &self,
         request: &Request<T>,
@@ -430,8 +430,8 @@ impl proto::join_server::Join for JoinService {
     }
 }
 
-/// Incoming connections of those who join: the certificate is made for this process and means
-/// nothing.
+/// Returns the TLS configuration for incoming join connections. Its certificate is self-signed, and
+/// proves nothing.
 pub(super) fn anonymous_config() -> Result<Arc<ServerConfig>, AnonymousError> {
     let made = rcgen::generate_simple_self_signed(vec![SERVER_NAME.to_owned()])?;
     let key = rustls::pki_types::PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
@@ -452,8 +452,8 @@ pub(super) enum AnonymousError {
     Tls(#[from] rustls::Error),
 }
 
-/// Whether a member of a cluster serves at an address, in whichever incarnation: one whose certificate that
-/// authority (DER) has signed. The question needs no secret.
+/// Whether a member of any incarnation of `cluster` serves at an address, with a certificate signed
+/// by `authority` (DER). This check needs no secret.
 pub fn serves_member<'a>(
     address: &'a str,
     cluster: ClusterId,
@@ -482,7 +482,7 @@ fn anonymous_client() -> Result<Arc<ClientConfig>, rustls::Error> {
     Ok(Arc::new(config))
 }
 
-/// Takes any certificate: what counts on these connections are the proofs.
+/// Accepts any certificate, because the proofs of the secret authenticate these connections.
 #[derive(Debug)]
 struct AnyCertificate;
 

@@ -1,4 +1,4 @@
-//! The members' port: mutual TLS for peers and, by a name of its own, TLS for those who join.
+//! The listener for members (mutual TLS) and for joining nodes (TLS with a separate server name).
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -30,26 +30,26 @@ use crate::inbox::Inbox;
 
 /// How long the handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Connections at a time: a few for each member and for those who join.
+/// The limit on open connections: a few for each member and each joining node.
 const MAX_CONNECTIONS: usize = 256;
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
-/// How often it is told of one address that it was refused for one kind of reason.
+/// How often a rejection is logged for one address and kind of error.
 const TELL_AGAIN: Duration = Duration::from_secs(60);
-/// Of how many it is told in that time.
+/// How many rejections are logged within `LOG_INTERVAL`.
 const MAX_TOLD: usize = 256;
 /// Connections that wait to be served.
 const BACKLOG: usize = 16;
-/// Anybody can make a join call. So a connection has few at a time, and their messages are small.
+/// Join calls are open to anyone, so concurrent calls and message sizes are tightly limited.
 const JOIN_CALLS: u32 = 2;
 const JOIN_BYTES: u32 = 64 * 1024;
 
-/// A bound members' port.
+/// A bound listener for members and joining nodes.
 pub struct PeerListener {
     listener: TcpListener,
     address: SocketAddr,
 }
 
-/// A connection whose TLS is done.
+/// A connection that has completed its TLS handshake.
 pub(super) struct Accepted<C> {
     stream: TlsStream<TcpStream>,
     caller: C,
@@ -59,20 +59,20 @@ impl PeerListener {
     /// Binds an address.
     ///
     /// # Errors
-    /// The address is taken or not this machine's.
+    /// The address is in use, or does not belong to this machine.
     pub async fn bind(address: SocketAddr) -> io::Result<Self> {
         let listener = TcpListener::bind(address).await?;
         let address = listener.local_addr()?;
         Ok(Self { listener, address })
     }
 
-    /// The address it listens on, its port chosen.
+    /// Returns the local address, with the port that was assigned.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Serves those who ask who is there, until `stop` resolves, and gives the port back: for a
-    /// node that is no member yet.
+    /// Serves greeting requests until `stop` resolves, and then returns the listener. Used by a
+    /// node that is not a member yet.
     pub async fn greet(
         self,
         secret: Secret,
@@ -92,7 +92,7 @@ impl PeerListener {
         self
     }
 
-    /// Serves members, and those who join: with a token or, where there is one, the join secret. For ever.
+    /// Serves members and joining nodes forever. Joining needs a token, or the join secret if set.
     pub fn serve(
         self,
         identity: Arc<PeerIdentity>,
@@ -151,12 +151,12 @@ impl PeerListener {
 
 type Slot = tokio::sync::OwnedSemaphorePermit;
 
-/// Who was refused of late, and why. Members of another cluster try several times a second, for ever.
+/// Recent rejections. Members of another cluster retry several times a second, indefinitely.
 #[derive(Default)]
 struct Refused(Mutex<HashMap<(IpAddr, io::ErrorKind), Instant>>);
 
 impl Refused {
-    /// Writes it down, once in a while.
+    /// Logs a rejected connection, with a rate limit.
     fn tell(&self, from: IpAddr, error: &io::Error) {
         let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         told.retain(|_, at| at.elapsed() < TELL_AGAIN);
@@ -169,7 +169,7 @@ impl Refused {
     }
 }
 
-/// Where connections are told apart.
+/// Routes each connection to the member service or to the join service.
 struct ConnectionRouter {
     identity: Option<Arc<PeerIdentity>>,
     anonymous: Arc<ServerConfig>,
@@ -256,7 +256,7 @@ fn incoming<C: Clone + Send + Sync + 'static>(
     })
 }
 
-/// A connection and its place among those that may be open.
+/// A connection that holds one of the `MAX_CONNECTIONS` slots.
 struct Held<C> {
     accepted: Accepted<C>,
     _slot: Slot,

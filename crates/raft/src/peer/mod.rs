@@ -1,4 +1,4 @@
-//! Members over the network: gRPC under mutual TLS 1.3.
+//! The network between members: gRPC over mutual TLS 1.3.
 //!
 //! ```text
 //! GrpcTransport ─► TLS: the certificate of the node that is meant ─► PeerListener ─► Inbox
@@ -27,7 +27,7 @@ pub(crate) mod proto {
     include!(concat!(env!("OUT_DIR"), "/keystead.peer.v1.rs"));
 }
 
-/// Metadata that names the node which a call is meant for.
+/// The gRPC metadata key that names the target node of a call.
 const TO: &str = "keystead-to";
 /// The largest message: a batch of log entries.
 const MAX_MESSAGE: usize = 64 << 20;

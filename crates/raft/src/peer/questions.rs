@@ -1,6 +1,6 @@
-//! Small questions to a peer, on one stream: as many at a time as come, answered in any order.
+//! Multiplexes small requests to a peer over one stream. Responses arrive in any order.
 //!
-//! A call of its own for each would cost more than most of what is asked.
+//! A separate gRPC call would cost more than most of these requests do.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,11 +17,11 @@ use super::proto::question::Asked;
 use super::proto::{Answer, Question};
 use crate::seams::NoAnswer;
 
-/// Above so many open questions, those whose callers have left are looked for.
+/// Once this many requests are pending, the cancelled ones are removed.
 const MANY: usize = 1024;
 
-/// Where questions to one peer are put. The stream is opened by the first one, and again by the
-/// next one after it broke.
+/// Sends requests to one peer. The first request opens the stream, and the next request reopens it
+/// after a failure.
 #[derive(Default)]
 pub(super) struct Questions {
     stream: Arc<Mutex<Option<Open>>>,
@@ -34,8 +34,8 @@ struct Open {
 }
 
 impl Questions {
-    /// Asks, and waits for the answer at most for `limit`. `open` makes the call whose stream of
-    /// questions it is given.
+    /// Sends a request and waits at most `limit` for the response. `open` starts the gRPC call for
+    /// the stream of requests that it receives.
     pub(super) async fn ask<C>(
         &self,
         asked: Asked,
@@ -78,20 +78,20 @@ impl Questions {
             open.waiting.retain(|_, answer| !answer.is_closed());
         }
         open.waiting.insert(open.last, answer);
-        // A stream that has ended drops whoever waits.
+        // If the stream has ended, all waiters are dropped and see an error.
         let _ = open.outgoing.unbounded_send(Question { id: open.last, asked: Some(asked) });
         Ok(answered)
     }
 }
 
 impl Drop for Questions {
-    /// Ends the stream of questions, and with it that of the answers.
+    /// Closes the request stream, which also ends the response stream.
     fn drop(&mut self) {
         lock(&self.stream).take();
     }
 }
 
-/// Hands out the answers until there are no more; then everybody who waits is let go.
+/// Delivers responses until the stream ends, and then fails all pending requests.
 async fn receive(
     call: impl Future<Output = Result<Response<Streaming<Answer>>, Status>>,
     stream: Arc<Mutex<Option<Open>>>,
@@ -103,7 +103,7 @@ async fn receive(
             Some(Ok(Answer { id, told: Some(told) })) => {
                 let waiting = lock(&stream).as_mut().and_then(|open| open.waiting.remove(&id));
                 if let Some(answer) = waiting {
-                    // Whoever asked may have left.
+                    // The caller may have stopped waiting.
                     let _ = answer.send(told);
                 }
             }

@@ -1,4 +1,4 @@
-//! Where members may be: the addresses that operators give.
+//! Seeds: the addresses, configured by operators, at which members may be found.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -14,11 +14,11 @@ use tokio_rustls::client::TlsStream;
 
 use super::PeerIdentity;
 
-/// How often a member that does not answer at its address is looked for.
+/// How often the seeds are searched for a member that does not respond at its address.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Every address that these seeds stand for: one name may be that of all members. A seed that cannot be
-/// resolved stays as it is.
+/// Resolves the seeds to all their addresses, since one name may cover all members. A seed that
+/// cannot be resolved is returned unchanged.
 pub fn addresses(seeds: &[String]) -> BoxFuture<'_, Vec<String>> {
     Box::pin(async move {
         let resolved = future::join_all(seeds.iter().map(|seed| async move {
@@ -33,13 +33,13 @@ pub fn addresses(seeds: &[String]) -> BoxFuture<'_, Vec<String>> {
     })
 }
 
-/// Looks for one member that is not where the membership says: all of them may have new addresses, and
-/// then there is no leader that could write them into the log.
+/// Searches the seeds for a member that has moved. If all members have new addresses, there is no
+/// leader that could write them to the log.
 #[derive(Debug, Default)]
 pub(super) struct Search(Mutex<Option<Instant>>);
 
 impl Search {
-    /// A connection to this member, if it answers at one of the seeds.
+    /// Connects to this member, if it responds at one of the seeds.
     pub(super) async fn find(
         &self,
         node: NodeId,
@@ -68,8 +68,8 @@ impl Search {
     }
 }
 
-/// Connects to an address, if it is this member that answers. Any other is let go politely: it logs those
-/// who refuse its certificate.
+/// Connects to an address, and fails unless `node` responds. The handshake accepts any member,
+/// because a member logs every client that rejects its certificate.
 async fn connect_if(
     address: String,
     node: NodeId,

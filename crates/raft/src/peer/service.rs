@@ -1,4 +1,4 @@
-//! The way in: what a peer asks, answered by the [`Inbox`].
+//! The gRPC service for other members, which passes their requests to the [`Inbox`].
 
 use std::time::Duration;
 
@@ -20,10 +20,9 @@ use crate::types::Vote;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Caller(pub(super) NodeId);
 
-/// How many questions of one stream are worked on at a time.
+/// How many requests of one stream are processed concurrently.
 const MAX_QUESTIONS: usize = 1024;
 
-/// Answers peers.
 #[derive(Clone)]
 pub(super) struct PeerService {
     inbox: Inbox,
@@ -34,7 +33,7 @@ impl PeerService {
         Self { inbox }
     }
 
-    /// Who calls, and may: a node that was removed has a certificate still.
+    /// Returns the caller's id. Rejects a removed node, which may still have a valid certificate.
     fn caller<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let caller = self.identity(request)?;
         if self.inbox.has_left(caller) {
@@ -43,7 +42,7 @@ impl PeerService {
         Ok(caller)
     }
 
-    /// Who calls. The call must be meant for this node.
+    /// Returns the caller's id. Rejects a call that is addressed to another node.
     fn identity<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let own = self.inbox.node_id().to_string();
         if request.metadata().get(TO).is_some_and(|to| to.as_bytes() != own.as_bytes()) {
@@ -53,7 +52,7 @@ impl PeerService {
         caller.map(|caller| caller.0).ok_or_else(|| Status::unauthenticated("no certificate"))
     }
 
-    /// For what a node that is no member yet has no need of.
+    /// Rejects a caller that is not a member. Guards the requests that only members need.
     fn member(&self, caller: NodeId) -> Result<(), Status> {
         match self.inbox.standing(caller) {
             Standing::Absent => {
@@ -63,7 +62,7 @@ impl PeerService {
         }
     }
 
-    /// Answers a question; one that gets no answer leaves the others alone.
+    /// Handles one multiplexed request. Its failure does not affect the others on the stream.
     async fn answer(
         self,
         caller: NodeId,
@@ -110,7 +109,7 @@ impl PeerService {
                 let known = self.inbox.testify(caller).await.map_err(stopped)?;
                 Ok(Told::Testify(convert::testimony(&known)))
             }
-            // A node that was away may not know the leader yet.
+            // No membership check: a node that was down may not know the leader yet.
             Asked::Remember(proto::RememberRequest { acknowledged, term }) => {
                 self.inbox.remember(&acknowledged, term).await.map_err(stopped)?;
                 Ok(Told::Remember(proto::RememberResponse {}))
@@ -139,7 +138,7 @@ impl PeerService {
     }
 }
 
-/// A node speaks for itself only.
+/// Checks that a vote names the caller, because a node may act only for itself.
 fn own_vote(caller: NodeId, vote: &Vote) -> Result<(), Status> {
     if vote.leader_id.node_id == caller.0 {
         return Ok(());
@@ -167,7 +166,7 @@ impl proto::peer_server::Peer for PeerService {
         request: Request<Streaming<proto::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
         let caller = self.caller(&request)?;
-        // The first request that cannot be read ends the stream, and the leader begins anew.
+        // The first invalid request ends the stream, and the leader opens a new one.
         let requests = request.into_inner().map(move |request| {
             let request = convert::read_append_request(request?).map_err(invalid)?;
             own_vote(caller, &request.vote)?;
@@ -268,7 +267,7 @@ impl proto::peer_server::Peer for PeerService {
         &self,
         request: Request<proto::ChangeRequest>,
     ) -> Result<Response<proto::ChangeResponse>, Status> {
-        // Who was removed is told so when it wants to come back.
+        // Accept a removed node here, so that the response can report its removal.
         let caller = self.identity(&request)?;
         let change = convert::read_change_request(request.into_inner()).map_err(invalid)?;
         let is_member = self.inbox.standing(caller) != Standing::Absent;
@@ -278,7 +277,7 @@ impl proto::peer_server::Peer for PeerService {
                 "a node that is not a member may only enrol itself",
             ));
         }
-        // A member has looked for the leader itself.
+        // A member has already looked for the leader, so its request is not forwarded again.
         let answer = self.inbox.change(change, is_member).await;
         Ok(Response::new(convert::change_response(answer)))
     }

@@ -1,4 +1,4 @@
-//! A snapshot as a stream of messages: first what it covers, then its bytes.
+//! Transfers a snapshot as a stream of messages: first its metadata, then its bytes.
 
 use std::io::{self, Read, Write};
 
@@ -34,8 +34,8 @@ fn part(part: proto::snapshot_part::Part) -> proto::SnapshotPart {
     proto::SnapshotPart { part: Some(part) }
 }
 
-/// The bytes of a snapshot. A failure to read ends the stream early; the receiver notices,
-/// because a snapshot says where it ends.
+/// Streams the bytes of a snapshot. A read error ends the stream early, which the receiver detects
+/// because a snapshot has a trailer.
 fn chunks(data: SnapshotData) -> impl Stream<Item = proto::SnapshotPart> + Send + 'static {
     stream::unfold(data.reader(), |mut reader| async move {
         let read = tokio::task::spawn_blocking(move || {
@@ -56,7 +56,7 @@ fn chunks(data: SnapshotData) -> impl Stream<Item = proto::SnapshotPart> + Send 
     })
 }
 
-/// Reads the first message: the encoded vote, and what the snapshot covers.
+/// Reads the first message: the encoded vote and the snapshot's metadata.
 pub(super) async fn read_begin(
     parts: &mut Streaming<proto::SnapshotPart>,
 ) -> Result<(Bytes, SnapshotMeta), Status> {
@@ -89,7 +89,7 @@ pub(super) async fn receive(
         incoming = written.map_err(failed)?;
     }
     let data = incoming.into_data().map_err(failed)?;
-    // Raft ends a node that cannot install one, and it is the leader's disk that is damaged.
+    // Verify first: a failed installation would stop this node for damage on the leader's disk.
     let checking = tokio::task::spawn_blocking(move || check_bytes(&data).map(|()| data));
     let checked = checking.await.map_err(|error| Status::internal(error.to_string()))?;
     checked.map_err(|error| Status::data_loss(error.to_string()))

@@ -1,10 +1,10 @@
-//! The certificates of members: who a node is says its certificate, and nothing else does.
+//! The certificates of members. Only its certificate identifies a node.
 //!
-//! Every certificate of the cluster's authority carries two DNS names. One names the node, so that
-//! whoever dials a node is served by that node or not at all; the other says that it is a member,
-//! for those who look for any. Once a cluster has gone on from a single node or a backup, both name its
-//! incarnation: members of earlier ones are nobody to it. A third name is for other regions then, which
-//! do not know about incarnations.
+//! Every certificate from the cluster's CA has two DNS names. One names the node, so that a client
+//! reaches exactly the node that it dials. The other marks it as a member, for clients that accept
+//! any member. After a cluster was recovered from one node or restored from a backup, both names
+//! include the incarnation, which excludes members of earlier incarnations. A third name then
+//! serves other Regions, which do not know about incarnations.
 
 use std::sync::Arc;
 
@@ -30,21 +30,21 @@ pub enum IdentityError {
     /// A file is not PEM, or holds something else.
     #[error("the {what} of this node cannot be read: {cause}")]
     Pem {
-        /// Which one.
+        /// The kind of file.
         what: &'static str,
-        /// What the PEM reader found.
+        /// The error of the PEM parser.
         cause: pem::Error,
     },
-    /// The certificate is another node's.
+    /// The certificate belongs to another node.
     #[error("the certificate is not that of node {0}")]
     OtherNode(NodeId),
-    /// TLS refuses them.
+    /// rustls rejects the certificate or the key.
     #[error("the certificate of this node cannot be used: {0}")]
     Tls(#[from] rustls::Error),
-    /// The authority's file or the certificate's is damaged, or belongs to another cluster.
+    /// The CA file or the certificate file is damaged, or belongs to another cluster.
     #[error("the certificate of this node is not signed by the cluster's authority: {0}")]
     NotSigned(rustls::Error),
-    /// TLS refuses the authority.
+    /// rustls rejects the CA certificate.
     #[error("the cluster's authority cannot be used: {0}")]
     Authority(#[from] VerifierBuilderError),
 }
@@ -58,7 +58,7 @@ pub struct PeerIdentity {
     key: PrivateKeyDer<'static>,
 }
 
-/// What connections are made with that trust certain authorities.
+/// The server and client configurations for one set of trusted CAs.
 struct Trust {
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
@@ -75,7 +75,7 @@ impl Trust {
     }
 }
 
-/// The certificate that a node shows just now, on all connections that are made from now on.
+/// The node's current certificate, which all new connections present.
 #[derive(Debug)]
 struct Own(ArcSwap<CertifiedKey>);
 
@@ -110,7 +110,7 @@ impl ResolvesClientCert for Own {
 }
 
 impl PeerIdentity {
-    /// Reads the certificates of the authorities, the node's own and its key, all PEM.
+    /// Reads the CA certificates, the node's certificate and its private key, all PEM.
     ///
     /// # Errors
     /// See [`IdentityError`].
@@ -139,8 +139,8 @@ impl PeerIdentity {
         Ok(Self { realm, node, trust, own, key })
     }
 
-    /// What connections are made with to members of another cluster, whose authority has this
-    /// certificate (DER). Only a hybrid post-quantum key exchange will do.
+    /// Returns the client configuration for members of another cluster, whose CA certificate is
+    /// `authority` (DER). It requires the hybrid post-quantum key exchange.
     ///
     /// # Errors
     /// See [`IdentityError`].
@@ -150,8 +150,8 @@ impl PeerIdentity {
         Ok(Arc::new(client_config(trusted, self.own.clone())?))
     }
 
-    /// What connections of members of other clusters are accepted with, of those that `verifier`
-    /// lets in. Only a hybrid post-quantum key exchange will do.
+    /// Returns the server configuration for the members of other clusters that `verifier` accepts.
+    /// It requires the hybrid post-quantum key exchange.
     ///
     /// # Errors
     /// See [`IdentityError`].
@@ -163,10 +163,10 @@ impl PeerIdentity {
         Ok(Arc::new(server_config(trusted, self.own.clone())?))
     }
 
-    /// Shows another certificate (DER) for the same key, on all connections that are made from now on.
+    /// Presents a new certificate (DER) for the same key on all new connections.
     ///
     /// # Errors
-    /// See [`IdentityError`]; the one before stays.
+    /// See [`IdentityError`]. The previous certificate stays in use.
     pub fn renew(&self, certificate: &[u8]) -> Result<(), IdentityError> {
         let certificate = CertificateDer::from(certificate.to_vec());
         if self.realm.node_of(&certificate) != Some(self.node) {
@@ -176,42 +176,39 @@ impl PeerIdentity {
         Ok(())
     }
 
-    /// Trusts these authorities (DER), on all connections that are made from now on.
+    /// Trusts these CA certificates (DER) on all new connections.
     ///
     /// # Errors
-    /// See [`IdentityError`]; those before stay.
+    /// See [`IdentityError`]. The previous CAs stay trusted.
     pub fn trust(&self, authorities: &[&[u8]]) -> Result<(), IdentityError> {
         let roots = roots_of(authorities.iter().map(|one| CertificateDer::from(*one)))?;
         self.trust.store(Arc::new(Trust::new(roots, &self.own)?));
         Ok(())
     }
 
-    /// Its private key, PKCS#8.
+    /// Returns the node's private key, as PKCS#8.
     pub fn key(&self) -> &[u8] {
         self.key.secret_der()
     }
 
-    /// Who is a member beside it.
     pub(super) fn realm(&self) -> Realm {
         self.realm
     }
 
-    /// The node.
+    /// Returns the id of the node.
     pub fn node(&self) -> NodeId {
         self.node
     }
 
-    /// What incoming connections are accepted with.
     pub(super) fn server_config(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.trust.load().server)
     }
 
-    /// What outgoing connections are made with.
     pub(super) fn client_config(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.trust.load().client)
     }
 
-    /// The name that the other end's certificate must have.
+    /// Returns the name that the server's certificate must have.
     pub(super) fn server_name(&self, node: Option<NodeId>) -> Option<ServerName<'static>> {
         let realm = self.realm;
         let name = node.map_or_else(|| realm.member_name(), |node| realm.node_name(node));
@@ -228,15 +225,15 @@ impl std::fmt::Debug for PeerIdentity {
 #[cfg(all(feature = "test-tls-keys", not(debug_assertions)))]
 compile_error!("the feature test-tls-keys gives TLS keys away and must not be in a release build");
 
-/// Whether a certificate is that of a member of a cluster: one that its authority has signed, and
-/// no other.
+/// Whether a certificate belongs to a member of `cluster`. Only the cluster's CA, `authority`, is
+/// accepted as its signer.
 pub fn is_member(cluster: ClusterId, authority: &[u8], chain: &[CertificateDer<'_>]) -> bool {
     let verified = || {
         let (certificate, more) = chain.split_first()?;
         let roots = roots_of([CertificateDer::from(authority)]).ok()?;
         let verifier = member_verifier(Arc::new(roots)).ok()?;
         verifier.verify_client_cert(certificate, more, UnixTime::now()).ok()?;
-        // Which incarnation of it says the name, too; to other clusters that is all the same.
+        // The name may include an incarnation, which other clusters ignore.
         let labels = node_labels(certificate, &cluster_suffix(cluster))?;
         let [label] = labels.as_slice() else { return None };
         node_id(label.split_once('.').map_or(label, |(id, _)| id))
@@ -250,8 +247,8 @@ fn member_verifier(
     Ok(WebPkiClientVerifier::builder_with_provider(roots, provider()).build()?)
 }
 
-/// Looks whether the other members would accept a certificate. One that has expired will do: a node
-/// that was off for a day renews it once it runs.
+/// Checks that the other members would accept a certificate. An expired one passes, because a node
+/// that was down for a day renews it after starting.
 fn check_signature(
     verifier: &dyn ClientCertVerifier,
     certificate: &CertificateDer<'_>,
@@ -277,7 +274,7 @@ fn roots_of<'a>(
     Ok(roots)
 }
 
-/// aws-lc-rs with the post-quantum hybrid before all other key exchanges.
+/// Returns the aws-lc-rs provider, preferring the hybrid post-quantum key exchange.
 pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider {
         kx_groups: vec![kx_group::X25519MLKEM768, kx_group::X25519, kx_group::SECP256R1],
@@ -285,7 +282,7 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
     })
 }
 
-/// aws-lc-rs with nothing but the post-quantum hybrid.
+/// Returns the aws-lc-rs provider with only the hybrid post-quantum key exchange.
 fn hybrid_provider() -> Arc<CryptoProvider> {
     let kx_groups = vec![kx_group::X25519MLKEM768];
     Arc::new(CryptoProvider { kx_groups, ..aws_lc_rs::default_provider() })
@@ -299,7 +296,7 @@ fn server_config(
         .with_protocol_versions(&[&version::TLS13])?
         .with_client_cert_verifier(verifier)
         .with_cert_resolver(own);
-    // Who resumes a session would show the certificate of then.
+    // No session tickets: a resumed session would keep an outdated certificate.
     config.send_tls13_tickets = 0;
     config.alpn_protocols = vec![b"h2".to_vec()];
     #[cfg(feature = "test-tls-keys")]

@@ -1,7 +1,6 @@
-//! A runtime for simulations: tokio's, with randomness that can be repeated.
+//! A runtime for simulations: tokio with reproducible randomness.
 //!
-//! All that openraft leaves to chance, the timeouts of elections foremost, it draws from its
-//! runtime.
+//! Openraft takes all its randomness from the runtime, above all the election timeouts.
 
 mod watch;
 
@@ -19,12 +18,12 @@ thread_local! {
     static NEXT: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
-/// From now on all that openraft leaves to chance on this thread follows from `seed`.
+/// Derives all further randomness of openraft on this thread from `seed`.
 pub fn seed_elections(seed: u64) {
     NEXT.set(Some(seed));
 }
 
-/// Tokio. Without a seed its randomness is as good as tokio's own.
+/// The tokio runtime with seedable randomness. Without a seed it is as random as tokio's own.
 #[derive(Debug)]
 pub struct Seedable(TokioRuntime);
 

@@ -1,5 +1,5 @@
-//! Tokio's watch channel, waking those who wait in the order in which they came. Tokio's own
-//! wakes them in a random order, which no seed governs.
+//! A watch channel that wakes its receivers in the order in which they began to wait. Tokio's own
+//! channel wakes them in a random order that no seed controls.
 
 use std::sync::Arc;
 
@@ -8,19 +8,19 @@ use openraft::rt::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSende
 use tokio::sync::{Notify, watch};
 use tokio::task::unconstrained;
 
-/// The channel.
+/// A watch channel with a deterministic wake order.
 #[derive(Debug)]
 pub struct OrderedWatch;
 
-/// Its sending side.
+/// The sending half of the channel.
 #[derive(Debug)]
 pub struct Sender<T> {
-    // Dropped first: whoever is woken by the other finds the channel closed.
+    // Dropped first, so that a receiver woken by `changed` finds the channel closed.
     inner: watch::Sender<T>,
     changed: WakesAtEnd,
 }
 
-/// Its receiving side.
+/// The receiving half of the channel.
 #[derive(Debug)]
 pub struct Receiver<T> {
     inner: watch::Receiver<T>,
@@ -88,10 +88,10 @@ impl<T: Send + Sync> WatchSender<OrderedWatch, T> for Sender<T> {
 impl<T: Send + Sync> WatchReceiver<OrderedWatch, T> for Receiver<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
         loop {
-            // Woken by every change from here on, also before it is polled.
+            // This future sees every later change, even before it is polled.
             let changed = self.changed.notified();
-            // Tokio lets a task that has done much answer "not yet" although there is something;
-            // nobody would ask again here.
+            // Tokio's cooperative budget can return `Pending` although a change is ready, and this
+            // code would not poll again.
             if let Some(seen) = unconstrained(self.inner.changed()).now_or_never() {
                 return seen.map_err(|_| RecvError(()));
             }

@@ -1,4 +1,4 @@
-//! Where a state is kept that is about to be replaced.
+//! The archive for a state that is about to be replaced.
 
 use std::path::PathBuf;
 use std::{fmt, io};
@@ -7,8 +7,8 @@ use keystead_state::View;
 
 /// Keeps states of a node that differ from those of other members.
 pub trait Archive: Send + Sync + fmt::Debug + 'static {
-    /// Writes a state durably under a name, unless that name exists, and returns its file. `term` is
-    /// Raft's. It blocks.
+    /// Writes a state durably under `name`, unless that name exists, and returns its file. `term`
+    /// is the Raft term. This call blocks.
     ///
     /// # Errors
     /// The file cannot be written.

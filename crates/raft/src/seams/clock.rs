@@ -1,4 +1,4 @@
-//! Time.
+//! The clocks of a node.
 
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -6,16 +6,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use keystead_types::UnixMillis;
 use tokio::time::Instant;
 
-/// Where the time comes from.
+/// A source of time.
 ///
-/// The monotonic side is tokio's, because openraft's timers are: under a paused tokio clock both
-/// stand still together.
+/// The monotonic clock is tokio's, like openraft's timers, so pausing tokio's clock stops both.
 pub trait Clock: Send + Sync + fmt::Debug + 'static {
     /// The wall clock. It may jump in both directions.
     fn unix_millis(&self) -> UnixMillis;
 
-    /// Milliseconds by which every time that is proposed is moved after all checks: zero, but for
-    /// tests that cannot wait for days.
+    /// The milliseconds that are added to every proposed time after all checks. This is zero,
+    /// except in tests that cannot wait for days.
     fn shift_ms(&self) -> u64 {
         0
     }
@@ -30,7 +29,7 @@ pub trait Clock: Send + Sync + fmt::Debug + 'static {
         Duration::ZERO
     }
 
-    /// The monotonic clock, moved on by the time in which the machine was suspended.
+    /// The monotonic clock plus the time for which the machine was suspended.
     fn unsuspended(&self) -> Instant {
         self.monotonic() + self.suspended()
     }
@@ -42,7 +41,7 @@ fn suspended() -> Duration {
         let (seconds, nanos) = (u64::try_from(time.tv_sec), u32::try_from(time.tv_nsec));
         Duration::new(seconds.unwrap_or_default(), nanos.unwrap_or_default())
     };
-    // Read in this order, so that what passes in between is no suspension.
+    // Read in this order, so that the time between the two reads does not count as suspension.
     let with = read(rustix::time::ClockId::Boottime);
     with.saturating_sub(read(rustix::time::ClockId::Monotonic))
 }
@@ -53,7 +52,7 @@ pub struct SystemClock;
 
 impl Clock for SystemClock {
     fn unix_millis(&self) -> UnixMillis {
-        // A clock before 1970 is as wrong as a clock at 1970; neither is worth a failure here.
+        // Treat a time before 1970 as 1970: both are wrong, and neither is worth an error here.
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         UnixMillis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
     }

@@ -1,13 +1,13 @@
-//! Randomness.
+//! The randomness of a node.
 
 use std::fmt;
 
-/// The random generator gave nothing.
+/// A failure of the random generator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the random generator failed")]
 pub struct EntropyError;
 
-/// Where random bytes come from.
+/// A source of random bytes.
 pub trait Entropy: Send + Sync + fmt::Debug + 'static {
     /// Fills `bytes` with unpredictable bytes.
     ///

@@ -1,6 +1,6 @@
-//! The seams between this crate and the world: time, randomness, peers, the disk and an archive.
+//! The traits through which this crate reaches time, randomness, peers, the disk and an archive.
 //!
-//! Everything else in the crate is written against them, so that a simulation can stand in.
+//! The rest of the crate uses only these traits, so that a simulation can replace them.
 
 mod archive;
 mod clock;

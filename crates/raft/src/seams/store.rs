@@ -6,7 +6,7 @@ use std::{fmt, io};
 /// A key and its value.
 pub type Row = (Vec<u8>, Vec<u8>);
 
-/// The parts of a store. Each is ordered by itself; a batch may touch all of them.
+/// The columns of a store. Each is ordered separately; a batch may change all of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Column {
     /// Log entries by index.
@@ -18,7 +18,7 @@ pub enum Column {
 }
 
 impl Column {
-    /// All of them.
+    /// All columns.
     pub const ALL: [Self; 3] = [Self::RaftLog, Self::RaftMeta, Self::State];
 
     /// The name on disk.
@@ -42,7 +42,7 @@ pub enum Operation {
     DeleteRange(Column, Vec<u8>, Vec<u8>),
 }
 
-/// Changes that happen together or not at all, in this order.
+/// Changes that are applied atomically, in order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Batch {
     operations: Vec<Operation>,
@@ -81,7 +81,7 @@ impl Batch {
         self.bytes
     }
 
-    /// Whether there is nothing to do.
+    /// Whether the batch has no changes.
     pub fn is_empty(&self) -> bool {
         self.operations.is_empty()
     }
@@ -92,10 +92,10 @@ impl Batch {
     }
 }
 
-/// Keys from a first to a last one.
+/// The lower and upper bound of a range of keys.
 pub type KeyRange = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
-/// Told how a sync ended.
+/// A callback that receives the result of a sync.
 pub type Synced = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// In which direction to read.
@@ -109,39 +109,39 @@ pub enum Order {
 
 /// An ordered key-value store with atomic batches and explicit durability.
 ///
-/// After a crash it holds the result of some prefix of the batches written, and that prefix
-/// includes every batch whose `write` returned before a `sync` that succeeded began.
+/// After a crash, the store holds some prefix of the written batches. That prefix includes every
+/// batch whose `write` returned before a successful `sync` began.
 pub trait Store: Send + Sync + fmt::Debug + 'static {
     /// Applies a batch: visible to reads at once, durable only after the next [`Store::sync`].
     ///
     /// # Errors
-    /// Nothing is known about the batch any more: the store must not be used again.
+    /// The fate of the batch is unknown, and the store must not be used again.
     fn write(&self, batch: Batch) -> io::Result<()>;
 
     /// Waits until every batch written so far is on disk.
     ///
     /// # Errors
-    /// What was not on disk may be lost, and a second try may succeed without having written it:
-    /// the store must not be used again.
+    /// Unsynced data may be lost, and a retry may succeed without writing it. The store must not be
+    /// used again.
     fn sync(&self) -> io::Result<()>;
 
-    /// Of a store that does not block: as [`Store::sync`], and says so by `done`. Several calls
-    /// are answered in their order. A simulated disk may take its time.
+    /// Like [`Store::sync`] for a non-blocking store, but passes the result to `done`. Calls
+    /// complete in order. A simulated disk may delay them.
     fn sync_then(&self, done: Synced) {
         done(self.sync());
     }
 
-    /// Notes a few bytes beside the batches, in the place of the last ones. They are there after the end of
-    /// the process; after a power failure it may be earlier ones, but none from before the last call that
-    /// was `durable`. A store that forgets everything has no need of them.
+    /// Replaces the watermark, a few bytes stored outside the batches. It survives a process crash.
+    /// A power failure may leave an older one, but none from before the last `durable` call. A
+    /// store without persistence needs no watermark.
     ///
     /// # Errors
-    /// They may be lost.
+    /// The watermark may be lost.
     fn promise(&self, _note: &[u8], _durable: bool) -> io::Result<()> {
         Ok(())
     }
 
-    /// The bytes that were noted last, if they are readable.
+    /// Returns the last written watermark, if it is readable.
     ///
     /// # Errors
     /// The disk failed.
@@ -155,7 +155,7 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
     /// The value could not be read or is damaged.
     fn get(&self, column: Column, key: &[u8]) -> io::Result<Option<Vec<u8>>>;
 
-    /// Reads at most `limit` rows of a range, of one moment.
+    /// Reads at most `limit` rows of a range, all from the same point in time.
     ///
     /// # Errors
     /// A row could not be read or is damaged.
@@ -167,12 +167,12 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
         limit: usize,
     ) -> io::Result<Vec<Row>>;
 
-    /// Takes off the device what batches before this call replaced or removed: a store may go on
-    /// holding the bytes for long after nobody can read them through it. Takes as long as writing
-    /// everything anew. A store that holds nothing but what can be read has nothing to do.
+    /// Erases from the device the data that earlier batches replaced or removed, which a store may
+    /// keep long after it became unreadable. This takes as long as rewriting everything. A store
+    /// that keeps only live data does nothing.
     ///
     /// # Errors
-    /// Some of it may still be there; try again.
+    /// Some of the data may remain; try again.
     fn rewrite(&self) -> io::Result<()> {
         Ok(())
     }
@@ -180,7 +180,7 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
     /// Whether calls may wait for a device. Such calls are kept off the async runtime's threads.
     fn blocks(&self) -> bool;
 
-    /// Syncs and lets go of the files. Every later call fails.
+    /// Syncs and closes the files. Every later call fails.
     ///
     /// # Errors
     /// As [`Store::sync`].

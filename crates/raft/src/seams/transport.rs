@@ -1,4 +1,4 @@
-//! Other nodes: what one can be asked.
+//! The interface for requests to other nodes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,20 +24,20 @@ pub use crate::types::{
     VoteResponse,
 };
 
-/// A snapshot on its way to a peer.
+/// A snapshot that is sent to a peer.
 pub type PeerSnapshot = Snapshot<SnapshotData>;
 
-/// Ends when a snapshot need not be sent any more.
+/// A future that resolves when a snapshot transfer is no longer needed.
 pub type Cancel = Pin<Box<dyn Future<Output = ReplicationClosed> + Send>>;
 
-/// Requests of replication, in order.
+/// An ordered stream of append requests.
 pub type Appends = BoxStream<'static, AppendRequest>;
 
-/// Their answers, in the same order.
+/// The responses to a stream of append requests, in the same order.
 pub type Appended = BoxStream<'static, Result<StreamAppended, RpcError>>;
 
-/// What a connection is for. Each kind has its own, so that a large transfer never delays the
-/// small messages that keep a leader in leader_state.
+/// The purpose of a connection. Each purpose has its own connection, so that a large transfer never
+/// delays the small messages that keep a leader in office.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Link {
     /// Log entries and votes.
@@ -46,49 +46,49 @@ pub enum Link {
     Heartbeat,
     /// Snapshots.
     Snapshot,
-    /// Commands and changes of the membership on their way to the leader.
+    /// Commands and membership changes that are forwarded to the leader.
     Request,
 }
 
 /// Reaches other nodes.
 pub trait Transport: Send + Sync + fmt::Debug + 'static {
-    /// A handle to the node of that id at that address; without an id, to whichever member is
-    /// there. It connects when it is first used.
+    /// Returns a handle to the node with this id and address or, without an id, to any member at
+    /// the address. The handle connects on first use.
     fn peer(&self, node_id: Option<NodeId>, address: &str, link: Link) -> Box<dyn Peer>;
 }
 
-/// A node gave no answer. Whether it got the question is not known.
+/// A node did not respond. It may or may not have received the request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct NoAnswer(pub String);
 
-/// What a voter says about a leader.
+/// A voter's response to a leadership confirmation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Confirmation {
-    /// Whether it has seen no vote above the leader's.
+    /// Whether the voter has seen no vote above the leader's.
     pub follows: bool,
-    /// Its wall clock.
+    /// The voter's wall clock.
     pub clock: UnixMillis,
 }
 
-/// Another node.
+/// A client for another node.
 ///
 /// Every method fails with `Unreachable` or [`NoAnswer`] when the node did not answer within
 /// `limit`. In particular a node that did not answer has granted nothing.
 #[async_trait::async_trait]
 pub trait Peer: Send + Sync + 'static {
-    /// Log entries or, empty, a heartbeat.
+    /// Sends log entries. An empty request is a heartbeat.
     async fn append(
         &self,
         request: AppendRequest,
         limit: Duration,
     ) -> Result<AppendResponse, RpcError>;
 
-    /// The same as a pipeline, over a transport that keeps the order; `limit` is for each answer.
-    /// `None`: this transport has none, and the requests go one by one.
+    /// Returns the pipelined form of `append`, whose `limit` applies to each response. Returns
+    /// `None` if the transport does not keep the order; requests are then sent one by one.
     fn pipeline(&self) -> Option<&dyn Pipeline>;
 
-    /// Asks for a vote; with `pre` only whether it would be granted.
+    /// Requests a vote, or a pre-vote if `pre` is set.
     async fn vote(
         &self,
         request: VoteRequest,
@@ -118,7 +118,7 @@ pub trait Peer: Send + Sync + 'static {
     /// Asks the leader for an index that includes everything acknowledged before the call.
     async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeading>, NoAnswer>;
 
-    /// Asks a member which cluster version its software understands, and whether it can lead.
+    /// Asks a member which cluster version it supports, and whether it can lead.
     async fn condition(&self, limit: Duration) -> Result<Condition, NoAnswer>;
 
     /// Asks a member for the digest that its state had at a log index.
@@ -133,10 +133,11 @@ pub trait Peer: Send + Sync + 'static {
         limit: Duration,
     ) -> Result<PeerSnapshot, NoAnswer>;
 
-    /// Asks a member what it knows of what this node acknowledged.
+    /// Asks a member up to which index this node has acknowledged the log.
     async fn testify(&self, limit: Duration) -> Result<AckReport, NoAnswer>;
 
-    /// As leader of this term: tells a member up to which index each node has acknowledged the log.
+    /// Sends a member the log index that each node has acknowledged. Called by the leader of
+    /// `term`.
     async fn remember(
         &self,
         acknowledged: BTreeMap<u64, u64>,
@@ -144,25 +145,25 @@ pub trait Peer: Send + Sync + 'static {
         limit: Duration,
     ) -> Result<(), NoAnswer>;
 
-    /// Asks a member for the keys of a letter that is to tell it the next root key.
+    /// Asks a member for new public keys, with which the next root key is encrypted for it.
     async fn letter_keys(&self, limit: Duration) -> Result<Vec<u8>, NoAnswer>;
 
-    /// Tells a member the next root key. Gives it under the seals that are open there.
+    /// Sends a member the next root key. Returns the key wrapped by that member's open seals.
     async fn expect_root(
         &self,
         next: NextRoot,
         limit: Duration,
     ) -> Result<Vec<SealedRoot>, NoAnswer>;
 
-    /// Hands a command to the leader, sealed as in the log: not even a recording of the connection with
-    /// its TLS keys tells it.
+    /// Forwards a command to the leader. It is encrypted as in the log, so even a recording of the
+    /// connection with its TLS keys does not reveal it.
     async fn propose(
         &self,
         command: Proposal,
         limit: Duration,
     ) -> Result<Result<(Outcome, u64), ProposeError>, NoAnswer>;
 
-    /// Hands a change of the membership to the leader.
+    /// Forwards a membership change to the leader.
     async fn change(
         &self,
         change: Change,
@@ -173,11 +174,11 @@ pub trait Peer: Send + Sync + 'static {
 /// Replication without waiting for each answer.
 #[async_trait::async_trait]
 pub trait Pipeline: Send + Sync {
-    /// Sends the requests as they come and gives their answers in the same order.
+    /// Sends the requests as they arrive, and returns their responses in the same order.
     async fn append_all(&self, requests: Appends, limit: Duration) -> Result<Appended, RpcError>;
 }
 
-/// The transport of a node that is alone: nobody can be reached.
+/// The transport of a single node. Every request fails.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoPeers;
 

@@ -1,4 +1,4 @@
-//! A store in memory, for nodes that keep nothing.
+//! An in-memory store, for nodes without persistent storage.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,4 +1,4 @@
-//! A few bytes in a file, replaced in place.
+//! A file of a few bytes, overwritten in place.
 
 use std::fs::File;
 use std::io;
@@ -7,25 +7,25 @@ use std::path::Path;
 
 use keystead_crypto::digest::sha256;
 
-/// The note is shorter than a sector, which a disk writes whole or not at all.
+/// The file is shorter than a sector, which a disk writes atomically.
 const MAX_BYTES: usize = 500;
 const CHECK_BYTES: usize = 8;
 
-/// The file: the length of the note, a part of its SHA-256, the note.
+/// The file holds the length of the contents, a prefix of their SHA-256, and the contents.
 #[derive(Debug)]
 pub(super) struct Note {
     file: File,
 }
 
 impl Note {
-    /// Opens the file, or makes it.
+    /// Opens or creates the file.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         let file =
             File::options().read(true).write(true).create(true).truncate(false).open(path)?;
         Ok(Self { file })
     }
 
-    /// What stands there; nothing in a file that is new or damaged.
+    /// Returns the contents, or `None` if the file is new or damaged.
     pub(super) fn read(&self) -> io::Result<Option<Vec<u8>>> {
         let mut bytes = [0; 2 + CHECK_BYTES + MAX_BYTES];
         let read = self.file.read_at(&mut bytes, 0)?;
@@ -40,7 +40,7 @@ impl Note {
         Ok(note)
     }
 
-    /// Writes another one, and waits for the disk if `durably`.
+    /// Overwrites the contents, and syncs them if `durably` is set.
     pub(super) fn write(&self, note: &[u8], durably: bool) -> io::Result<()> {
         let length = u16::try_from(note.len()).ok().filter(|_| note.len() <= MAX_BYTES);
         let length = length.ok_or_else(|| io::Error::other("the note is too long"))?;

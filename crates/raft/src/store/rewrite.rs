@@ -1,4 +1,4 @@
-//! Writing all of a RocksDB anew, so that no file holds what was replaced or removed before.
+//! Rewrites a whole RocksDB, so that no file holds replaced or removed data.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -13,16 +13,16 @@ use crate::store::columns::{handle, io_error};
 
 const WRITE_AHEAD_LOG: &str = "log";
 const TABLE: &str = "sst";
-/// RocksDB removes files that it does not need any more a moment later.
+/// RocksDB removes obsolete files after a short delay.
 const LOOK: Duration = Duration::from_millis(50);
 const LOOKS: usize = 200;
 
-/// Flushes what is in memory, which ends the write-ahead log so far, and compacts all table files,
-/// those of the last level too, which compaction otherwise leaves alone. Then sees to it that the
-/// files are gone that were there before.
+/// Flushes the memtables, which retires the current write-ahead log. Compacts all table files,
+/// including the last level, which compaction normally skips. Then waits until all old files are
+/// gone.
 ///
 /// # Errors
-/// Some of them are still there: the disk failed or is full, or the store is being closed.
+/// Old files remain: the disk failed or is full, or the store is being closed.
 pub(super) fn run(db: &DB, folder: &Path) -> io::Result<()> {
     let logs = files(folder, WRITE_AHEAD_LOG)?;
     let columns = [Column::RaftLog, Column::RaftMeta, Column::State];
@@ -38,7 +38,7 @@ pub(super) fn run(db: &DB, folder: &Path) -> io::Result<()> {
     // Other compactions go on meanwhile.
     options.set_exclusive_manual_compaction(false);
     for column in columns {
-        // How it ended, it does not say.
+        // This call does not report errors.
         db.compact_range_cf_opt(column, None::<&[u8]>, None::<&[u8]>, &options);
     }
 
@@ -54,7 +54,7 @@ pub(super) fn run(db: &DB, folder: &Path) -> io::Result<()> {
     Err(io::Error::other(format!("{} files are still there", old.len())))
 }
 
-/// The files of a kind.
+/// Lists the files with the extension `kind`.
 fn files(folder: &Path, kind: &str) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {

@@ -1,7 +1,7 @@
 //! The store on disk: one RocksDB with one write-ahead log.
 //!
-//! The single log gives the order that Raft needs for nothing: votes, entries, purges and the
-//! state they lead to become durable in the order in which they were written.
+//! The single log provides the order that Raft needs at no extra cost: votes, entries, purges and
+//! the resulting state become durable in the order in which they were written.
 
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use super::rewrite;
 use crate::seams::{Batch, Column, KeyRange, Operation, Order, Row, Store};
 use crate::store::columns::{handle, io_error};
 
-/// Beside RocksDB's files.
+/// The name of the watermark file, which is stored beside RocksDB's files.
 const NOTE: &str = "promised";
 const MEMTABLE_BYTES: usize = 32 << 20;
 const MAX_WAL_BYTES: u64 = 256 << 20;
@@ -30,37 +30,37 @@ const BACKGROUND_JOBS: i32 = 2;
 /// A store that could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// Somebody else has it open.
+    /// Another process has the store open.
     #[error("another keystead process uses {0}: stop it first")]
     InUse(PathBuf),
-    /// It is there but not whole.
+    /// The store exists, but is damaged.
     #[error("the database in {path} is damaged: {reason}; restore it or replace the node")]
     Damaged {
-        /// Its folder.
+        /// The directory of the store.
         path: PathBuf,
-        /// What RocksDB says.
+        /// The error message of RocksDB.
         reason: String,
     },
-    /// Anything else.
+    /// Any other failure.
     #[error("cannot open the database in {path}: {reason}")]
     Io {
-        /// Its folder.
+        /// The directory of the store.
         path: PathBuf,
-        /// What went wrong.
+        /// The error message.
         reason: String,
     },
 }
 
-/// A store in a folder.
+/// A RocksDB store in a directory.
 pub struct RocksStore {
     path: PathBuf,
-    // Empty once closed.
+    // `None` once the store is closed.
     db: RwLock<Option<DB>>,
     note: Note,
 }
 
 impl RocksStore {
-    /// Opens the store in this folder, or makes it. The folder is locked until it is closed.
+    /// Opens or creates the store in this directory, which stays locked until the store is closed.
     ///
     /// # Errors
     /// See [`OpenError`].
@@ -151,7 +151,7 @@ impl Store for RocksStore {
     }
 
     fn close(&self) -> io::Result<()> {
-        // So that nothing that takes long holds the store.
+        // Cancel background work first, so that no long operation keeps the store open.
         if let Some(db) = &*self.db.read().unwrap_or_else(PoisonError::into_inner) {
             db.cancel_all_background_work(false);
         }
@@ -166,15 +166,15 @@ impl Store for RocksStore {
 /// # Errors
 /// RocksDB does not know an option.
 fn database_options() -> Result<Options, rocksdb::Error> {
-    // Each write-ahead log says which one came before it, so that none is missing unnoticed: neither a log
-    // nor the end of the list of table files. The option has no function of its own here.
+    // Each write-ahead log names its predecessor, so RocksDB detects a missing log or a truncated
+    // list of table files. The Rust binding has no setter for this option.
     let mut options = Options::default().get_options_from_string("track_and_verify_wals=true")?;
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     // Without it the column that is flushed least often would keep old write-ahead logs alive.
     options.set_atomic_flush(true);
-    // The default mode stops at the first bad record and says nothing, which would lose
-    // acknowledged entries from the middle. This one forgives a torn tail and refuses the rest.
+    // The default mode silently stops at the first bad record, which would lose acknowledged
+    // entries from the middle. This mode tolerates a torn tail and rejects any other damage.
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_max_total_wal_size(MAX_WAL_BYTES);
     options.set_max_log_file_size(INFO_LOG_BYTES);
@@ -220,7 +220,7 @@ fn just_after(mut key: Vec<u8>) -> Vec<u8> {
 fn open_error(path: &Path, error: &rocksdb::Error) -> OpenError {
     let (path, reason) = (path.to_owned(), error.to_string());
     match error.kind() {
-        // RocksDB has no code of its own for a lock that is held.
+        // RocksDB has no specific error code for a lock that is already held.
         rocksdb::ErrorKind::IOError if reason.contains("/LOCK") => OpenError::InUse(path),
         rocksdb::ErrorKind::Corruption => OpenError::Damaged { path, reason },
         _ => OpenError::Io { path, reason },

@@ -1,4 +1,4 @@
-//! A store in memory that knows what is on disk and what is not, and fails when told to.
+//! An in-memory store that tracks which writes are durable, and can inject failures.
 
 use std::collections::VecDeque;
 use std::io;
@@ -10,13 +10,13 @@ use crate::seams::{Batch, Column, KeyRange, Order, Row, Store};
 
 /// How many of the batches synced last a damaged disk can lose.
 const LOSABLE: usize = 64;
-/// How many notes may wait to be written.
+/// How many unsynced watermarks are kept.
 const NOTES: usize = 16;
 
 /// A simulated disk.
 ///
-/// Batches are readable at once and durable after a sync. [`SimStore::crash`] gives the disk as a
-/// machine finds it after a power failure, [`SimStore::damage`] as one that broke its word.
+/// Batches are readable at once and durable after a sync. [`SimStore::crash`] returns the disk
+/// after a power failure, and [`SimStore::damage`] a disk that lost synced data.
 #[derive(Debug, Default)]
 pub struct SimStore {
     state: Mutex<State>,
@@ -27,11 +27,11 @@ pub struct SimStore {
 #[derive(Debug, Default)]
 struct State {
     visible: Tables,
-    // What was synced, but for the last batches of it.
+    // The synced data, except for the last batches, which are in `synced`.
     durable: Tables,
     synced: VecDeque<Batch>,
     unsynced: VecDeque<Batch>,
-    // Since the last durable one, which is the first.
+    // The last durable watermark, followed by all later ones.
     notes: Vec<Vec<u8>>,
     writes: u64,
     syncs: u64,
@@ -53,18 +53,18 @@ impl SimStore {
         Self { blocks: true, ..Self::default() }
     }
 
-    /// The disk after a power failure: of the batches that were not synced the first
-    /// `survivors` are there, the rest is gone.
+    /// Returns the disk after a power failure, in which only the first `survivors` unsynced batches
+    /// survive.
     pub fn crash(&self, survivors: usize) -> Self {
         let state = self.lock();
         let batches = state.synced.len().saturating_add(survivors);
-        // Any of the notes may be on the disk.
+        // Any of the watermarks may be on the disk.
         let note = state.notes.get(survivors % state.notes.len().max(1));
         self.after(&state, batches, note)
     }
 
-    /// The disk after the process was killed, of a device that lost the last `lost` batches which it had
-    /// synced, and whatever came later.
+    /// Returns the disk after the process was killed and the device lost the last `lost` synced
+    /// batches, and all later ones.
     pub fn damage(&self, lost: usize) -> Self {
         let state = self.lock();
         self.after(&state, state.synced.len().saturating_sub(lost), state.notes.last())
@@ -85,30 +85,30 @@ impl SimStore {
         self.lock().unsynced.len()
     }
 
-    /// Lets the `count`-th write from now fail, once.
+    /// Makes the `count`-th write from now fail, once.
     pub fn fail_write(&self, count: u64) {
         let mut state = self.lock();
         state.fail_write = Some(state.writes + count);
     }
 
-    /// Lets the `count`-th sync from now fail, once.
+    /// Makes the `count`-th sync from now fail, once.
     pub fn fail_sync(&self, count: u64) {
         let mut state = self.lock();
         state.fail_sync = Some(state.syncs + count);
     }
 
-    /// Lets syncs wait until [`SimStore::release_syncs`].
+    /// Blocks syncs until [`SimStore::release_syncs`].
     pub fn hold_syncs(&self) {
         self.lock().syncs_held = true;
     }
 
-    /// Ends what [`SimStore::hold_syncs`] began.
+    /// Unblocks the syncs that [`SimStore::hold_syncs`] blocked.
     pub fn release_syncs(&self) {
         self.lock().syncs_held = false;
         self.changed.notify_all();
     }
 
-    /// Waits until a sync is being held; whether one is.
+    /// Waits until a sync is blocked. Returns false on timeout.
     pub fn wait_for_held_sync(&self, limit: Duration) -> bool {
         let state = self.lock();
         let none_waits = |state: &mut State| state.syncs_waiting == 0;
@@ -143,7 +143,7 @@ impl Store for SimStore {
     fn sync(&self) -> io::Result<()> {
         let mut state = self.lock();
         state.check_open()?;
-        // Only what was written before the sync began is promised.
+        // Only batches written before the sync began become durable.
         let promised = state.unsynced.len();
         state.syncs_waiting += 1;
         self.changed.notify_all();

@@ -1,4 +1,4 @@
-//! The barrier: what was acknowledged before it is in the View that it gives.
+//! The View that a barrier returns includes everything that was acknowledged before.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -28,7 +28,7 @@ async fn a_view_after_a_barrier_includes_what_was_acknowledged_before() {
                     let view = node.barrier(soon()).await.unwrap();
                     assert!(view.applied() >= before, "{} < {before}", view.applied());
                     count += 1;
-                    // The only voter answers at once; the writer wants its turn as well.
+                    // A sole voter returns without waiting, so yield to let the writer run.
                     tokio::task::yield_now().await;
                 }
                 count
@@ -54,8 +54,8 @@ async fn entries_without_commands_move_the_view_too() {
             .await
             .unwrap();
     node.initialize().await.unwrap();
-    // The membership at 0 and the leader's blank entry at 1 are all there is. Nothing waits for the
-    // latter, as nobody is told of it.
+    // The log has only the membership at 0 and the leader's blank entry at 1. No call waits for the
+    // blank entry, so poll for it.
     let moved = async {
         while node.barrier(soon()).await.unwrap().applied() != 1 {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -108,7 +108,7 @@ async fn a_full_disk_refuses_mutations_only() {
     node.propose(tick()).await.unwrap();
 }
 
-/// Prints how many barriers a second pass; it should be well above a hundred thousand.
+/// Prints the barriers per second, which should be well above a hundred thousand.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a measurement"]
 async fn barriers_per_second() {

@@ -1,9 +1,9 @@
-//! The process dies at every named point; what is left is compared with an oracle.
+//! Crashes the process at every named point, and compares the remaining state with an oracle.
 //!
-//! The parent starts this test binary again as a child that carries out a workload and aborts at
-//! the point that `KEYSTEAD_CRASH_AT` names. The child reports what was acknowledged. The parent
-//! opens the folder and checks that everything acknowledged is there, that the state is exactly
-//! what its commands lead to, and that the node goes on from there.
+//! The parent starts this test binary as a child, which runs a workload and aborts at the point
+//! that `KEYSTEAD_CRASH_AT` names. The child reports what was acknowledged. The parent opens the
+//! directory and checks that everything acknowledged is there, that the state equals a replay of
+//! its commands, and that the node can continue.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -26,7 +26,7 @@ const ROUNDS: u64 = 12;
 const AT_ONCE: u64 = 4;
 const SIGABRT: i32 = 6;
 
-/// A data folder with its seal, as a process finds it.
+/// A data directory with its seal file.
 struct Folder {
     path: PathBuf,
 }
@@ -50,7 +50,7 @@ impl Folder {
         Arc::new(RocksStore::open(&self.path.join("db")).unwrap())
     }
 
-    /// Unseals with what stands in clear, then starts the node.
+    /// Unseals the root key from the unencrypted format, then starts the node.
     async fn start(&self) -> (World, Node) {
         let store = self.store();
         let format = Format::read(&*store).unwrap().unwrap();
@@ -69,7 +69,7 @@ impl Folder {
         self.path.join("acknowledged")
     }
 
-    /// What the child reported, account by account.
+    /// Returns the account numbers and log indexes that the child reported as acknowledged.
     fn acknowledged(&self) -> Vec<(u64, u64)> {
         let text = fs::read_to_string(self.acknowledgements()).unwrap_or_default();
         let pairs = text.lines().map(|line| {
@@ -97,12 +97,12 @@ impl Folder {
         output.status
     }
 
-    /// Opens what the child left behind.
+    /// Starts a node on the data that the child left, and checks its state.
     async fn check(&self) {
         let acknowledged = self.acknowledged();
         let (world, node) = self.start().await;
         if acknowledged.is_empty() {
-            // The child may have died before there was a cluster, or before it was a region.
+            // The child may have crashed before it initialised the cluster or the Region.
             let _ = node.initialize().await;
             node.propose(world.initialise()).await.unwrap();
         }
@@ -115,14 +115,14 @@ impl Folder {
         assert_eq!(created_at(&view, 1_000_000), Some(index));
         node.shutdown().await.unwrap();
 
-        // What was read once is read again: recovery itself loses nothing.
+        // A second start finds the same rows, so recovery itself loses nothing.
         let (_, node) = self.start().await;
         assert_eq!(rows(&node.barrier(soon()).await.unwrap()), rows(&view));
         node.shutdown().await.unwrap();
     }
 }
 
-/// Not a test: the process that dies.
+/// Not a test: the child process that crashes.
 #[test]
 #[ignore = "the child process of the other tests"]
 fn child() {
@@ -135,7 +135,7 @@ fn child() {
 async fn workload(folder: &Folder) {
     let (world, node) = folder.start().await;
     let node = Arc::new(node);
-    // An earlier child may have died before, between or after these two.
+    // An earlier child may have crashed before, between or after these two steps.
     let _ = node.initialize().await;
     if !node.barrier(soon()).await.unwrap().is_initialised() {
         node.propose(world.initialise()).await.unwrap();
@@ -169,7 +169,7 @@ async fn nothing_acknowledged_is_lost_at_any_point() {
             let folder = Folder::format(temporary.path());
             let status = folder.run_child(Some(&format!("{point}:{count}")));
             let died = status.signal() == Some(SIGABRT);
-            // Everything happens at least once in a workload, most of it often.
+            // The workload reaches every point at least once, and most points often.
             assert!(died || count > 1, "{point} was never reached");
             folder.check().await;
         }
@@ -196,14 +196,14 @@ async fn a_child_that_dies_again_and_again_gets_there() {
     node.shutdown().await.unwrap();
 }
 
-/// A node whose log and state are gone and whose snapshot is not installs it at start.
+/// A node that has a snapshot but no log or state installs the snapshot at start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_installation_that_dies_is_carried_out_again() {
     let temporary = TempDir::new().unwrap();
     let made = Folder::format(temporary.path());
     assert!(made.run_child(None).success());
-    // Set aside before the next start, which makes snapshots of its own in a new term: an emptied
-    // node begins with the first term, and may not be older than its snapshot.
+    // Copy the snapshot before the next start, which builds snapshots in a new term. An emptied
+    // node begins with the first term, and must not be older than its snapshot.
     let aside = TempDir::new().unwrap();
     copy_files(&made.path.join("snapshots"), aside.path());
     let snapshots = SnapshotStore::in_folder(aside.path()).unwrap();

@@ -1,4 +1,4 @@
-//! A disk that lost or changed what it had synced: the node finds out, or nothing acknowledged is missing.
+//! When a disk loses or changes synced data, the node detects it or loses nothing acknowledged.
 
 use std::fs::{self, File};
 use std::ops::Bound;
@@ -23,7 +23,7 @@ struct Killed {
 }
 
 impl Killed {
-    /// Most of it is in table files, the rest in the write-ahead log.
+    /// Puts most of the data in table files, and the rest in the write-ahead log.
     async fn new() -> Self {
         let (world, folder) = (World::new(), TempDir::new().unwrap());
         let store = Arc::new(RocksStore::open(&folder.path().join("live")).unwrap());
@@ -48,7 +48,7 @@ impl Killed {
         files
     }
 
-    /// Starts a node on a damaged copy. Whether it did; then it has everything.
+    /// Returns whether a node starts on a damaged copy. If it does, checks that nothing is lost.
     async fn start(&self, file: &Path, damage: impl FnOnce(&File, u64)) -> bool {
         let damaged = TempDir::new_in(self.folder.path()).unwrap();
         copy(&self.folder.path().join("killed"), damaged.path());
@@ -63,7 +63,7 @@ impl Killed {
             return false;
         };
         check_state(&self.world, &node.barrier(soon()).await.unwrap(), &self.acknowledged);
-        // Nothing is found out later, when it is needed.
+        // No damage may stay hidden until a later read.
         for column in Column::ALL {
             let all = (Bound::Unbounded, Bound::Unbounded);
             store.scan(column, all, Order::Ascending, usize::MAX).unwrap();
@@ -125,8 +125,8 @@ async fn a_cut_tail_loses_nothing_unnoticed() {
     }
 }
 
-/// Of a list of table files that lost its end, the last files are missing, and the write-ahead logs of what was
-/// in them are gone.
+/// A truncated MANIFEST lacks the last table files, and the write-ahead logs with their data are
+/// already removed.
 #[test]
 fn a_write_ahead_log_that_was_not_to_be_removed_yet_is_missed() {
     let folder = TempDir::new().unwrap();
@@ -154,7 +154,7 @@ fn a_write_ahead_log_that_was_not_to_be_removed_yet_is_missed() {
     assert!(matches!(refused, Err(OpenError::Damaged { .. })), "{refused:?}");
 }
 
-/// The machine may have stopped while something was written. Only what was promised counts.
+/// The machine may have stopped during a write, so only the loss of acknowledged data is an error.
 #[tokio::test]
 async fn a_node_tells_what_it_promised_from_what_it_did_not() {
     let (world, disk) = (World::new(), Arc::new(SimStore::new()));
@@ -169,7 +169,7 @@ async fn a_node_tells_what_it_promised_from_what_it_did_not() {
     let _: (Node, Node) = (node, intact);
 }
 
-/// What covers the log is not believed when it is damaged: a new one is made.
+/// A damaged snapshot is ignored, and a new one is built.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_snapshot_is_made_again() {
     let (world, folder) = (World::new(), TempDir::new().unwrap());

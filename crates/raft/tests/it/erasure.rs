@@ -1,4 +1,4 @@
-//! What the state has lost leaves the disk: looked for byte by byte, as the node had sealed it.
+//! Deleted data is erased from the disk. The tests search all files for its encrypted bytes.
 
 use std::fs;
 use std::ops::Bound;
@@ -25,7 +25,7 @@ fn key() -> Option<KeyRef> {
     Some(KeyRef { id: KEY.to_vec(), multi_region: false })
 }
 
-/// Authorised on any View.
+/// Returns a command that counts as authorised on any View.
 fn authorised(operation: Operation) -> Command {
     Command { authorised_at: u64::MAX, ..command(operation) }
 }
@@ -55,7 +55,7 @@ fn import() -> Command {
     }))
 }
 
-/// From now on losses are written down.
+/// Returns the command after which the state tracks deletions that need erasure.
 fn tell() -> Command {
     authorised(Operation::RecordErased(RecordErased::default()))
 }
@@ -71,7 +71,7 @@ fn values(store: &dyn Store, column: Column) -> Vec<(Vec<u8>, Vec<u8>)> {
     store.scan(column, all, Order::Ascending, usize::MAX).unwrap()
 }
 
-/// In how many files under a folder these bytes are.
+/// Counts the files under a directory that contain these bytes.
 fn files_with(folder: &Path, bytes: &[u8]) -> usize {
     let mut count = 0;
     for entry in fs::read_dir(folder).unwrap() {
@@ -102,7 +102,7 @@ impl Disk {
         files_with(self.folder.path(), bytes)
     }
 
-    /// Where the snapshot holds the key, as sealed: some bytes from within.
+    /// Returns some bytes from the middle of the snapshot, which holds the encrypted key.
     fn snapshot_sample(&self) -> Vec<u8> {
         let mut files = fs::read_dir(self.folder.path().join("snapshots")).unwrap();
         let snapshot = fs::read(files.next().unwrap().unwrap().path()).unwrap();
@@ -150,7 +150,7 @@ async fn lost_material_is_in_no_file_once_it_is_erased() {
         assert!(disk.files_with(bytes) > 0, "the {what} is there before");
     }
 
-    // What is written meanwhile stays.
+    // Data written during the erasure is kept.
     let writing = async {
         for number in 2..200 {
             assert!(is_done(&node.propose(create_account(number)).await.unwrap().0));

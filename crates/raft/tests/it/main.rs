@@ -1,4 +1,4 @@
-//! Nodes on disks and networks of their own. One program for all, which compiles and links once.
+//! The integration tests of this crate, in one binary so that they compile and link once.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod barrier;

@@ -1,4 +1,4 @@
-//! A node that comes back is the node that went.
+//! A restarted node has the state that it had before.
 
 use std::fs;
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -166,13 +166,13 @@ async fn an_orderly_stop_under_load_is_no_failure() {
     node.shutdown().await.unwrap();
 }
 
-/// RocksDB's default would stop reading at the damage and lose what follows without a word.
+/// RocksDB's default would stop reading at the damage and silently lose the rest.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damage_in_the_middle_of_the_write_ahead_log_is_refused() {
     let (world, folder) = (World::new(), TempDir::new().unwrap());
     let node = found(&world, folder.path()).await;
     create(&node, 1..200).await;
-    // The files as they are, without what closing would tidy up.
+    // Copy the files before the shutdown, which would clean them up.
     let copy = TempDir::new().unwrap();
     for entry in fs::read_dir(folder.path().join("db")).unwrap() {
         let path = entry.unwrap().path();

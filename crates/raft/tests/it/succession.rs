@@ -1,4 +1,4 @@
-//! Another root key: an older copy of the keys opens nothing that is written after it came.
+//! After a root key rotation, the old keys cannot decrypt newly written data.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ fn state_of(store: &MemStore) -> Vec<Row> {
     store.scan(Column::State, all, Order::Ascending, usize::MAX).unwrap()
 }
 
-/// The command by which the cluster takes the next root key of a keyring, which expects it.
+/// Gives the keyring its next root key, and returns the command that activates this key.
 fn rotate(world: &World, by: &Seal) -> Command {
     let next = Arc::new(world.keyring.next_root().unwrap());
     let sealed = vec![by.wrap(&next, world.format.cluster_id).unwrap()];
@@ -58,14 +58,14 @@ async fn whoever_has_the_old_root_key_reads_nothing_new() {
         state_of(&store).into_iter().filter(|row| !before.contains(row)).collect();
     assert!(written.len() > 2 && !written.iter().any(reads));
 
-    // Nor does the disk have the former root key under its seal any more.
+    // The disk no longer has the wrapped form of the old root key.
     let former = &world.format.sealed_roots[0].blob;
     let all = (Bound::Unbounded, Bound::Unbounded);
     let identity = store.scan(Column::RaftMeta, all, Order::Ascending, usize::MAX).unwrap();
     let holds = |(_, value): &Row| value.windows(former.len()).any(|part| part == former);
     assert!(!identity.is_empty() && !identity.iter().any(holds));
 
-    // The new seal is all that it takes to start again; the old one is none any more.
+    // The new seal alone unseals the node, and the old seal does not.
     node.shutdown().await.unwrap();
     let format = Format::read(&*store).unwrap().unwrap();
     assert!(seal::unseal(&[old], &format.sealed_roots, format.cluster_id).is_err());

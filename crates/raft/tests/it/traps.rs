@@ -1,8 +1,7 @@
-//! The known traps of building on Raft and on openraft, one test for each that a node that is
-//! alone can fall into. Three need the inside of the crate and stand next to what they test:
-//! `trap_12` and `trap_17` and `trap_26` in `src/traps.rs`.
+//! Tests for the known pitfalls of Raft and openraft that affect a single node. `trap_12`,
+//! `trap_17` and `trap_26` need the crate's internals, and are in `src/pitfall_tests.rs`.
 //!
-//! Those that take more than one node come with the cluster:
+//! These pitfalls need more than one node, and belong to the cluster tests:
 //!
 //! * 13 (a follower's read needs a confirmed index): there is no follower; every read index comes
 //!   from openraft's confirmed read on the leader itself.
@@ -42,7 +41,7 @@ async fn founded(world: &World) -> (Arc<SimStore>, Shared) {
     (store, Arc::new(node))
 }
 
-/// The node as it comes back after a power failure that `survivors` unsynced batches outlived.
+/// Restarts the node after a power failure in which `survivors` unsynced batches survived.
 async fn after_crash(world: &World, store: &SimStore, survivors: usize) -> Node {
     world.start(Arc::new(store.crash(survivors))).await.unwrap()
 }
@@ -113,7 +112,7 @@ async fn trap_03_the_order_of_writes_is_the_order_on_disk() {
         async move { node.initialize().await }
     });
     held_sync(&store).await;
-    // Vote, membership and whatever follows: each prefix of them is a disk to start from.
+    // The node must start from each prefix of the vote, the membership and the later writes.
     for survivors in 0..=store.unsynced() {
         let back = after_crash(&world, &store, survivors).await;
         match back.initialize().await {
@@ -136,7 +135,7 @@ async fn trap_04_a_failed_sync_ends_the_node() {
     assert_eq!(failed.unwrap_err(), ProposeError::Stopped);
     let reason = timeout(Duration::from_secs(5), stopped).await.unwrap().unwrap();
     assert!(reason.contains("injected sync failure"), "{reason}");
-    // The disk works again, and must not be believed.
+    // The disk works again, but the node must not trust it.
     let (_, syncs) = store.counts();
     assert_eq!(node.propose(create_account(2)).await.unwrap_err(), ProposeError::Stopped);
     assert_eq!(node.barrier(soon()).await.unwrap_err(), Unavailable::Stopped);
@@ -151,7 +150,7 @@ async fn trap_04_a_failed_write_ends_the_node() {
         let world = World::new();
         let (store, node) = founded(&world).await;
         store.fail_write(which);
-        // One of log, commit index and state fails; only with the state the reply is lost too.
+        // The write of the log, commit index or state fails. Only the last also loses the reply.
         let _ = timeout(Duration::from_secs(5), node.propose(create_account(1))).await.unwrap();
         let reason = timeout(Duration::from_secs(5), node.stopped()).await.unwrap();
         assert!(reason.contains("injected write failure"), "{reason}");
@@ -189,7 +188,7 @@ async fn trap_06_an_unfinished_snapshot_is_no_snapshot() {
     node.trigger_snapshot().await.unwrap();
     until(|| node.status().snapshot.is_some()).await;
     let kept = node.status().snapshot;
-    // What a write that was cut short leaves behind, and a file that is something else.
+    // The remains of an interrupted write, and a file that is not a snapshot.
     std::fs::write(folder.path().join("draft.tmp"), b"KSTDSNAP half").unwrap();
     std::fs::write(folder.path().join("99999999999999999999-x.snapshot"), b"KSTD").unwrap();
 
@@ -210,7 +209,7 @@ async fn trap_07_the_state_never_parts_from_its_index() {
     for proposal in proposals {
         proposal.await.unwrap().unwrap();
     }
-    // Applied batches are not synced on their own: cut the disk after each of them.
+    // Applied batches are not synced separately, so simulate a crash after each of them.
     assert!(store.unsynced() > 0);
     for survivors in 0..=store.unsynced() {
         let back = after_crash(&world, &store, survivors).await;
@@ -268,7 +267,7 @@ async fn trap_09_a_refusal_is_a_result_and_an_unknown_command_stops_the_node() {
     let reason = timeout(Duration::from_secs(5), node.stopped()).await.unwrap();
     assert!(reason.contains("version 99"), "{reason}");
     assert_eq!(node.view().applied(), last, "it was not skipped");
-    // It stands in the log, so the node cannot start either until it understands it.
+    // The command is in the log, so the node cannot restart until it supports that version.
     assert!(world.start(Arc::new(store.crash(usize::MAX))).await.is_err());
 }
 
@@ -321,7 +320,7 @@ async fn trap_15_a_restarted_leader_is_elected_again_and_serves_nothing_old() {
 async fn trap_16_a_barrier_waits_as_long_as_the_request_may() {
     let world = World::new();
     let node = world.start(Arc::new(SimStore::new())).await.unwrap();
-    // Not initialised: nobody can lead.
+    // The cluster is not initialised, so there is no leader.
     for wait in [50, 400] {
         let wait = Duration::from_millis(wait);
         let began = Instant::now();

@@ -1,4 +1,4 @@
-//! Snapshots: a stream of sealed records, written from one View.
+//! Snapshots: a stream of encrypted records, written from one View.
 //!
 //! All integers are big-endian.
 //!
@@ -12,8 +12,8 @@
 //! | digest of the plain records | 32 |
 //! | digest of everything before | 32 |
 //!
-//! Both digests are SHA-256 chained over the parts. Sealing is randomised, so the bytes differ
-//! from node to node; the digest of the plain records is the same on every replica.
+//! Both digests are SHA-256 chained over the parts. Encryption is randomised, so the bytes differ
+//! from node to node. The digest of the plaintext records is the same on every replica.
 
 mod place;
 
@@ -37,16 +37,16 @@ pub use place::SnapshotStore;
 
 const MAGIC: [u8; 8] = *b"KSTDSNAP";
 
-/// Longer than any record or header can be: a length above it is damage.
+/// The size limit of a record or header. A greater length indicates damage.
 const MAX_PART: u32 = 64 << 20;
 const DIGEST_BYTES: u64 = 32;
 
-/// What a snapshot says about itself.
+/// The metadata at the start of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Header {
     pub(crate) cluster_id: ClusterId,
     pub(crate) meta: SnapshotMeta,
-    /// The root key that sealed it, under each seal: the reader may not have it yet.
+    /// The snapshot's root key, wrapped by each seal. The reader may not have this key yet.
     pub(crate) sealed_roots: Vec<SealedRoot>,
 }
 
@@ -101,7 +101,7 @@ impl Header {
 /// Writes the View as the current snapshot.
 ///
 /// # Errors
-/// The place could not be written; the snapshot before it stays the current one.
+/// The snapshot could not be stored. The previous snapshot remains the current one.
 pub(super) fn write(
     snapshots: &SnapshotStore,
     meta: SnapshotMeta,
@@ -122,7 +122,7 @@ pub(super) fn write_to(
     view: &View,
     codec: &Codec,
 ) -> io::Result<()> {
-    // The region may be at the next root key by now.
+    // The root key may have been rotated since the View was taken.
     let codec = codec.under(&header.sealed_roots);
     let mut writer = Chained::new(output);
     writer.write_part(&MAGIC)?;
@@ -142,20 +142,20 @@ pub(super) fn write_to(
     writer.inner.write_all(&writer.digest.0)
 }
 
-/// The seals of the root key that sealed a snapshot, as its header has them.
+/// Returns the wrapped root keys from the header of a snapshot.
 ///
 /// # Errors
-/// It is damaged or of another cluster.
+/// The snapshot is damaged or belongs to another cluster.
 pub(super) fn sealed_roots(data: &SnapshotData, cluster: ClusterId) -> io::Result<Vec<SealedRoot>> {
     let (header, _) = Parts::open(data)?;
     header.check(cluster)?;
     Ok(header.sealed_roots)
 }
 
-/// Checks that every byte of a snapshot is as it was written, for who cannot open its records.
+/// Verifies the digest over all bytes of a snapshot, without decrypting its records.
 ///
 /// # Errors
-/// It is damaged.
+/// The snapshot is damaged.
 pub(crate) fn check_bytes(data: &SnapshotData) -> io::Result<()> {
     let (_, mut parts) = Parts::open(data)?;
     while parts.next_record()?.is_some() {}
@@ -165,7 +165,7 @@ pub(crate) fn check_bytes(data: &SnapshotData) -> io::Result<()> {
 /// Reads a whole snapshot and checks all of it.
 ///
 /// # Errors
-/// It is damaged, of another cluster, or covers something else than `expected` says.
+/// The snapshot is damaged, belongs to another cluster, or does not match `expected`.
 pub(super) fn read(
     data: &SnapshotData,
     expected: &SnapshotMeta,
@@ -219,7 +219,7 @@ impl Parts<BufReader<Reader>> {
 }
 
 impl<R: Read> Parts<R> {
-    /// The next part without its length. Only the end of the records is empty.
+    /// Reads the next part, without its length. An empty part marks the end of the records.
     fn next_part(&mut self) -> io::Result<Vec<u8>> {
         let mut length = [0; 4];
         self.reader.read_exact(&mut length)?;
@@ -236,10 +236,10 @@ impl<R: Read> Parts<R> {
         Ok(record)
     }
 
-    /// The digest of the plain records, after the last of them.
+    /// Reads the trailer after the last record, and returns the digest of the plaintext records.
     ///
     /// # Errors
-    /// The end does not fit what came before it.
+    /// The trailer does not match the preceding bytes.
     fn end(mut self) -> io::Result<[u8; 32]> {
         let (mut count, mut plain, mut digest) = ([0; 8], [0; 32], [0; 32]);
         self.reader.read_exact(&mut count)?;
@@ -254,7 +254,7 @@ impl<R: Read> Parts<R> {
     }
 }
 
-/// The records of a snapshot in plain. It ends early at the first failure and keeps it.
+/// Iterates over a snapshot's decrypted records. Stops at the first error and stores it.
 struct Records<'a, R> {
     parts: Parts<R>,
     codec: &'a Codec,
@@ -272,7 +272,7 @@ impl<R: Read> Records<'_, R> {
     }
 
     /// # Errors
-    /// The end does not fit what came before it.
+    /// The trailer does not match the records.
     fn check_end(self) -> io::Result<()> {
         if self.parts.end()? != self.plain.0 {
             return Err(damaged("the digest of its records is wrong".into()));
@@ -350,7 +350,7 @@ fn length(part: &[u8]) -> io::Result<u32> {
         .ok_or_else(|| damaged("a part is too long for it".into()))
 }
 
-/// Reads a part of a length that the stream itself gave, without trusting it with memory.
+/// Reads a part. The length comes from the stream, so no memory is allocated for it in advance.
 fn read_part(reader: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
     if length > MAX_PART {
         return Err(damaged("a part is too long".into()));

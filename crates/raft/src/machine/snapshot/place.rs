@@ -1,4 +1,4 @@
-//! Where snapshots are kept: a folder, or memory for nodes that keep nothing.
+//! Stores snapshots in a directory, or in memory for nodes without persistent storage.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
@@ -19,7 +19,7 @@ const DRAFT: &str = "draft.tmp";
 pub struct SnapshotStore {
     folder: Option<PathBuf>,
     current: Mutex<Option<Kept>>,
-    // One draft at a time: building and installing share the name of the draft.
+    // Allows one draft at a time, because building and installing use the same file name.
     drafting: Mutex<()>,
 }
 
@@ -30,11 +30,11 @@ struct Kept {
 }
 
 impl SnapshotStore {
-    /// Snapshots in this folder, which is made if need be. What an interrupted write left behind
-    /// is removed.
+    /// Opens a store in this directory, which is created if necessary. Removes the files that an
+    /// interrupted write left behind.
     ///
     /// # Errors
-    /// The folder could not be read or written.
+    /// The directory could not be read or written.
     pub fn in_folder(folder: &Path) -> io::Result<Self> {
         fs::create_dir_all(folder)?;
         let mut newest: Option<(PathBuf, Kept)> = None;
@@ -57,12 +57,12 @@ impl SnapshotStore {
         Ok(Self { folder: Some(folder.to_owned()), current, drafting: Mutex::new(()) })
     }
 
-    /// Snapshots in memory.
+    /// Creates a store that keeps snapshots in memory.
     pub fn in_memory() -> Self {
         Self { folder: None, current: Mutex::new(None), drafting: Mutex::new(()) }
     }
 
-    /// What a power failure leaves of it.
+    /// Returns the store as it would be after a power failure.
     #[cfg(any(test, feature = "testkit"))]
     pub fn after_crash(&self) -> Self {
         let current = Mutex::new(self.lock().clone());
@@ -81,8 +81,8 @@ impl SnapshotStore {
         self.lock().as_ref().map(|kept| kept.snapshot.clone())
     }
 
-    /// Forgets a snapshot that does not reach this index, where the log begins: it is of a node that had
-    /// the folder before this one.
+    /// Discards a snapshot that does not reach `index`, where the log begins. Such a snapshot
+    /// belongs to an earlier node that used this directory.
     pub(crate) fn forget_before(&self, index: u64) -> io::Result<()> {
         let mut current = self.lock();
         if current.as_ref().is_none_or(|kept| kept.last().is_some_and(|last| last.index >= index)) {
@@ -97,7 +97,7 @@ impl SnapshotStore {
         self.folder.is_some()
     }
 
-    /// Keeps a snapshot that came from elsewhere. Nothing is copied if it is the current one.
+    /// Stores a received snapshot. Nothing is copied if it already is the current one.
     pub(crate) fn keep(&self, meta: SnapshotMeta, data: &SnapshotData) -> io::Result<()> {
         if self.current().is_some_and(|current| current.snapshot.is(data)) {
             return Ok(());
@@ -107,8 +107,8 @@ impl SnapshotStore {
         self.finish(draft, meta).map(|_| ())
     }
 
-    /// A place for a snapshot that comes from elsewhere. Its file has no name, so that nothing is
-    /// left behind of one that does not come whole.
+    /// Creates a buffer for receiving a snapshot. Its file is unnamed, so an incomplete transfer
+    /// leaves nothing behind.
     pub(crate) fn incoming(&self) -> io::Result<Incoming> {
         let Some(folder) = &self.folder else { return Ok(Incoming::Memory(Vec::new())) };
         let number = INCOMING.fetch_add(1, Ordering::Relaxed);
@@ -118,7 +118,7 @@ impl SnapshotStore {
         Ok(Incoming::File(file))
     }
 
-    /// A snapshot to be written. Only one exists at a time.
+    /// Starts writing a snapshot. Only one draft exists at a time.
     pub(super) fn draft(&self) -> io::Result<Draft<'_>> {
         let turn = self.drafting.lock().unwrap_or_else(PoisonError::into_inner);
         let target = match &self.folder {
@@ -177,7 +177,7 @@ impl SnapshotStore {
         Ok(())
     }
 
-    /// Whoever still reads one of the removed files keeps it until the end.
+    /// Removes all snapshots but `newest`. Readers that have a removed file open can finish.
     fn remove_superseded(&self, newest: Option<LogId>) -> io::Result<()> {
         let Some(folder) = &self.folder else { return Ok(()) };
         let keep = file_name(newest);
@@ -202,8 +202,8 @@ impl Kept {
     }
 }
 
-/// A snapshot in a file, if it is one. The state does not depend on it, so damage is no reason
-/// not to start: a new one is made when it is needed.
+/// Opens a snapshot file, or returns `None` if it is unreadable. The state does not depend on the
+/// file, so damage does not prevent a start: a new snapshot is built when needed.
 fn open_file(path: &Path) -> Option<Kept> {
     let read = || {
         let data = SnapshotData::from_file(File::open(path)?)?;
@@ -232,7 +232,7 @@ fn file_name(last: Option<LogId>) -> String {
     }
 }
 
-/// Tells the files of incoming snapshots apart.
+/// A counter that makes the file names of incoming snapshots unique.
 static INCOMING: AtomicU64 = AtomicU64::new(0);
 
 /// A snapshot being written.

@@ -1,4 +1,4 @@
-//! What the tests of this crate share: a node with fast timings and commands with an order.
+//! Shared test helpers: a node with fast timings, and commands whose order can be checked.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use keystead_state::{Command, Outcome, View};
 use keystead_types::{AccountId, ClusterId, Incarnation, NodeId, UnixMillis};
 use tokio::time::Instant;
 
-/// In every stored secret of the tests: must never be found in clear.
+/// Part of every secret that the tests store. It must never be found in plaintext.
 pub const MARKER: &[u8] = b"plain-marker-4711";
 
 /// A clock that stands still, so that the oracle needs to know no times.
@@ -73,7 +73,7 @@ impl World {
         Node::start(self.options(store, SnapshotStore::in_memory())).await
     }
 
-    /// A node on an empty store, initialised as a cluster and as a region.
+    /// Starts a node on an empty store, and initialises the cluster and the Region.
     pub async fn found(&self, store: Arc<dyn Store>) -> Node {
         let node = self.start(store).await.unwrap();
         node.initialize().await.unwrap();
@@ -81,7 +81,7 @@ impl World {
         node
     }
 
-    /// The region's first command.
+    /// Returns the Region's first command.
     pub fn initialise(&self) -> Command {
         let domain_key = DomainKeyRecord {
             epoch: 1,
@@ -105,7 +105,7 @@ pub fn tick() -> Command {
     command(Operation::Tick(Tick {}))
 }
 
-/// A command whose place in the log the state tells: the version of account `number`'s key.
+/// Returns a command whose log index shows in the state, as the version of the account's key.
 pub fn create_account(number: u64) -> Command {
     let mut request_id = vec![0; 32];
     request_id[..8].copy_from_slice(&number.to_be_bytes());
@@ -137,13 +137,13 @@ pub fn soon() -> Instant {
     Instant::now() + Duration::from_secs(20)
 }
 
-/// All rows in plain.
+/// Returns all rows in plaintext.
 pub fn rows(view: &View) -> Vec<(Vec<u8>, Vec<u8>)> {
     view.rows().collect()
 }
 
-/// The state that the commands found in `view` lead to when they are applied one by one to an
-/// empty one, at the indexes at which they stand.
+/// Rebuilds the state by applying the commands found in `view` to an empty View, one by one, at
+/// their original indexes.
 pub fn replayed(world: &World, view: &View) -> View {
     let mut commands: Vec<(u64, Command)> = view
         .accounts()
@@ -162,7 +162,7 @@ pub fn replayed(world: &World, view: &View) -> View {
     oracle
 }
 
-/// The state holds what was acknowledged, and is exactly what its commands lead to.
+/// Checks that the state has all acknowledged commands, and equals their replay.
 pub fn check_state(world: &World, view: &View, acknowledged: &[(u64, u64)]) {
     for &(number, index) in acknowledged {
         assert_eq!(created_at(view, number), Some(index), "acknowledged account {number}");
