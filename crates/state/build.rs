@@ -1,6 +1,6 @@
 //! Generates the records and commands from `proto/keystead/state/v1`.
 
-/// Messages with key material in them, or what only relatives know; `redacted` says how they are shown.
+/// Messages that contain key material or the secret of related keys; `redacted` implements `Debug`.
 const SECRET: [&str; 4] = ["MaterialRecord", "SharedKeyRecord", "MultiRegionRecord", "CreateKey"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

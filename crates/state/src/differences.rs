@@ -1,4 +1,4 @@
-//! The records in which two states differ, named for an operator. No secret appears in a name.
+//! Lists the records in which two states differ, for an operator. The names contain no secrets.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,16 +14,16 @@ use crate::{proto, rows};
 pub struct Difference {
     /// The kind of record, such as "key" or "grant".
     pub kind: &'static str,
-    /// Which record of that kind it is.
+    /// The name of the record, for display.
     pub name: String,
-    /// Whether the first state has it.
+    /// Whether the first state has the record.
     pub in_first: bool,
-    /// Whether the second state has it.
+    /// Whether the second state has the record.
     pub in_second: bool,
 }
 
 impl View {
-    /// The records in which this state differs from `second`.
+    /// Returns the records in which this state differs from `second`.
     pub fn differences(&self, second: &Self) -> Vec<Difference> {
         let is_record = |(row, _): &(Vec<u8>, Vec<u8>)| rows::chunk_of(row).is_none();
         let mut firsts = self.rows().filter(is_record).peekable();
@@ -48,7 +48,7 @@ impl View {
         found
     }
 
-    /// The results of recent requests, by log index.
+    /// Returns the results of recent requests, by log index.
     fn results(&self) -> BTreeMap<u64, Vec<u8>> {
         let requests = self.request_chunks.values().flat_map(|chunk| chunk.requests());
         requests.map(|request| (request.index, request.outcome)).collect()
@@ -81,7 +81,7 @@ fn result(outcome: &[u8]) -> String {
     }
 }
 
-/// The name that operators know a record by; `None` for internal records.
+/// Returns the name by which operators know a record, or `None` for internal records.
 fn name(row: &[u8], record: &[u8]) -> Option<String> {
     let within = |account: u64, name: &str| format!("{name} of account {account:012}");
     Some(match *row.first()? {
@@ -109,7 +109,7 @@ fn name(row: &[u8], record: &[u8]) -> Option<String> {
     })
 }
 
-/// The key id with which a row key begins.
+/// Returns the key id at the start of a row key.
 fn key_id(row: &[u8]) -> Option<KeyId> {
     Some(KeyId::new(row.get(2..18)?.try_into().ok()?, row[1] == 1))
 }

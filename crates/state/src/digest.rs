@@ -16,12 +16,12 @@ use keystead_crypto::digest::sha256;
 pub struct StateDigest(u128);
 
 impl StateDigest {
-    /// The digest that [`StateDigest::to_bytes`] wrote.
+    /// Parses the output of [`StateDigest::to_bytes`].
     pub fn from_bytes(bytes: [u8; 16]) -> Self {
         Self(u128::from_be_bytes(bytes))
     }
 
-    /// The form in which members exchange it.
+    /// Returns the digest in the form that members exchange.
     pub fn to_bytes(self) -> [u8; 16] {
         self.0.to_be_bytes()
     }

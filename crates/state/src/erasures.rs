@@ -1,8 +1,8 @@
-//! Which keys lost material, and up to where each node has taken it off its disk.
+//! Tracks which keys lost key material, and how far each node has erased it from disk.
 //!
-//! The state forgets material at once. A node's log, snapshot and table files do not: they go on
-//! holding the wrapped bytes until the node rewrites them. It tells when it has, so that everybody
-//! can say when the last copy was gone.
+//! The state drops key material at once, but a node's log, snapshot and table files keep the
+//! wrapped bytes until the node rewrites them. Each node reports when it has done so, so any node
+//! can tell when the last copy was erased.
 
 use std::ops::Bound;
 
@@ -12,20 +12,20 @@ use rpds::{HashTrieMapSync, RedBlackTreeMapSync, RedBlackTreeSetSync};
 use crate::model::{Key, Material};
 use crate::proto;
 
-/// A key that lost material: it was deleted, or some that was imported was deleted or expired.
+/// Records that a key was deleted, or that its imported key material was deleted or expired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LostMaterial {
-    /// The key.
+    /// The key that lost key material.
     pub key: KeyId,
-    /// The account that owned it.
+    /// The account that owned the key.
     pub account: AccountId,
-    /// Log index of the entry that took the last of it.
+    /// The log index of the key's most recent loss of key material.
     pub index: u64,
-    /// When that was.
+    /// The time of that log entry.
     pub at: UnixMillis,
 }
 
-/// What a node told: nothing that was lost up to a log index is on its disk any more.
+/// A node's report that its disk has no key material that was lost up to log index `through`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Erased {
     pub(crate) node: NodeId,
@@ -33,7 +33,7 @@ pub(crate) struct Erased {
     pub(crate) at: UnixMillis,
 }
 
-/// The keys that lost material within the last year, and what nodes told of erasing it.
+/// The keys that lost key material within the last year, and the nodes' erasure reports.
 #[derive(Debug, Clone, Default)]
 pub struct Erasures {
     lost: HashTrieMapSync<KeyId, LostMaterial>,
@@ -42,30 +42,30 @@ pub struct Erasures {
 }
 
 impl Erasures {
-    /// What a key lost last.
+    /// Returns the key's most recent loss of key material.
     pub fn of(&self, key: &KeyId) -> Option<&LostMaterial> {
         self.lost.get(key)
     }
 
-    /// What was lost after a log index, the earliest first.
+    /// Returns the losses after a log index, earliest first.
     pub fn after(&self, index: u64) -> impl Iterator<Item = &LostMaterial> {
         let start = index.saturating_add(1);
         let range = (Bound::Included((start, KeyId::new([0; 16], false))), Bound::Unbounded);
         self.by_index.range(range).filter_map(|(_, key)| self.lost.get(key))
     }
 
-    /// Log index at which something was lost last; 0 if nothing was.
+    /// Returns the log index of the most recent loss, or 0 if there is none.
     pub fn latest(&self) -> u64 {
         self.by_index.last().map_or(0, |(index, _)| *index)
     }
 
-    /// Log index up to which a node told that it has erased everything; 0 if it has not yet.
+    /// Returns the log index up to which a node has reported erasure, or 0 if it has no report.
     pub fn erased_through(&self, node: NodeId) -> u64 {
         let all = (node, 0)..=(node, u64::MAX);
         self.erased.range(all).next_back().map_or(0, |((_, through), _)| *through)
     }
 
-    /// When a node told that what was lost at a log index is not on its disk any more.
+    /// Returns when a node first reported erasing the key material that was lost at `index`.
     pub fn erased_at(&self, node: NodeId, index: u64) -> Option<UnixMillis> {
         let since = (node, index)..=(node, u64::MAX);
         self.erased.range(since).next().map(|(_, at)| *at)
@@ -83,7 +83,7 @@ impl Erasures {
         })
     }
 
-    /// The report that is stored for the node and the log index of this one.
+    /// Returns the stored report with the same node and log index as `erased`.
     pub(crate) fn stored(&self, erased: Erased) -> Option<Erased> {
         self.erased.get(&(erased.node, erased.through)).map(|at| Erased { at: *at, ..erased })
     }
@@ -114,7 +114,7 @@ impl Erasures {
     }
 }
 
-/// Whether a change of a key, or its removal, takes material away for which nothing stands in.
+/// Returns whether changing `old` to `new`, or deleting it (`None`), removes any key material.
 pub(crate) fn loses_material(old: &Key, new: Option<&Key>) -> bool {
     let new = new.map_or(&[][..], |key| &key.materials);
     let stays = |gone: &Material| new.iter().any(|one| one.id == gone.id && one.is_present());

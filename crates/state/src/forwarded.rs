@@ -1,20 +1,20 @@
-//! The calls by which services were given credentials to act for users, kept in mind while such a
-//! call would still be taken: each counts once.
+//! The calls by which services obtained credentials to act for users. Each call is stored for as
+//! long as it could be accepted, so that it cannot be replayed.
 
 use keystead_types::UnixMillis;
 use rpds::RedBlackTreeSetSync;
 
 use crate::proto;
 
-/// A call of a service that forwarded a request.
+/// A call with which a service forwarded a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Forwarding {
     pub(crate) signed: UnixMillis,
-    /// Of the service's signature.
+    /// The digest of the service's signature.
     pub(crate) digest: [u8; 32],
 }
 
-/// All that are kept in mind, in order of the time that they were signed.
+/// The stored calls, ordered by signing time.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Forwardings(RedBlackTreeSetSync<Forwarding>);
 
@@ -23,7 +23,7 @@ impl Forwardings {
         self.0.contains(forwarding)
     }
 
-    /// The one that was signed first.
+    /// Returns the call with the earliest signing time.
     pub(crate) fn first(&self) -> Option<Forwarding> {
         self.0.first().copied()
     }

@@ -13,26 +13,26 @@ use crate::proto::{Connection, KeyStoreRecord, KeyStoreSettings, StoredKey};
 pub struct KeyStore {
     /// `cks-` and 17 hexadecimal digits.
     pub id: String,
-    /// The account that owns it.
+    /// The account that owns the key store.
     pub account: AccountId,
-    /// When it was created.
+    /// The creation time.
     pub created: UnixMillis,
-    /// Unique in the account.
+    /// The name, unique in the account.
     pub name: String,
-    /// The PIN of the token, or the secret access key for the proxy.
+    /// The PIN of the token, or the secret access key for the proxy, sealed.
     pub sealed_secret: Vec<u8>,
-    /// Where its keys are.
+    /// The HSM or XKS proxy that holds the keys.
     pub backend: Backend,
-    /// Its connection state.
+    /// The connection state.
     pub connection: Connection,
     /// AWS's `ConnectionErrorCode`; empty unless the connection has failed.
     pub error_code: String,
-    /// Log index of its last change.
+    /// The log index of the last change.
     pub revision: u64,
 }
 
 impl KeyStore {
-    /// What its owner set.
+    /// Returns the settings that the owner chose.
     pub fn settings(&self) -> KeyStoreSettings {
         let Self { name, sealed_secret, backend, .. } = self.clone();
         KeyStoreSettings { name, sealed_secret, backend: Some(backend) }
@@ -70,22 +70,22 @@ impl KeyStore {
 #[derive(Debug, Clone, Default)]
 pub struct KeyStores {
     pub(crate) by_id: RedBlackTreeMapSync<String, Arc<KeyStore>>,
-    /// See [`StoredKey::entry`].
+    /// The keys of all key stores, as [`StoredKey::entry`] values.
     pub(crate) keys: RedBlackTreeSetSync<(String, String)>,
 }
 
 impl KeyStores {
-    /// A store by its id.
+    /// Returns the key store with this id.
     pub fn get(&self, id: &str) -> Option<&Arc<KeyStore>> {
         self.by_id.get(id)
     }
 
-    /// All stores, in order of their ids.
+    /// Returns all key stores, ordered by id.
     pub fn all(&self) -> impl Iterator<Item = &Arc<KeyStore>> {
         self.by_id.values()
     }
 
-    /// The name that one of its keys has in a store; `None` if the store is empty.
+    /// Returns the name of any one key in a key store, or `None` if the key store is empty.
     pub fn any_key(&self, id: &str) -> Option<&str> {
         let (store, name) = self.keys.range((id.to_owned(), String::new())..).next()?;
         (store == id).then_some(name)
@@ -93,7 +93,7 @@ impl KeyStores {
 }
 
 impl StoredKey {
-    /// Its entry in the index: the id of the store, and its name there.
+    /// Returns the key's index entry: the id of its key store, and its name there.
     pub(crate) fn entry(&self) -> (String, String) {
         (self.store_id.clone(), self.name.clone())
     }

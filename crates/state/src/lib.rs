@@ -1,9 +1,8 @@
-//! The replicated state machine of a region.
+//! The replicated state machine of a Region.
 //!
-//! A [`View`] is one version of the state; a clone of it is cheap, and never changes. [`apply`]
-//! moves a View by a [`Command`] and gives the rows that changed and the [`Outcome`]. It is
-//! deterministic: no clock, no randomness, no I/O. All that the state does not determine comes
-//! inside the command.
+//! A [`View`] is one version of the state; a clone is cheap and never changes. [`apply`] applies a
+//! [`Command`] to a View, and returns the changed rows and the [`Outcome`]. It is deterministic: no
+//! clock, no randomness, no I/O. The command carries every input that does not come from the state.
 //!
 //! ```text
 //! Command ──► apply ──► Applied { outcome, changes }
@@ -55,64 +54,63 @@ pub use view::{NamedPolicy, OwnPolicies, PolicyUse, View};
 
 /// Limits that only the state can enforce.
 pub mod limits {
-    /// Keys that one account may have, in whatever state.
+    /// The maximum number of keys per account, in any key state.
     pub const KEYS_PER_ACCOUNT: usize = 100_000;
-    /// Custom key stores that one account may have.
+    /// The maximum number of custom key stores per account.
     pub const KEY_STORES_PER_ACCOUNT: usize = 10;
-    /// Aliases that one key may have.
+    /// The maximum number of aliases per key.
     pub const ALIASES_PER_KEY: usize = 50;
-    /// Grants that one key may have.
+    /// The maximum number of grants per key.
     pub const GRANTS_PER_KEY: usize = 50_000;
-    /// How often one key may be rotated on demand.
+    /// The maximum number of on-demand rotations per key.
     pub const ON_DEMAND_ROTATIONS: usize = 25;
-    /// Tags that one key may have.
+    /// The maximum number of tags per key.
     pub const TAGS_PER_KEY: usize = 50;
-    /// Uses of keys that one command tells of at most.
+    /// The maximum number of key uses that one command reports.
     pub const KEY_USES_AT_ONCE: usize = 2_000;
-    /// How much later than the replicated clock a use may be, in milliseconds.
+    /// How far a reported use may be ahead of the replicated clock, in milliseconds.
     pub const KEY_USES_AHEAD_MS: u64 = 5 * 60 * 1000;
-    /// How long it is told that a key lost material, in milliseconds.
+    /// How long the record of lost key material is kept, in milliseconds.
     pub const LOST_MATERIAL_MEMORY_MS: u64 = 366 * 24 * 60 * 60 * 1000;
     /// How long the first result of a request is kept, in milliseconds.
     pub const REQUEST_MEMORY_MS: u64 = 10 * 60 * 1000;
-    /// How many results are kept at most.
+    /// The maximum number of stored request results.
     pub const REQUEST_MEMORY_COUNT: usize = 200_000;
-    /// How long after a service signed a call it may be given credentials by it, in milliseconds:
-    /// nodes allow half of it, by clocks that may be wrong.
+    /// How long after signing a service's call can be exchanged for credentials, in milliseconds.
+    /// Nodes allow only half of this time, because their clocks may be wrong.
     pub const FORWARDED_MEMORY_MS: u64 = 10 * 60 * 1000;
-    /// How many such calls are kept in mind at most.
+    /// The maximum number of forwarded calls that are stored for replay protection.
     pub const FORWARDED_MEMORY_COUNT: usize = 1_000_000;
-    /// Users that one account may have.
+    /// The maximum number of users per account.
     pub const USERS_PER_ACCOUNT: usize = 5_000;
-    /// Groups that one account may have.
+    /// The maximum number of groups per account.
     pub const GROUPS_PER_ACCOUNT: usize = 300;
-    /// Roles that one account may have.
+    /// The maximum number of roles per account.
     pub const ROLES_PER_ACCOUNT: usize = 1_000;
-    /// OIDC providers that one account may have.
+    /// The maximum number of OIDC providers per account.
     pub const OIDC_PROVIDERS_PER_ACCOUNT: usize = 100;
-    /// Client ids that one OIDC provider may have.
+    /// The maximum number of client ids per OIDC provider.
     pub const CLIENT_IDS_PER_PROVIDER: usize = 100;
-    /// Managed policies that one account may have.
+    /// The maximum number of managed policies per account.
     pub const POLICIES_PER_ACCOUNT: usize = 1_500;
-    /// Groups that one user may be a member of.
+    /// The maximum number of groups that a user belongs to.
     pub const GROUPS_PER_USER: usize = 10;
-    /// Managed policies that may be attached to one user, group or role.
+    /// The maximum number of managed policies attached to one user, group or role.
     pub const ATTACHED_POLICIES: usize = 10;
-    /// Versions that one managed policy may have at a time.
+    /// The maximum number of versions that a managed policy has at one time.
     pub const POLICY_VERSIONS: usize = 5;
-    /// Tags that one user, role, managed policy or OIDC provider may have.
+    /// The maximum number of tags per user, role, managed policy or OIDC provider.
     pub const TAGS_PER_ENTITY: usize = 50;
-    /// Access keys that one user, or the root of an account, may have.
+    /// The maximum number of access keys per user or account root.
     pub const ACCESS_KEYS_PER_OWNER: usize = 2;
-    /// What the inline policies of a user may be in size together, see
-    /// [`policy_size`](crate::policy_size).
+    /// The maximum total [`policy_size`](crate::policy_size) of a user's inline policies.
     pub const USER_INLINE_SIZE: usize = 2_048;
-    /// What the inline policies of a group may be in size together.
+    /// The maximum total size of a group's inline policies.
     pub const GROUP_INLINE_SIZE: usize = 5_120;
-    /// What the inline policies of a role may be in size together.
+    /// The maximum total size of a role's inline policies.
     pub const ROLE_INLINE_SIZE: usize = 10_240;
-    /// How long the sessions of a role may be made to last at most, in seconds.
+    /// The allowed range for a role's maximum session duration, in seconds.
     pub const ROLE_SESSION_SECONDS: std::ops::RangeInclusive<u32> = 3_600..=43_200;
-    /// What a version of a managed policy may be in size; the proposer sees to it.
+    /// The maximum size of a managed policy version. The proposer enforces this limit.
     pub const MANAGED_POLICY_SIZE: usize = 6_144;
 }

@@ -1,24 +1,24 @@
-//! How much there may be of what an account or a key has several of.
+//! Resource quotas of accounts and keys.
 
 use crate::limits::{ALIASES_PER_KEY, GRANTS_PER_KEY, KEYS_PER_ACCOUNT, TAGS_PER_KEY};
 use crate::proto::command::Operation;
 use crate::proto::{Command, ResourceQuotas};
 
-/// The quotas that a command is decided by.
+/// The quotas that apply to a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Quotas {
-    /// Keys of an account, in whatever state, but for those that AWS manages.
+    /// The maximum number of keys per account, in any key state, not counting AWS managed keys.
     pub keys_per_account: usize,
-    /// Aliases of a key.
+    /// The maximum number of aliases per key.
     pub aliases_per_key: usize,
-    /// Grants on a key.
+    /// The maximum number of grants per key.
     pub grants_per_key: usize,
-    /// Tags of a key.
+    /// The maximum number of tags per key.
     pub tags_per_key: usize,
 }
 
 impl Default for Quotas {
-    /// AWS's.
+    /// Returns the default quotas of AWS.
     fn default() -> Self {
         Self {
             keys_per_account: KEYS_PER_ACCOUNT,
@@ -30,7 +30,7 @@ impl Default for Quotas {
 }
 
 impl Quotas {
-    /// Puts them into a command that adds to something they limit; other commands stay as they are.
+    /// Adds the quotas to a command that they limit. Leaves other commands unchanged.
     pub fn put_into(self, command: &mut Command) {
         let counted = matches!(
             command.operation,
@@ -47,7 +47,7 @@ impl Quotas {
         }
     }
 
-    /// Those that a command brings. The system's own have none: they count no keys.
+    /// Returns a command's quotas. System commands carry none, and have no limit on keys.
     pub(crate) fn of(command: &Command) -> Self {
         let aws = Self::default();
         let Some(given) = command.quotas else {

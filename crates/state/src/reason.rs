@@ -1,4 +1,4 @@
-//! Why the state refuses a command, in words. A service that has the words of AWS for it uses those.
+//! Messages for the reasons why a command is rejected. Services use AWS's wording if it exists.
 
 use std::fmt::{self, Display, Formatter};
 

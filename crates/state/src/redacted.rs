@@ -1,4 +1,4 @@
-//! How records with secrets in them are shown: by what names them.
+//! `Debug` for records that contain secrets: shows only the identifying fields.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Keys as commands and outcomes name them.
+//! Converts key ids to and from the `KeyRef` that commands and outcomes use.
 
 use keystead_types::KeyId;
 
@@ -11,7 +11,7 @@ impl From<KeyId> for KeyRef {
 }
 
 impl KeyRef {
-    /// The key that it names; `None` if it makes no sense.
+    /// Returns the key id, or `None` if the reference is malformed.
     pub fn key_id(&self) -> Option<KeyId> {
         Some(KeyId::new(self.id.as_slice().try_into().ok()?, self.multi_region))
     }

@@ -1,16 +1,16 @@
-//! Remembered requests, in chunks: the log entries of a chunk share one row, so that commands that
-//! are applied together write it once.
+//! The stored results of requests, in chunks. The log entries of a chunk share one row, so commands
+//! that are applied together write that row once.
 
 use keystead_types::UnixMillis;
 use prost::Message;
 
 use crate::proto::{RequestChunkRecord, RequestRecord};
 
-/// How many log entries in a row share a chunk. With more, a command that is applied alone writes
-/// more; with fewer, a full memory has more rows to read at start.
+/// The number of consecutive log entries per chunk. Larger chunks make a single command write more;
+/// smaller chunks mean more rows to read at start.
 const CHUNK_ENTRIES: u64 = 64;
 
-/// The number of the chunk that a log entry belongs to.
+/// Returns the number of the chunk that contains a log index.
 pub(crate) fn chunk_number(index: u64) -> u64 {
     index / CHUNK_ENTRIES
 }
@@ -24,7 +24,7 @@ pub(crate) struct Remembered {
     pub(crate) outcome: Vec<u8>,
 }
 
-/// What is remembered of one chunk of the log, encoded: it is written far more often than read.
+/// The results of one chunk of the log. They stay encoded, as writes far outnumber reads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct RequestChunk {
     newest: UnixMillis,
@@ -32,7 +32,7 @@ pub(crate) struct RequestChunk {
 }
 
 impl RequestChunk {
-    /// The chunk that a stored record holds, if it holds one of this number.
+    /// Parses a stored chunk. Returns `None` if it is malformed or does not belong to `number`.
     pub(crate) fn read(number: u64, record: &[u8]) -> Option<Self> {
         let RequestChunkRecord { requests } = RequestChunkRecord::decode(record).ok()?;
         let mut newest = UnixMillis::default();
@@ -46,27 +46,26 @@ impl RequestChunk {
         Some(Self { newest, record: record.to_vec() })
     }
 
-    /// The encoded record.
     pub(crate) fn record(&self) -> &[u8] {
         &self.record
     }
 
-    /// When the last of its requests was carried out, by the replicated clock.
+    /// Returns when the chunk's last request was executed, by the replicated clock.
     pub(crate) fn newest(&self) -> UnixMillis {
         self.newest
     }
 
-    /// Adds a request, which is later than all that are there.
+    /// Appends a request, which must be later than all others in the chunk.
     pub(crate) fn push(&mut self, request: &Remembered) {
         self.newest = self.newest.max(request.at);
-        // Encoded messages in a row are one message with the members of all.
+        // Concatenated protobuf messages decode as one message with the elements of all.
         let more = RequestChunkRecord { requests: vec![request.record()] };
         self.record.extend_from_slice(&more.encode_to_vec());
     }
 
-    /// Its requests, in order of their log entries.
+    /// Returns the chunk's requests in log order.
     pub(crate) fn requests(&self) -> impl Iterator<Item = Remembered> {
-        // What was read or encoded here decodes here.
+        // Decoding cannot fail: `read` validated the bytes, or `push` encoded them.
         let record = RequestChunkRecord::decode(self.record()).unwrap_or_default();
         record.requests.into_iter().filter_map(Remembered::read)
     }

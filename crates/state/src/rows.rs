@@ -1,5 +1,5 @@
-//! Row keys: a tag byte and a fixed-width id or number. They hold no names; where a name is the key, its
-//! hash stands for it, and [`name_hash`] is the one place that makes it.
+//! Row keys: a tag byte and a fixed-width id or number. They contain no names: a name is always
+//! replaced by its [`name_hash`].
 
 use std::ops::RangeInclusive;
 
@@ -8,10 +8,10 @@ use keystead_types::{
     Region, RoleId, UnixMillis, UserId,
 };
 
-/// The first bytes that rows of the state use; the rest is the store's own.
+/// The first bytes of the state's row keys. All other values are reserved for the store.
 pub const ROW_KEYS: RangeInclusive<u8> = 0x10..=0xEF;
 
-/// A row to write, or to delete where there is no value. Values are plain; the store encrypts.
+/// A row to write, or to delete if `value` is `None`. Values are plaintext; the store encrypts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RowChange {
     /// The row key.
@@ -28,7 +28,7 @@ pub(crate) const POLICY: u8 = 0x14;
 pub(crate) const KEY: u8 = 0x15;
 pub(crate) const ALIAS: u8 = 0x16;
 
-// 0x17 is taken: the first release reads something else in it.
+// 0x17 is reserved: the first release reads it as another kind of row.
 pub(crate) const AUTHORITY: u8 = 0x18;
 pub(crate) const REQUEST_CHUNK: u8 = 0x19;
 pub(crate) const GROUP: u8 = 0x20;
@@ -108,7 +108,7 @@ pub(crate) fn request_chunk(number: u64) -> Vec<u8> {
     row(REQUEST_CHUNK, &[&number.to_be_bytes()])
 }
 
-/// The number of the chunk whose row this is.
+/// Returns the chunk number, if `row` is the row key of a request chunk.
 pub(crate) fn chunk_of(row: &[u8]) -> Option<u64> {
     let number = row.strip_prefix(&[REQUEST_CHUNK])?;
     Some(u64::from_be_bytes(number.try_into().ok()?))
@@ -154,7 +154,7 @@ pub(crate) fn outgoing(region: &Region, sequence: u64) -> Vec<u8> {
     row(OUTGOING, &[&name_hash(region.as_str()), &sequence.to_be_bytes()])
 }
 
-/// The first half of the SHA-256 of a name: short, and telling nothing but equality.
+/// Returns the first half of the SHA-256 of a name, which is short and reveals only equality.
 fn name_hash(name: &str) -> [u8; 16] {
     let digest = keystead_crypto::digest::sha256(name.as_bytes());
     let mut half = [0; 16];

@@ -1,4 +1,4 @@
-//! The rows that a View is stored as. [`KINDS`] says of each kind of record how it is written and read.
+//! Converts a View to and from rows. [`KINDS`] defines how each kind of record is written and read.
 
 use std::sync::Arc;
 
@@ -15,22 +15,22 @@ use crate::transition::Transition;
 use crate::view::View;
 use crate::{proto, rows};
 
-/// A row: its key, and its record once it is asked for.
+/// A row key, and a function that encodes the row's record on demand.
 type Row<'v> = (Vec<u8>, Box<dyn Fn() -> Vec<u8> + 'v>);
 
-/// A kind of record.
+/// Describes how one kind of record is stored.
 struct Kind {
-    /// The first byte of its row keys.
+    /// The first byte of the row keys.
     tag: u8,
-    /// What an error calls it.
+    /// The name for error messages.
     name: &'static str,
-    /// Every row of it, in any order.
+    /// Returns all rows of this kind, in any order.
     rows: for<'v> fn(&'v View) -> Vec<Row<'v>>,
-    /// Puts a stored row, key and record, into the View that is being loaded; `None` if it makes no sense.
+    /// Loads a row (key and record) into a View. Returns `None` if the row is malformed.
     load: fn(&mut Transition<'_>, &[u8], &[u8]) -> Option<()>,
 }
 
-/// In order of their tags: policies come before those that have them.
+/// Ordered by tag, so that policies are loaded before the records that refer to them.
 const KINDS: [Kind; 25] = [
     Kind {
         tag: rows::CLUSTER,
@@ -380,13 +380,13 @@ fn kind_of(row: &[u8]) -> Option<&'static Kind> {
     KINDS.iter().find(|kind| row.first() == Some(&kind.tag))
 }
 
-/// What kind of record a row holds.
+/// Returns the name of the kind of record in a row.
 pub(crate) fn kind_name(row: &[u8]) -> &'static str {
     kind_of(row).map_or("unknown", |kind| kind.name)
 }
 
 impl View {
-    /// Every row of the state with its encoded record, in order of the row keys.
+    /// Returns every row key with its encoded record, ordered by row key.
     pub fn rows(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
         KINDS.iter().flat_map(|kind| {
             let mut rows = (kind.rows)(self);
@@ -395,10 +395,10 @@ impl View {
         })
     }
 
-    /// The state that these rows hold.
+    /// Builds a View from stored rows.
     ///
     /// # Errors
-    /// A row or record that this version does not understand.
+    /// Fails if this version does not understand a row or record.
     pub fn from_rows(
         rows: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>,
         applied: u64,
@@ -406,7 +406,7 @@ impl View {
         let mut view = Self::default();
         for (key, value) in rows {
             let kind = kind_of(&key).ok_or(CorruptRecord { what: "unknown" })?;
-            // What this changes is what the row says.
+            // The transition's row changes are dropped: they equal the row that is being loaded.
             (kind.load)(&mut Transition::new(&mut view, applied), &key, &value)
                 .ok_or(CorruptRecord { what: kind.name })?;
         }

@@ -1,4 +1,4 @@
-//! Names for keys.
+//! Commands that create, update and delete aliases.
 
 use keystead_types::{AccountId, AliasName};
 
@@ -62,15 +62,16 @@ pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteAlias
     Ok(done())
 }
 
-/// The key an alias points at. Changing the alias needs a right on that key too, so it must be
-/// as fresh as the key that a command names.
+/// Returns the key that an alias points to. Changing the alias also needs a right on that key, so
+/// the key gets the same staleness check as a key that the command names.
 fn target_of(next: &Transition<'_>, at: u64, alias: &Alias) -> Result<Key, Refusal> {
     let id = alias.target;
     let reference = proto::KeyRef { id: id.bytes().to_vec(), multi_region: id.multi_region() };
     fresh_customer_key(next, at, Some(&reference))
 }
 
-/// The key an alias is to point at: of the same account, not on its way out, with room for one.
+/// Returns the new target of an alias: a key in the same account that is not pending deletion and
+/// is below its alias quota.
 fn target(
     next: &Transition<'_>,
     at: u64,
@@ -89,13 +90,13 @@ fn target(
     Ok(key)
 }
 
-/// Policies may refer to a key's aliases, to allow or to deny: a key that gains or loses one may
-/// lose a right. It also tells who was authorised on an alias's old target that there is a new one.
+/// Makes earlier authorisations on `key` stale. Policies can allow or deny by alias, so gaining or
+/// losing one may remove a right. This also stops requests authorised on an alias's old target.
 fn remove_right(next: &mut Transition<'_>, key: Key) {
     next.put_key(Key { rights_removed_at: next.index(), ..key });
 }
 
-/// Symmetric, HMAC, asymmetric: what an alias may not change between.
+/// Returns the key type (symmetric, HMAC or asymmetric). An alias cannot move to another type.
 fn kind(key: &Key) -> u8 {
     use keystead_types::KeySpec as Spec;
     match key.spec {

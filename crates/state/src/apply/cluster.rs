@@ -1,4 +1,4 @@
-//! The cluster and its accounts.
+//! Commands for the cluster itself, its certificate authority and its accounts.
 
 use keystead_types::{AccessKeyId, AccountId, Incarnation, ServiceName, UnixMillis};
 
@@ -8,7 +8,7 @@ use crate::proto::{self, Reason};
 use crate::records;
 use crate::transition::Transition;
 
-/// The cluster is of the version that its first command needs, so that all software agrees on it.
+/// The first command sets the cluster version, so that every release computes the same one.
 pub(super) fn initialise(
     next: &mut Transition<'_>,
     version: u32,
@@ -34,13 +34,13 @@ pub(super) fn initialise(
     Ok(done())
 }
 
-/// What members understand they never forget: a version that is not higher changes nothing.
+/// Raises the cluster version. A version that is not higher changes nothing.
 pub(super) fn raise_version(
     next: &mut Transition<'_>,
     version: u32,
     op: &proto::RaiseVersion,
 ) -> Execution {
-    // Whoever applies it understands the version of the command, not one that it merely names.
+    // A member that applies the command is only known to support the command's own version.
     if op.version > version {
         return Err(Reason::Malformed.into());
     }
@@ -73,7 +73,7 @@ pub(super) fn create_authority(
     Ok(done())
 }
 
-/// Begins to replace the authority. One that is being replaced already stays as it is.
+/// Starts replacing the certificate authority. Does nothing if a replacement is in progress.
 pub(super) fn rotate_authority(
     next: &mut Transition<'_>,
     op: &proto::RotateAuthority,
@@ -90,7 +90,7 @@ pub(super) fn rotate_authority(
     Ok(done())
 }
 
-/// Takes the next step, unless another leader has taken it.
+/// Takes the next step of the replacement, unless another leader has already taken it.
 pub(super) fn advance_authority(
     next: &mut Transition<'_>,
     op: &proto::AdvanceAuthority,

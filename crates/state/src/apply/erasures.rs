@@ -1,4 +1,4 @@
-//! What nodes tell of erasing lost material, and how long it is remembered.
+//! Records the nodes' reports of erased key material, and prunes old records.
 
 use keystead_types::{KeyId, NodeId};
 
@@ -8,10 +8,10 @@ use crate::limits::LOST_MATERIAL_MEMORY_MS;
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
-/// What one command forgets at most, so that its cost is bounded.
+/// Bounds the cost of one command.
 const FORGOTTEN_AT_ONCE: usize = 1_000;
 
-/// Takes no right away and asks for none.
+/// Records a node's erasure report. Needs no rights and removes none.
 pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordErased) -> Execution {
     if op.through > next.index() {
         return Err(Reason::Malformed.into());
@@ -25,7 +25,7 @@ pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordErased) -> Exe
     Ok(done())
 }
 
-/// Forgets what was lost long ago, and what nodes told that is of no use without it.
+/// Removes expired records of lost key material, and the reports that only cover those.
 fn forget_old(next: &mut Transition<'_>) {
     let clock = next.view.clock;
     let lost = next.view.erasures().after(0);

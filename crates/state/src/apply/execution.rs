@@ -1,4 +1,4 @@
-//! What the commands share: how they end, and the keys that they name.
+//! Helpers that all commands share: result types, key lookups and key state checks.
 
 use keystead_types::{KeyId, KeyManager, KeyState};
 
@@ -7,7 +7,7 @@ use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
-/// Why a command changes nothing.
+/// The reason why a command is not executed.
 pub(super) enum Refusal {
     Stale,
     Rejected(Reason),
@@ -32,7 +32,7 @@ impl From<Reason> for Refusal {
 
 pub(super) type Execution = Result<OutcomeResult, Refusal>;
 
-/// The key a command names, unless it lost a right since the request was authorised.
+/// Returns the key that a command names, or `Stale` if it lost a right after authorisation.
 pub(super) fn fresh_key(
     next: &Transition<'_>,
     authorised_at: u64,
@@ -45,8 +45,8 @@ pub(super) fn fresh_key(
     Ok(Key::clone(&key))
 }
 
-/// The same, if its account may change it. Whatever AWS-managed keys have was decided when they
-/// were made, and by their policy nobody gets here.
+/// Like [`fresh_key`], but rejects AWS managed keys. Those are fixed at creation, and their key
+/// policy should already have denied the request.
 pub(super) fn fresh_customer_key(
     next: &Transition<'_>,
     authorised_at: u64,
@@ -78,7 +78,8 @@ pub(super) fn refuse_pending_deletion(key: &Key) -> Result<(), Reason> {
     }
 }
 
-/// While a region that was set back has not heard all from everybody, somebody else may be the primary.
+/// Rejects a multi-Region key while this Region is catching up after a rollback: until all peers
+/// have answered, another Region may hold the primary.
 pub(super) fn refuse_unknown_relatives(next: &Transition<'_>, key: &Key) -> Result<(), Reason> {
     let unknown = key.multi_region.is_some() && next.view.may_have_lost_relatives();
     if unknown { Err(Reason::RelativesUnknown) } else { Ok(()) }

@@ -1,4 +1,4 @@
-//! Calls of services that forwarded requests.
+//! Replay protection for the calls with which services forward requests.
 
 use keystead_types::UnixMillis;
 
@@ -8,11 +8,11 @@ use crate::limits::{FORWARDED_MEMORY_COUNT, FORWARDED_MEMORY_MS};
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
-/// How many one command forgets at most: more than it adds, so that old ones go.
+/// More than the one entry that a command adds, so that expired entries do not pile up.
 const FORGOTTEN_AT_ONCE: usize = 4;
 
-/// Keeps a call in mind, unless it is already. One that is old enough to be forgotten is
-/// refused as well, so that no clock of a node lets it count again.
+/// Records a call, and rejects a replay. Also rejects a call that is old enough to have been
+/// pruned, so that a wrong clock on a node cannot allow a replay.
 pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordForwarded) -> Execution {
     let digest = op.digest.as_slice().try_into().map_err(|_| Reason::Malformed)?;
     let forwarding = Forwarding { signed: UnixMillis(op.signed_ms), digest };

@@ -1,4 +1,4 @@
-//! Grants: made, and ended.
+//! Commands that create and remove grants.
 
 use keystead_policy::NamedPrincipal;
 
@@ -53,7 +53,7 @@ pub(super) fn remove(next: &mut Transition<'_>, at: u64, op: &proto::RemoveGrant
     Ok(done())
 }
 
-/// An older grant of the same name that says the same.
+/// Returns an existing grant with the same name and contents. Unnamed grants never match.
 fn same(next: &Transition<'_>, grant: &Grant) -> Option<keystead_types::GrantId> {
     if grant.name.is_empty() {
         return None;
@@ -63,7 +63,7 @@ fn same(next: &Transition<'_>, grant: &Grant) -> Option<keystead_types::GrantId>
     others.find(|other| other.says_the_same(grant)).map(|other| other.id)
 }
 
-/// The same principal, a user or a role by the unique id that it has now.
+/// Binds a user or role to its current unique id. Rejects a principal that does not exist.
 fn resolve(next: &Transition<'_>, principal: GrantPrincipal) -> Result<GrantPrincipal, Reason> {
     let named = match policies::resolve(next.view, &principal.named) {
         Some(Some((_, id))) => NamedPrincipal::UniqueId(id),

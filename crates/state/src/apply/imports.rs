@@ -1,4 +1,4 @@
-//! Key material that was made elsewhere: how it comes to a key and goes again.
+//! Commands that import key material, delete it, and remove it when it expires.
 
 use keystead_types::{KeySpec, KeyState, MaterialId, Origin, UnixMillis};
 
@@ -28,11 +28,11 @@ pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMater
         ImportIntent::Existing => false,
     };
     if new && key.is_succeeded() {
-        // The next primary would not know of it.
+        // The next primary would not know about the new key material.
         return Err(Reason::KeyUpdating.into());
     }
     if new && key.as_replica().is_some() {
-        // Its primary says what it is to have.
+        // Only the primary can add key material; a replica imports the primary's.
         return Err(Reason::KeyNotPrimary.into());
     }
     match known {
@@ -43,7 +43,7 @@ pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMater
     if key.state == KeyState::PendingImport && key.is_whole() {
         key.state = KeyState::Enabled;
     }
-    // Where there are replicas, it waits for these to have it.
+    // If there are replicas, the key cannot rotate to the key material until they have imported it.
     next.settle(&mut key);
     next.put_key(key);
     Ok(OutcomeResult::MaterialImported(proto::MaterialImported { material_id }))
@@ -73,7 +73,7 @@ pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteMater
 }
 
 pub(super) fn expire(next: &mut Transition<'_>, op: &proto::ExpireMaterials) -> Execution {
-    // All of them are read before the first is changed: a refused command changes nothing.
+    // Parse all ids before the first change: a rejected command must change nothing.
     let ids = op.keys.iter().map(|key| key_id(Some(key))).collect::<Result<Vec<_>, _>>()?;
     for id in ids {
         let Some(key) = next.key(&id) else { continue };
@@ -86,7 +86,7 @@ pub(super) fn expire(next: &mut Transition<'_>, op: &proto::ExpireMaterials) -> 
     Ok(done())
 }
 
-/// The key a command names, without what has expired of it, if its material comes from elsewhere.
+/// Returns the named key without its expired key material. Rejects origins other than `EXTERNAL`.
 fn imported_key(
     next: &Transition<'_>,
     authorised_at: u64,
@@ -102,7 +102,7 @@ fn imported_key(
     Ok(key)
 }
 
-/// The material of a command, as one that waits for a rotation.
+/// Parses the key material in the command. The result is in the state `PendingRotation`.
 fn read(op: &proto::ImportMaterial, created: UnixMillis) -> Option<Material> {
     let record = op.material.as_ref()?;
     let origin = code(record.origin, Origin::from_code)?;
@@ -121,7 +121,7 @@ fn read(op: &proto::ImportMaterial, created: UnixMillis) -> Option<Material> {
     })
 }
 
-/// A material that the key has had is there again, or gets another date or description.
+/// Restores key material that the key already knows, or updates its expiry or description.
 fn renew(known: &mut Material, again: Material, described: bool) {
     (known.wrapped, known.expires) = (again.wrapped, again.expires);
     if described {
@@ -129,7 +129,7 @@ fn renew(known: &mut Material, again: Material, described: bool) {
     }
 }
 
-/// The first material of a key is what it encrypts with from now on; another one waits.
+/// Adds new key material. The first becomes current at once; later ones wait for a rotation.
 fn add(key: &mut Key, material: Material) -> Result<(), Reason> {
     let mut materials = key.materials.to_vec();
     if materials.is_empty() {

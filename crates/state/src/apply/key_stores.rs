@@ -1,4 +1,4 @@
-//! The life of a custom key store.
+//! Commands for custom key stores.
 
 use keystead_types::AccountId;
 
@@ -45,7 +45,7 @@ pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteKeySt
     Ok(done())
 }
 
-/// Checks that an account may have a new key in a store.
+/// Checks that `account` may create this key in its custom key store.
 pub(super) fn check_new_key(
     next: &Transition<'_>,
     at: u64,
@@ -62,7 +62,7 @@ pub(super) fn check_new_key(
     }
 }
 
-/// A store that was neither changed nor deleted after a log index.
+/// Returns the key store, or `Stale` if it was changed or deleted after log index `since`.
 fn unchanged<'v>(next: &'v Transition<'_>, since: u64, id: &str) -> Result<&'v KeyStore, Refusal> {
     let store = next.view.key_stores().get(id).filter(|store| store.revision <= since);
     Ok(store.ok_or(Refusal::Stale)?)
@@ -79,7 +79,7 @@ fn put(next: &mut Transition<'_>, record: KeyStoreRecord) -> Execution {
     Ok(done())
 }
 
-/// Why two stores cannot both exist. As in AWS, only those of one account are in each other's way.
+/// Returns why two key stores cannot coexist. As in AWS, only stores of one account conflict.
 fn conflict(one: &KeyStore, other: &KeyStore) -> Option<Reason> {
     if one.account != other.account {
         return None;

@@ -1,4 +1,4 @@
-//! The life of a key.
+//! Commands that create, enable, disable, describe and delete keys.
 
 use keystead_types::{
     AccountId, KeyArn, KeyManager, KeySpec, KeyState, KeyUsage, Origin, UnixMillis,
@@ -38,7 +38,7 @@ pub(super) fn create(
         key_stores::check_new_key(next, command.authorised_at, account, stored)?;
     }
     let region = next.view.region().cloned().ok_or(Reason::NotInitialised)?;
-    // What a caller did not give is the default policy, which needs no look.
+    // If the caller gave no policy, `op.policy` is the default policy and needs no validation.
     let given = match op.policy_given {
         true => Some(policies::given(next.view, &op.policy)?),
         false => None,
@@ -111,7 +111,7 @@ fn set_state(
         KeyState::Updating => return Err(Reason::KeyUpdating.into()),
         _ => {}
     }
-    // A cancelled deletion leaves a key disabled even if it has no material to be enabled with.
+    // Cancelling a deletion leaves the key disabled, even if its key material is missing.
     let lacks_material = state == KeyState::Enabled && !key.is_whole();
     let state = if lacks_material { KeyState::PendingImport } else { state };
     if key.state != state {
@@ -147,7 +147,7 @@ pub(super) fn schedule_deletion(
         return Err(Reason::KeyUpdating.into());
     }
     if key.as_primary().is_some_and(|relatives| !relatives.replicas.is_empty()) {
-        // Its window begins when the last of them is gone.
+        // The deletion window starts when the last replica is deleted.
         key.state = KeyState::PendingReplicaDeletion;
         key.pending_window_days = op.window_days;
         key.rights_removed_at = next.index();
@@ -172,7 +172,7 @@ pub(super) fn cancel_deletion(
         return Err(Reason::KeyNotPendingDeletion.into());
     }
     if key.is_due(next.view.clock) {
-        // Its time is over; that nobody has swept it up yet does not bring it back.
+        // The deletion window has ended, so the key counts as deleted although it is still stored.
         return Err(Reason::KeyNotFound.into());
     }
     key.state = KeyState::Disabled;
@@ -182,7 +182,7 @@ pub(super) fn cancel_deletion(
 }
 
 pub(super) fn delete_due(next: &mut Transition<'_>, op: &proto::DeleteDueKeys) -> Execution {
-    // All of them are read before the first goes: a refused command changes nothing.
+    // Parse all ids before the first deletion: a rejected command must change nothing.
     let ids = op.keys.iter().map(|key| key_id(Some(key))).collect::<Result<Vec<_>, _>>()?;
     for id in ids {
         if let Some(key) = next.key(&id).filter(|key| key.is_due(next.view.clock)) {

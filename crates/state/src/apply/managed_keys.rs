@@ -1,5 +1,5 @@
-//! AWS-managed keys: one for each account and service, used through that service alone. Nobody
-//! changes them; they rotate every year.
+//! AWS managed keys: one per account and service, usable only through that service. They cannot be
+//! changed, and they rotate every year.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::proto::{self, Reason};
 use crate::records::read_material;
 use crate::transition::Transition;
 
-/// The days from one rotation to the next.
+/// The rotation period.
 const PERIOD_DAYS: u32 = 365;
 
 pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedKey) -> Execution {
@@ -49,8 +49,8 @@ pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedKey) ->
 }
 
 impl Key {
-    /// The AWS-managed key that a command makes, without its material and the time when it is made;
-    /// `None` if the command makes none. Policies may be asked about it before there is one.
+    /// Returns the AWS managed key that `op` would create, without key material or creation time,
+    /// so that policies can be evaluated before the key exists. `None` if `op` is malformed.
     pub fn managed(op: &proto::CreateManagedKey) -> Option<Self> {
         Some(Self {
             id: key_id(op.key.as_ref()).ok().filter(|id| !id.multi_region())?,
@@ -76,7 +76,7 @@ impl Key {
     }
 }
 
-/// The alias of a service's key. A service is named by lower-case letters, digits and hyphens.
+/// Returns the alias of a service's key. Service names have lower-case letters, digits and hyphens.
 fn alias_of(service: &str) -> Option<AliasName> {
     let allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
     let named = !service.is_empty() && service.bytes().all(allowed);

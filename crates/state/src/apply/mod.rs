@@ -1,4 +1,4 @@
-//! Applies one command to a View. One function per command, grouped by what it is about.
+//! Applies one command to a View. Each command has one function, grouped by topic.
 
 mod aliases;
 mod cluster;
@@ -35,16 +35,16 @@ use crate::view::View;
 
 pub use versions::{AS_DOCUMENTED, CLUSTER_VERSION, least_version};
 
-/// What applying a command gave.
+/// The result of applying a command.
 #[derive(Debug)]
 pub struct Applied {
-    /// The answer for whoever proposed the command.
+    /// The outcome for the proposer of the command.
     pub outcome: Outcome,
-    /// The rows that differ, in the order in which they were written.
+    /// The changed rows, in the order in which they were written.
     pub changes: Vec<RowChange>,
 }
 
-/// A command from a newer version. The node must stop: to skip it would be to diverge.
+/// A command from a newer version. The node must stop: skipping it would make the state diverge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "this program supports cluster version {CLUSTER_VERSION}, but the log has a command of version \
@@ -54,12 +54,12 @@ pub struct UnknownCommand {
     version: u32,
 }
 
-/// Applies a command at a log index. What shares nothing with another View any more is changed in
-/// place, so that of many commands in a row only the first one copies.
+/// Applies a command at a log index. Data that no other View shares is changed in place, so only
+/// the first of several consecutive commands has to copy it.
 ///
 /// # Errors
-/// Only [`UnknownCommand`], which leaves the View alone; what the state does not allow is an
-/// [`Outcome`].
+/// Returns [`UnknownCommand`] and leaves the View unchanged if the command is too new. A command
+/// that the state rejects is not an error: the rejection is its [`Outcome`].
 pub fn apply(view: &mut View, index: u64, command: &Command) -> Result<Applied, UnknownCommand> {
     let unknown = UnknownCommand { version: command.version };
     let operation = command.operation.as_ref().ok_or(unknown)?;
@@ -80,7 +80,7 @@ pub fn apply(view: &mut View, index: u64, command: &Command) -> Result<Applied, 
     if let Some(uninitialised) = uninitialised
         && !next.view.is_initialised()
     {
-        // No row could hold the clock yet, so a refusal must leave no trace in memory either.
+        // No row stores the clock before initialisation, so undo the change in memory too.
         *next.view = uninitialised;
         return Ok(Applied { outcome, changes: Vec::new() });
     }

@@ -1,4 +1,4 @@
-//! Key policies: whom they name, and whether their authors can take them back.
+//! Key policies and trust policies: validation of their principals, and the lockout check.
 
 use std::collections::BTreeMap;
 
@@ -33,19 +33,19 @@ pub(super) fn put(
     Ok(done())
 }
 
-/// The policy of this text, if it is one and all whom it names exist.
+/// Parses a key policy, and checks that all its principals exist.
 pub(super) fn given(view: &View, text: &str) -> Result<Policy, Reason> {
     bound(view, Kind::Key, |principals| Policy::new(text, principals))
 }
 
-/// The trust policy of this text, if it is one and all whom it names exist.
+/// Parses a trust policy, and checks that all its principals exist.
 pub(super) fn trust(view: &View, text: &str) -> Result<Policy, Reason> {
     bound(view, Kind::Trust, |principals| Policy::trust(text, principals))
 }
 
 impl Policy {
-    /// The policy of a key in another Region, as it is for the principals of this one. Whom it names and
-    /// who does not exist here asks for nothing here.
+    /// Parses the policy of a key in another Region, and binds it to this Region's principals.
+    /// Principals that do not exist here stay unbound, because they make no requests here.
     pub fn from_elsewhere(view: &View, text: &str) -> Self {
         let unbound = Self::new(text, BTreeMap::new());
         let known = |named| resolve(view, named).flatten();
@@ -54,7 +54,7 @@ impl Policy {
     }
 }
 
-/// A policy that names each user and role by its unique id.
+/// Builds a policy in which each user and role is bound to its unique id.
 fn bound(
     view: &View,
     kind: Kind,
@@ -76,7 +76,8 @@ fn bound(
     Ok(if ids.is_empty() { unbound } else { make(ids) })
 }
 
-/// The unique id behind an ARN that has one; `None` for somebody who does not exist.
+/// Returns the ARN and unique id of a user or role that is named by ARN, `Some(None)` for any other
+/// valid principal, and `None` if the principal does not exist.
 pub(super) fn resolve(view: &View, named: &NamedPrincipal) -> Option<Option<(String, String)>> {
     match named {
         NamedPrincipal::Everybody | NamedPrincipal::Service(_) | NamedPrincipal::Federated(_) => {
@@ -87,7 +88,7 @@ pub(super) fn resolve(view: &View, named: &NamedPrincipal) -> Option<Option<(Str
             view.account(named.account()?).map(|_| None)
         }
         NamedPrincipal::Arn(arn) => {
-            // A session has no id of its own that would outlast it.
+            // A session has no permanent id to bind to.
             if let Ok(session) = arn.parse::<SessionArn>() {
                 return view.role_named(session.account, &session.role).map(|_| None);
             }
@@ -99,7 +100,7 @@ pub(super) fn resolve(view: &View, named: &NamedPrincipal) -> Option<Option<(Str
     }
 }
 
-/// Refuses a key policy that would not let its author put another one.
+/// Rejects a key policy that would not allow its author to call `PutKeyPolicy` again.
 pub(super) fn refuse_lockout(
     view: &View,
     command: &Command,
@@ -133,12 +134,12 @@ pub(super) fn refuse_lockout(
     if can_put_key_policy(&query, &policies) { Ok(()) } else { Err(Reason::PolicyLockout) }
 }
 
-/// Every member has to come to the same result, also one that runs an older release.
+/// Selects the policy rules by cluster version, so that all releases get the same result.
 fn rules(view: &View) -> Rules {
     if view.cluster_version() < AS_DOCUMENTED { Rules::Version8 } else { Rules::Current }
 }
 
-/// The policies that narrow the session in which a command was asked for.
+/// Returns the session policies of the command's author.
 fn session_policies(
     view: &View,
     command: &Command,
@@ -155,7 +156,7 @@ fn session_policies(
     inline.into_iter().chain(managed).collect()
 }
 
-/// The author of a command, as policies see it.
+/// Returns the command's author as a caller for the policy evaluator.
 fn author(view: &View, command: &Command) -> Result<Caller, Reason> {
     let text = command.principal.as_str();
     if !command.role_id.is_empty() {

@@ -1,4 +1,4 @@
-//! First results, kept so that a request that is sent again is not carried out again.
+//! Stores the first result of each request, so that a retry is not executed twice.
 
 use prost::Message;
 
@@ -8,7 +8,7 @@ use crate::proto::{Command, Outcome};
 use crate::requests::Remembered;
 use crate::transition::Transition;
 
-/// Keeps a result. A stale one is no result: the proposer authorises anew and comes again.
+/// Stores a result. `Stale` is not stored, because the proposer authorises again and retries.
 pub(super) fn remember(next: &mut Transition<'_>, command: &Command, outcome: &Outcome) {
     let Some(id) = request_id(command) else { return };
     if matches!(outcome.result, Some(OutcomeResult::Stale(_))) {
@@ -18,8 +18,8 @@ pub(super) fn remember(next: &mut Transition<'_>, command: &Command, outcome: &O
     next.put_request(&Remembered { id, at, index, outcome: outcome.encode_to_vec() });
 }
 
-/// Clears away the oldest chunk once all of it is older than the promise, or if there are too many
-/// results. One is enough, as no command adds more, and takes no command long.
+/// Removes the oldest chunk if all its results have expired, or if there are too many results. One
+/// chunk per command is enough, as a command adds one result at most, and keeps commands fast.
 pub(super) fn forget_old(next: &mut Transition<'_>) {
     let Some((&number, chunk)) = next.view.request_chunks.first() else { return };
     let newest = chunk.newest();
@@ -28,7 +28,8 @@ pub(super) fn forget_old(next: &mut Transition<'_>) {
     }
 }
 
-/// What commands differ by. Those that nobody retries tell other regions nothing of their own.
+/// Returns a tag that distinguishes commands, taken from the request id. Commands without a request
+/// id get 0; they start no messages of their own to other Regions.
 pub(super) fn tag(command: &Command) -> u64 {
     command.request_id.first_chunk().map_or(0, |first| u64::from_be_bytes(*first))
 }

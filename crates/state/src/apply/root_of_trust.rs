@@ -1,4 +1,4 @@
-//! The seals of the root key, and new lives of a cluster.
+//! Commands for seals, the root key, domain keys, join tokens and incarnations.
 
 use keystead_crypto::envelope;
 use keystead_crypto::seal::newest_epoch;
@@ -10,7 +10,7 @@ use crate::proto::{self, Reason};
 use crate::records;
 use crate::transition::Transition;
 
-/// Adds seals and removes others, all at once. The last one stays.
+/// Adds and removes seals atomically. At least one seal must remain.
 pub(super) fn change_seals(next: &mut Transition<'_>, op: &proto::ChangeSeals) -> Execution {
     let cluster = next.view.cluster.as_deref().ok_or(Reason::NotInitialised)?.clone();
     let known = |id: &String| cluster.sealed_roots.iter().any(|root| root.seal_id == *id);
@@ -21,7 +21,7 @@ pub(super) fn change_seals(next: &mut Transition<'_>, op: &proto::ChangeSeals) -
     if sealed_roots.is_empty() {
         return Err(Reason::LastSeal.into());
     }
-    // A seal that opened a former root key alone would be none.
+    // A seal that wraps only an earlier root key would be useless.
     let current = newest_epoch(&cluster.sealed_roots);
     if sealed_roots.iter().any(|root| root_epoch(root) != current) {
         return Err(Reason::RootChanged.into());
@@ -30,7 +30,7 @@ pub(super) fn change_seals(next: &mut Transition<'_>, op: &proto::ChangeSeals) -
     Ok(done())
 }
 
-/// Begins the time of another root key, if nothing has changed since it was made.
+/// Switches to a new root key, unless the seals or domain keys changed after it was prepared.
 pub(super) fn rotate_root(next: &mut Transition<'_>, op: &proto::RotateRoot) -> Execution {
     let cluster = next.view.cluster.as_deref().ok_or(Reason::NotInitialised)?.clone();
     let sealed_roots: Vec<SealedRoot> = op.sealed_roots.iter().cloned().map(Into::into).collect();
@@ -58,7 +58,7 @@ pub(super) fn rotate_root(next: &mut Transition<'_>, op: &proto::RotateRoot) -> 
     Ok(done())
 }
 
-/// Lets one node in by a token.
+/// Marks a join token as used, so that it admits only one node.
 pub(super) fn use_join_token(next: &mut Transition<'_>, op: &proto::UseJoinToken) -> Execution {
     let cluster = next.view.cluster.as_deref().ok_or(Reason::NotInitialised)?.clone();
     let token = op.token.clone().ok_or(Reason::Malformed)?;
@@ -76,12 +76,12 @@ pub(super) fn use_join_token(next: &mut Transition<'_>, op: &proto::UseJoinToken
     Ok(done())
 }
 
-/// How long a key stays that should be gone when a cluster goes on: somebody may have saved it in the time
-/// that is forgotten.
+/// The minimum time until any key is deleted after a recovery or restore. The deletion may have
+/// been cancelled in the history that was lost.
 const REPRIEVE_MS: u64 = 7 * UnixMillis::DAY;
 
-/// A cluster goes on from what one of its nodes or a backup has. What happened after that is not known
-/// any more, so that no session may outlive it: it could be one that was revoked.
+/// Starts a new incarnation from the state of one node or of a backup. Later changes are lost and
+/// may include revocations, so all sessions are revoked.
 pub(super) fn begin_incarnation(
     next: &mut Transition<'_>,
     op: &proto::BeginIncarnation,
@@ -104,7 +104,7 @@ pub(super) fn begin_incarnation(
     Ok(done())
 }
 
-/// Begins the next epoch. The keys of earlier ones stay, for what is on its way under them.
+/// Starts the next domain key epoch. Earlier domain keys stay, for data in flight that they wrap.
 pub(super) fn rotate_domain_key(
     next: &mut Transition<'_>,
     op: &proto::RotateDomainKey,
@@ -120,7 +120,7 @@ pub(super) fn rotate_domain_key(
     Ok(done())
 }
 
-/// Takes the newer wraps of material that is still there; what has changed meanwhile is left alone.
+/// Stores key material rewrapped under a newer domain key. Skips any that has changed meanwhile.
 pub(super) fn rewrap_materials(
     next: &mut Transition<'_>,
     op: &proto::RewrapMaterials,
@@ -142,12 +142,12 @@ pub(super) fn rewrap_materials(
     Ok(done())
 }
 
-/// The epoch of the root key under a seal; 0 if nothing is.
+/// Returns the epoch of the root key that a seal wraps, or 0 if it has none.
 fn root_epoch(sealed: &SealedRoot) -> u32 {
     sealed.epoch().unwrap_or_default()
 }
 
-/// The epoch of the domain key that wrapped something; 0 if that is no wrap.
+/// Returns the epoch of the domain key that wrapped these bytes, or 0 if they are not an envelope.
 fn epoch(wrapped: &[u8]) -> u32 {
     envelope::epoch(wrapped).unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! New material for keys that exist: when it falls due, or when somebody asks for it.
+//! Commands for automatic and on-demand key rotation.
 
 use keystead_types::{KeyState, Origin, UnixMillis};
 
@@ -11,9 +11,9 @@ use crate::proto::{self, Reason};
 use crate::records::read_material;
 use crate::transition::Transition;
 
-/// The days that may lie between two automatic rotations.
+/// The allowed periods of automatic rotation.
 const PERIOD_DAYS: std::ops::RangeInclusive<u32> = 90..=2560;
-/// No rotation on demand takes place when an automatic one does so soon.
+/// An on-demand rotation is rejected if an automatic one is due within this time.
 const NEAR: u64 = 20 * 60 * 1000;
 
 pub(super) fn enable(
@@ -42,7 +42,7 @@ pub(super) fn disable(
     Ok(done())
 }
 
-/// Rotates on demand, which leaves the dates of automatic rotations alone.
+/// Rotates a key on demand. The schedule of automatic rotations does not change.
 pub(super) fn rotate(next: &mut Transition<'_>, at: u64, op: &proto::RotateKey) -> Execution {
     let mut key = fresh_customer_key(next, at, op.key.as_ref())?;
     let clock = next.view.clock;
@@ -72,11 +72,11 @@ pub(super) fn rotate(next: &mut Transition<'_>, at: u64, op: &proto::RotateKey) 
     Ok(done())
 }
 
-/// Rotates what is still there, enabled and due; of what is not, nothing is said.
+/// Rotates the listed keys that still exist, are enabled and are due. Silently skips the others.
 pub(super) fn rotate_due(next: &mut Transition<'_>, op: &proto::RotateDueKeys) -> Execution {
     let clock = next.view.clock;
     let mut rotated: Vec<(_, Key)> = Vec::with_capacity(op.rotations.len());
-    // All of them are made before the first is put: a refused command changes nothing.
+    // Prepare all rotations before storing any: a rejected command must change nothing.
     for due in &op.rotations {
         let id = key_id(due.key.as_ref())?;
         let is_due = |key: &Key| key.rotation_due().is_some_and(|due| due <= clock);
@@ -102,7 +102,7 @@ pub(super) fn rotate_due(next: &mut Transition<'_>, op: &proto::RotateDueKeys) -
     Ok(OutcomeResult::KeysRotated(proto::KeysRotated { keys }))
 }
 
-/// The key whose automatic rotation a command changes.
+/// Returns the named key, if its automatic rotation can be configured.
 fn schedulable(
     next: &Transition<'_>,
     at: u64,
@@ -125,7 +125,7 @@ fn refuse_unusable(key: &Key) -> Result<(), Reason> {
     match key.state {
         KeyState::Disabled => Err(Reason::KeyDisabled),
         KeyState::PendingImport => Err(Reason::KeyPendingImport),
-        // What a primary shares stays as it is while another one takes over from it.
+        // The shared properties are frozen while another Region takes over as the primary.
         KeyState::Updating if key.is_succeeded() => Err(Reason::KeyUpdating),
         _ => Ok(()),
     }
@@ -136,15 +136,15 @@ pub(super) fn from_now(next: &Transition<'_>, period_days: u32) -> Rotation {
     Rotation { period_days, next: next.view.clock.plus(period) }
 }
 
-/// Makes new material the current one. The old one stays, for what it encrypted. Where there are
-/// replicas, they are to have it first.
+/// Makes new key material current; the old stays for decryption. If the key has replicas, the new
+/// key material is only `Spreading` until they all have it.
 fn add_current(
     key: &mut Key,
     material: Option<&proto::MaterialRecord>,
     rotation: MaterialRotation,
 ) -> Result<(), Reason> {
     let material = material.cloned().and_then(read_material).ok_or(Reason::Malformed)?;
-    // Ciphertexts name their material by the first half of its id.
+    // Ciphertexts identify their key material by the first half of its id.
     let (prefix, _) = material.id.bytes().split_first_chunk().ok_or(Reason::Malformed)?;
     if !material.is_present() || key.material_by_prefix(prefix).is_some() {
         return Err(Reason::Malformed);
@@ -163,7 +163,7 @@ fn add_current(
     Ok(())
 }
 
-/// Makes the imported material that waits the current one.
+/// Makes the imported key material that is pending rotation current.
 fn make_pending_current(key: &mut Key, rotation: MaterialRotation) -> Result<(), Reason> {
     let pending = key.materials.iter().position(|material| {
         material.state == MaterialState::PendingRotation && material.is_present()

@@ -1,4 +1,4 @@
-//! Tags of keys. Policies may refer to them, so every change may take a right away.
+//! Commands for key tags. Policies can refer to tags, so every change may remove a right.
 
 use super::{Execution, done, fresh_customer_key, refuse_pending_deletion};
 use crate::proto::{self, Reason};
@@ -15,7 +15,7 @@ pub(super) fn tag(
     refuse_pending_deletion(&key)?;
     let before = key.tags.len();
     key.tags.extend(op.tags.clone());
-    // A key may have got more under a greater quota: those may change their values.
+    // A key may have more tags from an earlier, higher quota; their values can still be changed.
     if key.tags.len() > quotas.tags_per_key.max(before) {
         return Err(Reason::TagLimit.into());
     }

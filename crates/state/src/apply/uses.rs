@@ -1,4 +1,4 @@
-//! When keys were last used, and by whom, as nodes tell it in batches.
+//! Records the last use of keys, access keys and roles, which nodes report in batches.
 
 use keystead_types::UnixMillis;
 
@@ -8,17 +8,17 @@ use crate::model::{IdentityUse, KeyUse};
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
-/// Takes no right away and asks for none, so that it makes no request stale.
+/// Records a batch of uses. Needs no rights and removes none, so it makes no request stale.
 pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordKeyUses) -> Execution {
     if op.uses.len().max(op.identities.len()) > KEY_USES_AT_ONCE {
         return Err(Reason::Malformed.into());
     }
-    // All of them are read before the first is kept: a refused command changes nothing.
+    // Parse all uses before storing any: a rejected command must change nothing.
     let uses: Option<Vec<_>> = op.uses.iter().map(KeyUse::from_record).collect();
     let uses = uses.ok_or(Reason::Malformed)?;
     next.know_uses();
-    // A node whose clock runs ahead does not put a use far into the future, where none would
-    // follow. The replicated clock is behind a little: a new leader has to hear of the others'.
+    // Cap the time, or a node with a fast clock would hide all later uses. Allow some slack: the
+    // replicated clock lags until a new leader has heard the clocks of the other members.
     let latest = UnixMillis(next.view.clock.0.saturating_add(op.ahead_ms));
     for told in uses {
         let told = KeyUse { at: told.at.min(latest), ..told };

@@ -1,4 +1,4 @@
-//! Which cluster version commands need.
+//! The cluster version that each command requires.
 
 use keystead_policy::{Document, Kind, NamedPrincipal};
 
@@ -8,28 +8,28 @@ use crate::proto::command::Operation;
 /// The greatest version of commands and records that this software understands. Release 0.1.0 has
 /// version 8, and 0.2.0 has version 9.
 pub const CLUSTER_VERSION: u32 = 10;
-/// From this version on policies are read as AWS documents them, also where a command has to be decided
-/// by them; its own managed policies and federated users are there; and tags of policies and OIDC
-/// providers may differ in case alone.
+/// The cluster version from which policies are evaluated as AWS documents them, also in `apply`. It
+/// also adds AWS managed policies and federated users, and makes the tag keys of policies and OIDC
+/// providers case-sensitive.
 pub const AS_DOCUMENTED: u32 = 9;
-/// From this version on a session that ended because its access key was switched off, or its account
-/// suspended, does not live again afterwards.
+/// The cluster version from which sessions stay invalid after their access key is reactivated or
+/// their suspended account is resumed.
 pub(super) const ENDED_IS_ENDED: u32 = 9;
-/// From this version on an operator can fail over from a region that is lost. One that is connected
-/// again is asked for what it knows, and meanwhile no key waits.
+/// The cluster version from which an operator can fail over from a lost Region. A Region that is
+/// connected again is asked for a full sync, and no key waits for the answer.
 pub(super) const FAILS_OVER: u32 = 9;
-/// From this version on the authority of the members' certificates can be replaced.
+/// The cluster version from which the members' certificate authority can be replaced.
 const ROTATES_AUTHORITY: u32 = 9;
-/// From this version on the state knows when access keys and roles were last used.
+/// The cluster version from which the state records when access keys and roles were last used.
 const TELLS_WHO_ASKED: u32 = 9;
-/// From this version on there are custom key stores.
+/// The cluster version from which custom key stores exist.
 const HAS_KEY_STORES: u32 = 9;
 
-/// The version that every software understands.
+/// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;
 
-/// The cluster version that a command needs: members of an older one would stop at it, or apply it
-/// otherwise. What a release adds to commands is named here, with the version that the release brings.
+/// Returns the cluster version that a command requires. Older members would stop at the command or
+/// apply it differently. List here whatever a release adds to commands, with its cluster version.
 pub fn least_version(operation: &Operation) -> u32 {
     match operation {
         Operation::RaiseVersion(op) => op.version,
@@ -56,7 +56,7 @@ fn names_federated_user(op: &CreateGrant) -> bool {
     named.any(|principal| principal.is_federated_user())
 }
 
-/// Whether an operation gives an entity a managed policy of AWS's own, which it names by ARN.
+/// Returns whether an operation refers to an AWS managed policy, which is always named by ARN.
 fn attaches_aws_policy(operation: &Operation) -> bool {
     let named = match operation {
         Operation::AttachPolicy(op) => &op.policy,
@@ -70,7 +70,7 @@ fn attaches_aws_policy(operation: &Operation) -> bool {
     named.starts_with("arn:")
 }
 
-/// The policy that an operation stores.
+/// Returns the policy that an operation stores, if any.
 fn policy(operation: &Operation) -> Option<(Kind, &str)> {
     let (kind, text) = match operation {
         Operation::CreateKey(op) if op.policy_given => (Kind::Key, &op.policy),

@@ -2,27 +2,27 @@
 
 use keystead_types::{AccessKeyId, AccountId, Principal, ServiceName, UnixMillis, UserId};
 
-/// An account that may use the region: of people, or of a service.
+/// An account in this Region. It belongs to people or to a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Account {
-    /// Its id.
+    /// The account id.
     pub id: AccountId,
-    /// When it was created.
+    /// The creation time.
     pub created: UnixMillis,
-    /// Whether nobody of it gets anything done.
+    /// Whether the account is suspended, which blocks all requests of its principals.
     pub suspended: bool,
-    /// Log index of its last suspension.
+    /// The log index of the last suspension.
     pub rights_removed_at: u64,
-    /// Sessions of its root that were issued before this have ended; zero if none has.
+    /// Sessions of the account root issued before this time are revoked; zero if none are.
     pub sessions_valid_after: UnixMillis,
-    /// Sessions of anybody in it that were issued before then ended when it was suspended.
+    /// All sessions in the account issued before this time were ended by a suspension.
     pub ended_until: UnixMillis,
-    /// The service whose account it is. Then its root is that service.
+    /// The service that owns the account, if any. That service is then the account root.
     pub service: Option<ServiceName>,
 }
 
 impl Account {
-    /// Whoever signs with an access key of the account itself.
+    /// Returns the principal that the account's own access keys authenticate.
     pub fn principal(&self) -> Principal {
         match &self.service {
             Some(name) => Principal::Service { account: self.id, name: name.clone() },
@@ -34,20 +34,20 @@ impl Account {
 /// An access key. It authenticates a user, or the root of its account.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Credential {
-    /// Its id.
+    /// The access key id.
     pub id: AccessKeyId,
-    /// The account it belongs to.
+    /// The account that the access key belongs to.
     pub account: AccountId,
-    /// The user it belongs to; of the account's root, none.
+    /// The user that owns the access key, or `None` for the account root.
     pub user: Option<UserId>,
     /// The secret, sealed for the purpose "credential" and bound to the id.
     pub sealed_secret: Vec<u8>,
-    /// When it was created.
+    /// The creation time.
     pub created: UnixMillis,
-    /// Whether it may sign requests.
+    /// Whether the access key may sign requests.
     pub active: bool,
-    /// Log index of the last change that took a right away.
+    /// The log index of the last change that removed a right.
     pub rights_removed_at: u64,
-    /// Log index at which the secret was set; part of every cache key for it.
+    /// The log index of creation or last deactivation; part of every cache key for the secret.
     pub version: u64,
 }

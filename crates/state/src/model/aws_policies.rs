@@ -1,5 +1,5 @@
-//! AWS's own managed policies, of those that say something about what exists here. Every account can
-//! attach them, but cannot change them.
+//! The AWS managed policies that apply to Keystead's services. Every account can attach them, but
+//! cannot change them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -8,7 +8,7 @@ use keystead_types::{AccountId, IamPath, PolicyId, PolicyName, UnixMillis};
 
 use crate::model::{ManagedPolicy, Policy, PolicyVersion};
 
-/// What AWS's reference of managed policies says of one.
+/// An entry of the AWS Managed Policy Reference.
 struct Published {
     name: &'static str,
     id: &'static str,
@@ -20,7 +20,7 @@ struct Published {
     document: &'static str,
 }
 
-/// In the order of their names.
+/// Ordered by name.
 const PUBLISHED: &[Published] = &[
     Published {
         name: "AdministratorAccess",
@@ -125,17 +125,16 @@ const PUBLISHED: &[Published] = &[
 static POLICIES: LazyLock<Vec<Arc<ManagedPolicy>>> =
     LazyLock::new(|| PUBLISHED.iter().filter_map(Published::policy).collect());
 
-/// All of them, in the order of their names without regard to case.
+/// Returns all AWS managed policies, ordered by name, ignoring case.
 pub(crate) fn all() -> &'static [Arc<ManagedPolicy>] {
     &POLICIES
 }
 
-/// The one of this unique id.
 pub(crate) fn by_id(id: &PolicyId) -> Option<&'static Arc<ManagedPolicy>> {
     all().iter().find(|policy| policy.id == *id)
 }
 
-/// The one of this name, whose case does not matter.
+/// Returns the policy with this name, ignoring case.
 pub(crate) fn named(name: &PolicyName) -> Option<&'static Arc<ManagedPolicy>> {
     all().iter().find(|policy| policy.name.folded() == name.folded())
 }

@@ -1,11 +1,11 @@
-//! What a region as a whole agrees on.
+//! Cluster-wide records: settings, domain keys and the certificate authority.
 
 use keystead_crypto::seal::SealedRoot;
 use keystead_types::{ClusterId, Incarnation, Region, UnixMillis};
 
 use crate::proto::UsedJoinToken;
 
-/// What the cluster as a whole agrees on.
+/// The identity and settings of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Cluster {
     pub(crate) id: ClusterId,
@@ -21,40 +21,40 @@ pub(crate) struct Cluster {
 /// One epoch of the domain key, wrapped under the root key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DomainKey {
-    /// Its number, from 1.
+    /// The epoch number, starting at 1.
     pub epoch: u32,
     /// The wrapped key.
     pub wrapped: Vec<u8>,
-    /// When it was made.
+    /// The creation time.
     pub created: UnixMillis,
-    /// Log index at which it came; that of the first one is 0.
+    /// The log index at which the domain key was added; 0 for the first one.
     pub index: u64,
 }
 
-/// The authority that signs the certificates of members.
+/// The certificate authority (CA) that signs the certificates of members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Authority {
-    /// Its certificate, DER.
+    /// The CA certificate, in DER.
     pub certificate: Vec<u8>,
-    /// Its private key, PKCS#8, sealed.
+    /// The CA's private key, in PKCS#8, sealed.
     pub sealed_key: Vec<u8>,
-    /// When it was made.
+    /// The creation time.
     pub created: UnixMillis,
-    /// Grows with each step of a replacement.
+    /// A counter that increases with each step of a replacement.
     pub step: u64,
-    /// The one that signs next, with its private key; members trust it already.
+    /// The certificate and sealed private key of the next CA, which members already trust.
     pub next: Option<(Vec<u8>, Vec<u8>)>,
-    /// The certificate of the one that signed before, as long as members trust it.
+    /// The certificate of the previous CA, while members still trust it.
     pub former: Option<Vec<u8>>,
 }
 
 impl Authority {
-    /// Whether it is being replaced.
+    /// Returns whether the CA is being replaced.
     pub fn is_changing(&self) -> bool {
         self.next.is_some() || self.former.is_some()
     }
 
-    /// The certificates that members trust, first of all the one that signs.
+    /// Returns the CA certificates that members trust, starting with the one that signs.
     pub fn trusted(&self) -> Vec<&[u8]> {
         let next = self.next.as_ref().map(|(certificate, _)| certificate);
         let others = next.into_iter().chain(&self.former);

@@ -6,40 +6,40 @@ use std::sync::Arc;
 use keystead_policy::NamedPrincipal;
 use keystead_types::{AccountId, GrantId, GrantOperation, KeyId, UnixMillis};
 
-/// What one principal may do with one key, aside from all policies.
+/// A permission for one principal to use one key, in addition to policies.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Grant {
-    /// Its id.
+    /// The grant id.
     pub id: GrantId,
-    /// The key.
+    /// The key that the grant applies to.
     pub key: KeyId,
-    /// The account whose principal made it.
+    /// The account of the principal that created the grant.
     pub issuing_account: AccountId,
-    /// The name that makes asking for it again harmless; empty for none.
+    /// The name, which makes `CreateGrant` idempotent; empty if the grant has none.
     pub name: Box<str>,
-    /// Who may use the key.
+    /// The principal that may use the key.
     pub grantee: GrantPrincipal,
-    /// Who may retire the grant.
+    /// The principal that may retire the grant.
     pub retiring: Option<GrantPrincipal>,
-    /// What the grantee may do, in order and each once.
+    /// The allowed operations, sorted and without duplicates.
     pub operations: Box<[GrantOperation]>,
-    /// When.
+    /// The conditions under which the grant applies.
     pub constraints: GrantConstraints,
-    /// When it was made.
+    /// The creation time.
     pub created: UnixMillis,
 }
 
-/// Whom a grant names.
+/// A grantee or retiring principal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GrantPrincipal {
     /// An ARN, or a service's name.
     pub name: Arc<str>,
-    /// Who that was when the grant was made.
+    /// The principal that `name` referred to when the grant was created.
     pub named: NamedPrincipal,
 }
 
 impl GrantPrincipal {
-    /// What grants are found by: the unique id of a user or a role; else the name.
+    /// Returns the index key for grants: the unique id of a user or role, otherwise the name.
     pub(crate) fn key(&self) -> Arc<str> {
         match &self.named {
             NamedPrincipal::UniqueId(id) => id.as_str().into(),
@@ -48,20 +48,20 @@ impl GrantPrincipal {
     }
 }
 
-/// Under which conditions a grant allows.
+/// The conditions under which a grant applies.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct GrantConstraints {
-    /// The encryption context must be this one.
+    /// The encryption context must equal these pairs.
     pub equals: Option<BTreeMap<String, String>>,
-    /// The encryption context must have these pairs.
+    /// The encryption context must include these pairs.
     pub subset: Option<BTreeMap<String, String>>,
     /// The request must be made for this resource.
     pub source_arn: Option<Box<str>>,
 }
 
 impl Grant {
-    /// Whether another one says the same, but for id and time, and for the names of users who were
-    /// renamed in between.
+    /// Returns whether two grants are equal apart from their ids, their creation times and the
+    /// names of principals that were renamed in between.
     pub fn says_the_same(&self, other: &Self) -> bool {
         let named = |principal: &GrantPrincipal| principal.named.clone();
         let Self { id, created, .. } = *self;

@@ -13,116 +13,116 @@ use crate::model::{Policy, policy_size};
 /// The policies of a user, a group or a role.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Permissions {
-    /// Documents of its own, by name.
+    /// The inline policies, by name.
     pub inline: BTreeMap<PolicyName, Arc<Policy>>,
-    /// Managed policies.
+    /// The attached managed policies.
     pub attached: BTreeSet<PolicyId>,
 }
 
 impl Permissions {
-    /// The size of all inline policies together, as [`policy_size`] counts.
+    /// Returns the total [`policy_size`] of the inline policies.
     pub fn inline_size(&self) -> usize {
         self.inline.values().map(|policy| policy_size(&policy.text)).sum()
     }
 }
 
-/// A user.
+/// An IAM user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct User {
-    /// Its unique id.
+    /// The unique id.
     pub id: UserId,
-    /// The account it belongs to.
+    /// The account that the user belongs to.
     pub account: AccountId,
-    /// Its path.
+    /// The IAM path.
     pub path: IamPath,
-    /// Its name, unique in the account without regard to case.
+    /// The name, unique in the account, ignoring case.
     pub name: UserName,
-    /// When it was created.
+    /// The creation time.
     pub created: UnixMillis,
-    /// Its tags; no two names differ in case alone.
+    /// The tags. No two tag keys differ only in case.
     pub tags: BTreeMap<String, String>,
-    /// What it may do, within its boundary.
+    /// The user's inline and attached policies.
     pub permissions: Permissions,
-    /// The managed policy that bounds what it may do.
+    /// The permissions boundary.
     pub boundary: Option<PolicyId>,
-    /// The groups it is a member of.
+    /// The groups that the user belongs to.
     pub groups: BTreeSet<GroupId>,
-    /// Log index of the last change that may have taken a right away.
+    /// The log index of the last change that may have removed a right.
     pub rights_removed_at: u64,
-    /// Its sessions that were issued before this have ended; zero if none has.
+    /// The user's sessions issued before this time are revoked; zero if none are.
     pub sessions_valid_after: UnixMillis,
 }
 
 impl User {
-    /// Its ARN.
+    /// Returns the user's ARN.
     pub fn arn(&self) -> IamArn {
         let resource = IamResource::User(self.name.clone());
         IamArn { account: self.account, path: self.path.clone(), resource }
     }
 }
 
-/// What users, services and those of identity providers take on, in sessions.
+/// An IAM role, which users, services and federated identities assume to get a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Role {
-    /// Its unique id.
+    /// The unique id.
     pub id: RoleId,
-    /// The account it belongs to.
+    /// The account that the role belongs to.
     pub account: AccountId,
-    /// Its path.
+    /// The IAM path.
     pub path: IamPath,
-    /// Its name, unique in the account without regard to case; it never changes.
+    /// The name, unique in the account, ignoring case. It never changes.
     pub name: RoleName,
-    /// What its creator wrote about it.
+    /// The description.
     pub description: Box<str>,
-    /// How long a session of it may be made to last at most, in seconds.
+    /// The maximum session duration, in seconds.
     pub max_session_seconds: u32,
-    /// Who may take it on.
+    /// The policy that says which principals may assume the role.
     pub trust_policy: Arc<Policy>,
-    /// When it was created.
+    /// The creation time.
     pub created: UnixMillis,
-    /// Its tags; no two names differ in case alone.
+    /// The tags. No two tag keys differ only in case.
     pub tags: BTreeMap<String, String>,
-    /// What it may do, within its boundary.
+    /// The role's inline and attached policies.
     pub permissions: Permissions,
-    /// The managed policy that bounds what it may do.
+    /// The permissions boundary.
     pub boundary: Option<PolicyId>,
-    /// Log index of the last change that may have taken a right away.
+    /// The log index of the last change that may have removed a right.
     pub rights_removed_at: u64,
-    /// Its sessions that were issued before this have ended; zero if none has.
+    /// The role's sessions issued before this time are revoked; zero if none are.
     pub sessions_valid_after: UnixMillis,
 }
 
 impl Role {
-    /// Its ARN.
+    /// Returns the role's ARN.
     pub fn arn(&self) -> IamArn {
         let resource = IamResource::Role(self.name.clone());
         IamArn { account: self.account, path: self.path.clone(), resource }
     }
 }
 
-/// An identity provider of OpenID Connect whose tokens an account takes.
+/// An OpenID Connect identity provider whose tokens an account accepts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OidcProvider {
-    /// Its unique id.
+    /// The unique id.
     pub id: OidcProviderId,
-    /// The account that takes its tokens.
+    /// The account that accepts the provider's tokens.
     pub account: AccountId,
-    /// Whose tokens they are, unique in the account.
+    /// The issuer of the tokens, unique in the account.
     pub issuer: Issuer,
-    /// For whom the tokens are that are taken: their audiences, in the order in which they came.
+    /// The accepted audiences, in the order in which they were added.
     pub client_ids: Vec<String>,
-    /// Thumbprints of its certificates, which are kept for those who ask and not looked at.
+    /// The certificate thumbprints. They are stored and returned, but never checked.
     pub thumbprints: Vec<String>,
-    /// Its tags; no two names differ in case alone.
+    /// The tags. Tag keys are case-sensitive from cluster version 9.
     pub tags: BTreeMap<String, String>,
-    /// When it was created.
+    /// The creation time.
     pub created: UnixMillis,
-    /// Log index of the last change that may have taken a right away.
+    /// The log index of the last change that may have removed a right.
     pub rights_removed_at: u64,
 }
 
 impl OidcProvider {
-    /// Its ARN.
+    /// Returns the provider's ARN.
     pub fn arn(&self) -> OidcProviderArn {
         OidcProviderArn { account: self.account, issuer: self.issuer.clone() }
     }
@@ -131,24 +131,24 @@ impl OidcProvider {
 /// A group of users.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Group {
-    /// Its unique id.
+    /// The unique id.
     pub id: GroupId,
-    /// The account it belongs to.
+    /// The account that the group belongs to.
     pub account: AccountId,
-    /// Its path.
+    /// The IAM path.
     pub path: IamPath,
-    /// Its name, unique in the account without regard to case.
+    /// The name, unique in the account, ignoring case.
     pub name: GroupName,
-    /// When it was created.
+    /// The creation time.
     pub created: UnixMillis,
-    /// What its members may do.
+    /// The policies that apply to the group's members.
     pub permissions: Permissions,
-    /// Log index of the last change that may have taken a right away.
+    /// The log index of the last change that may have removed a right.
     pub rights_removed_at: u64,
 }
 
 impl Group {
-    /// Its ARN.
+    /// Returns the group's ARN.
     pub fn arn(&self) -> IamArn {
         let resource = IamResource::Group(self.name.clone());
         IamArn { account: self.account, path: self.path.clone(), resource }
@@ -158,56 +158,56 @@ impl Group {
 /// A policy that users, groups and roles share, in up to five versions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ManagedPolicy {
-    /// Its unique id.
+    /// The unique id.
     pub id: PolicyId,
-    /// The account it belongs to.
+    /// The account that the policy belongs to.
     pub account: AccountId,
-    /// Its path.
+    /// The IAM path.
     pub path: IamPath,
-    /// Its name, unique in the account without regard to case.
+    /// The name, unique in the account, ignoring case.
     pub name: PolicyName,
-    /// What its creator wrote about it.
+    /// The description.
     pub description: Box<str>,
-    /// When it was created.
+    /// The creation time.
     pub created: UnixMillis,
-    /// When its versions last changed.
+    /// The time of the last change to the versions.
     pub updated: UnixMillis,
-    /// Its versions, oldest first; never empty.
+    /// The versions, oldest first; never empty.
     pub versions: Vec<PolicyVersion>,
-    /// The number of the version in force, one of `versions`.
+    /// The number of the default version, which is always in `versions`.
     pub default_version: u32,
-    /// The highest number that a version of it ever had.
+    /// The highest version number ever used.
     pub latest_version: u32,
-    /// Its tags; no two names differ in case alone.
+    /// The tags. Tag keys are case-sensitive from cluster version 9.
     pub tags: BTreeMap<String, String>,
-    /// Log index of the last change that may have taken a right away.
+    /// The log index of the last change that may have removed a right.
     pub rights_removed_at: u64,
 }
 
 /// One version of a managed policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PolicyVersion {
-    /// Its number, shown as `v1`; never used again.
+    /// The version number, shown as `v1`; never reused.
     pub number: u32,
     /// The document.
     pub policy: Arc<Policy>,
-    /// When it was created.
+    /// The creation time.
     pub created: UnixMillis,
 }
 
 impl ManagedPolicy {
-    /// Its ARN.
+    /// Returns the policy's ARN.
     pub fn arn(&self) -> IamArn {
         let resource = IamResource::Policy(self.name.clone());
         IamArn { account: self.account, path: self.path.clone(), resource }
     }
 
-    /// A version by its number.
+    /// Returns the version with this number.
     pub fn version(&self, number: u32) -> Option<&PolicyVersion> {
         self.versions.iter().find(|version| version.number == number)
     }
 
-    /// The version in force.
+    /// Returns the default version, which is the one that is evaluated.
     pub fn default_version(&self) -> &PolicyVersion {
         self.version(self.default_version).expect("no record is read and no change made without it")
     }

@@ -1,4 +1,4 @@
-//! When those who ask were last seen.
+//! The last use of access keys and roles.
 
 use std::sync::Arc;
 
@@ -11,20 +11,19 @@ use crate::proto;
 pub struct IdentityUse {
     /// The access key's id, or the role's unique id.
     pub id: Arc<str>,
-    /// When.
+    /// The time of the request.
     pub at: UnixMillis,
-    /// The service that was asked, such as `kms`.
+    /// The service that received the request, such as `kms`.
     pub service: Arc<str>,
 }
 
 impl IdentityUse {
-    /// The record of it.
+    /// Converts the use to its protobuf record.
     pub fn record(&self) -> proto::IdentityUseRecord {
         let (id, service) = (self.id.to_string(), self.service.to_string());
         proto::IdentityUseRecord { id, at_ms: self.at.0, service }
     }
 
-    /// Reads a record.
     pub(crate) fn from_record(record: &proto::IdentityUseRecord) -> Self {
         let (id, service) = (record.id.as_str().into(), record.service.as_str().into());
         Self { id, at: UnixMillis(record.at_ms), service }

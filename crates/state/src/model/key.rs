@@ -1,4 +1,4 @@
-//! Keys, their materials, and what refers to them.
+//! Keys, their key material, their last use and their aliases.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,66 +11,66 @@ use keystead_types::{
 use crate::model::{MultiRegion, Policy};
 use crate::proto::StoredKey;
 
-/// Where a key material stands in its key's history.
+/// The state of one key material of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MaterialState {
     /// Encrypts and decrypts.
     Current,
     /// Decrypts only.
     NonCurrent,
-    /// Imported, waits for a rotation.
+    /// Imported, and waiting for a rotation to become current.
     PendingRotation,
-    /// New to a multi-Region key, waits until every replica has it: to encrypt if a rotation made it, to
-    /// be rotated to if it was imported.
+    /// New in a multi-Region key, and waiting until every replica has it. Then it becomes `Current`
+    /// if a rotation created it, or `PendingRotation` if it was imported.
     Spreading,
 }
 
 /// One key material of a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Material {
-    /// Its id.
+    /// The key material id.
     pub id: MaterialId,
     /// Wrapped under a domain key; empty when imported material was deleted or expired.
     pub wrapped: Box<[u8]>,
-    /// Where it comes from.
+    /// The origin of the key material.
     pub origin: Origin,
-    /// Its place in the key's history.
+    /// Whether the key material is current, earlier or pending.
     pub state: MaterialState,
-    /// When it became part of the key.
+    /// The time when the key material was added to the key.
     pub created: UnixMillis,
     /// When imported material expires.
     pub expires: Option<UnixMillis>,
-    /// What its importer wrote about it.
+    /// The description given at import.
     pub description: Box<str>,
-    /// The rotation that made it current: none for the first one and for one that waits.
+    /// The rotation that made the key material current; `None` if it is the first, or is pending.
     pub rotation: Option<MaterialRotation>,
 }
 
-/// The rotation that made a material current.
+/// The rotation that made a key material current.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MaterialRotation {
-    /// When.
+    /// The time of the rotation.
     pub at: UnixMillis,
-    /// Whether somebody asked for it.
+    /// Whether the rotation was on demand, not automatic.
     pub on_demand: bool,
 }
 
-/// The automatic rotation of a key.
+/// The schedule of a key's automatic rotation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rotation {
-    /// Days from one to the next.
+    /// The days between rotations.
     pub period_days: u32,
-    /// When the next one is due.
+    /// The time of the next rotation.
     pub next: UnixMillis,
 }
 
 impl Material {
-    /// Whether it is there: imported material may have been deleted, or have expired.
+    /// Returns whether the key material is available. Imported material can be deleted or expire.
     pub fn is_present(&self) -> bool {
         !self.wrapped.is_empty()
     }
 
-    /// Whether it remains a part of its key for good: what it encrypted may be anywhere.
+    /// Returns whether the key keeps this entry permanently, because ciphertexts may depend on it.
     pub fn is_lasting(&self) -> bool {
         match self.state {
             MaterialState::PendingRotation => false,
@@ -83,79 +83,79 @@ impl Material {
 /// A KMS key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Key {
-    /// Its id, unique over all accounts of the region.
+    /// The key id, unique across all accounts of the Region.
     pub id: KeyId,
-    /// The account that owns it.
+    /// The account that owns the key.
     pub account: AccountId,
-    /// Who manages it.
+    /// Whether the key is customer managed or AWS managed.
     pub manager: KeyManager,
-    /// What kind of material it has.
+    /// The key spec.
     pub spec: KeySpec,
-    /// What it is for.
+    /// The key usage.
     pub usage: KeyUsage,
-    /// Where its material comes from.
+    /// The origin of the key material.
     pub origin: Origin,
-    /// Its state.
+    /// The key state.
     pub state: KeyState,
-    /// What its owner wrote about it.
+    /// The description.
     pub description: Box<str>,
-    /// When it was created.
+    /// The creation time.
     pub created: UnixMillis,
-    /// All its materials, oldest first.
+    /// All key material, oldest first.
     pub materials: Box<[Material]>,
-    /// Index of the material that encrypts, once there is one.
+    /// The index in `materials` of the current key material, once there is one.
     pub current_material: Option<u32>,
-    /// Its key policy.
+    /// The key policy.
     pub policy: Arc<Policy>,
-    /// Its tags.
+    /// The tags.
     pub tags: BTreeMap<String, String>,
-    /// When its deletion window ends, while it is pending deletion.
+    /// The end of the deletion window, while the key is pending deletion.
     pub deletion: Option<UnixMillis>,
-    /// The days of the window that begins when its last replica is gone; 0 unless it waits for that.
+    /// The deletion window that starts when the last replica is deleted; 0 unless waiting for that.
     pub pending_window_days: u32,
-    /// Its relatives, if it is a multi-Region key.
+    /// The related keys, if this is a multi-Region key.
     pub multi_region: Option<Box<MultiRegion>>,
-    /// Its second key, if it is in a custom key store.
+    /// The backing key in the custom key store, if the key is in one.
     pub stored: Option<Box<StoredKey>>,
-    /// Its automatic rotation, while it is enabled.
+    /// The rotation schedule, while automatic rotation is enabled.
     pub rotation: Option<Box<Rotation>>,
-    /// Log index of the last change that took a right away.
+    /// The log index of the last change that removed a right.
     pub rights_removed_at: u64,
 }
 
 impl Key {
-    /// The material that encrypts.
+    /// Returns the current key material, which is used for encryption.
     pub fn current(&self) -> Option<&Material> {
         self.materials.get(usize::try_from(self.current_material?).ok()?)
     }
 
-    /// The material whose id begins with these 16 bytes, as a ciphertext names it.
+    /// Returns the key material whose id starts with `prefix`, the form that ciphertexts contain.
     pub fn material_by_prefix(&self, prefix: &[u8; 16]) -> Option<&Material> {
         self.materials.iter().find(|material| material.id.bytes()[..16] == prefix[..])
     }
 
-    /// The id of its external key, if it is in an external key store.
+    /// Returns the id of the external key, if the key is in an external key store.
     pub fn xks_key_id(&self) -> Option<&str> {
         Some(&self.stored.as_ref().filter(|_| self.origin == Origin::ExternalKeyStore)?.name)
     }
 
-    /// Whether all its materials are there that it ever encrypted with.
+    /// Returns whether the key has current key material, and all its permanent material is present.
     pub fn is_whole(&self) -> bool {
         let mut lasting = self.materials.iter().filter(|material| material.is_lasting());
         self.current().is_some() && lasting.all(Material::is_present)
     }
 
-    /// The imported material that it may be rotated to next.
+    /// Returns the imported key material that is waiting for a rotation.
     pub fn pending(&self) -> Option<&Material> {
         self.materials.iter().find(|material| !material.is_lasting())
     }
 
-    /// When the first of its materials expires.
+    /// Returns the earliest expiry time of any of the key's materials.
     pub fn next_expiry(&self) -> Option<UnixMillis> {
         self.materials.iter().filter_map(|material| material.expires).min()
     }
 
-    /// The same key, without what has expired of it at this time.
+    /// Returns the key without the key material that has expired by `time`.
     #[must_use]
     pub fn as_of(self: &Arc<Self>, time: UnixMillis) -> Arc<Self> {
         if self.next_expiry().is_none_or(|expiry| expiry > time) {
@@ -166,7 +166,7 @@ impl Key {
         Arc::new(key)
     }
 
-    /// Takes away the materials that have expired; `false` if none has.
+    /// Removes the key material that has expired by `time`. Returns whether there was any.
     pub(crate) fn expire(&mut self, time: UnixMillis) -> bool {
         let expired = |material: &Material| material.expires.is_some_and(|at| at <= time);
         let gone = self.materials.iter().filter(|material| expired(material));
@@ -175,8 +175,8 @@ impl Key {
         !gone.is_empty()
     }
 
-    /// Takes a material away. The key remembers which one it was, but for one that it has never
-    /// encrypted with, and waits for it. A replica remembers whatever its primary has.
+    /// Removes key material. Its entry stays so that it can be imported again, unless it was never
+    /// used for encryption. A replica keeps every entry, because it mirrors the primary's list.
     pub(crate) fn take_material(&mut self, id: MaterialId) {
         let is_replica = self.as_replica().is_some();
         let Some(taken) = self.materials.iter_mut().find(|material| material.id == id) else {
@@ -195,26 +195,26 @@ impl Key {
         self.current_material = place.and_then(|place| u32::try_from(place).ok());
     }
 
-    /// Whether its deletion window has ended.
+    /// Returns whether the key's deletion window has ended.
     pub fn is_due(&self, clock: UnixMillis) -> bool {
         self.deletion.is_some_and(|deletion| deletion <= clock)
     }
 
-    /// When it is rotated next, by itself: never while it is not enabled, nor if it is a replica, or
-    /// a primary that waits for its replicas to have the newest material.
+    /// Returns the time of the next automatic rotation. Returns `None` for a key that is not
+    /// enabled, a replica, or a primary whose newest key material has not reached all replicas.
     pub fn rotation_due(&self) -> Option<UnixMillis> {
         let rotates =
             self.state == KeyState::Enabled && self.as_replica().is_none() && !self.spreads();
         self.rotation.as_ref().filter(|_| rotates).map(|rotation| rotation.next)
     }
 
-    /// How often it was rotated on demand.
+    /// Returns how many times the key was rotated on demand.
     pub fn on_demand_rotations(&self) -> usize {
         let rotations = self.materials.iter().filter_map(|material| material.rotation);
         rotations.filter(|rotation| rotation.on_demand).count()
     }
 
-    /// Whether it can be rotated at all: its ciphertexts name their material.
+    /// Returns whether the key supports rotation, which needs ciphertexts that name their material.
     pub fn can_rotate(&self) -> bool {
         self.spec == KeySpec::SymmetricDefault
             && matches!(self.origin, Origin::AwsKms | Origin::External)
@@ -224,29 +224,29 @@ impl Key {
 /// A use of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyUse {
-    /// The key.
+    /// The key that was used.
     pub key: KeyId,
-    /// When.
+    /// The time of the use.
     pub at: UnixMillis,
-    /// What for.
+    /// The cryptographic operation.
     pub operation: CryptographicOperation,
-    /// The id of the request, as its caller knows it.
+    /// The request id that the caller received.
     pub request_id: RequestId,
-    /// The id of its audit record.
+    /// The id of the request's audit record.
     pub event_id: RequestId,
 }
 
 /// A name for a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Alias {
-    /// The account it belongs to.
+    /// The account that the alias belongs to.
     pub account: AccountId,
     /// The name, prefix included.
     pub name: AliasName,
-    /// The key it points at, of the same account.
+    /// The target key, which is in the same account.
     pub target: KeyId,
-    /// When it was created.
+    /// The creation time.
     pub created: UnixMillis,
-    /// When it was last pointed at a key.
+    /// The time when the target was last set.
     pub updated: UnixMillis,
 }

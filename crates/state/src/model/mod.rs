@@ -1,4 +1,4 @@
-//! What the state consists of, with types that cannot hold a bad value.
+//! The in-memory model of the state. Its types cannot hold invalid values.
 
 mod account;
 pub(crate) mod aws_policies;

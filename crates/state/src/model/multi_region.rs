@@ -1,29 +1,29 @@
-//! Keys that have relatives in other Regions.
+//! Methods of [`Key`] for multi-Region keys.
 
 use keystead_types::{KeyState, MaterialId, UnixMillis};
 
 use crate::model::{Key, MaterialState, MultiRegion};
 
 impl Key {
-    /// The relatives, if this is the primary of a multi-Region key.
+    /// Returns the multi-Region configuration, if this key is a primary.
     pub fn as_primary(&self) -> Option<&MultiRegion> {
         self.multi_region.as_deref().filter(|relatives| relatives.since.is_none())
     }
 
-    /// The relatives, if this is a replica.
+    /// Returns the multi-Region configuration, if this key is a replica.
     pub fn as_replica(&self) -> Option<&MultiRegion> {
         self.multi_region.as_deref().filter(|relatives| relatives.since.is_some())
     }
 
-    /// The key is not being updated any more. Imported material may have expired meanwhile.
+    /// Leaves the state `Updating`. Imported key material may have expired in the meantime.
     pub(crate) fn end_update(&mut self) {
         if self.state == KeyState::Updating {
             self.state = if self.is_whole() { KeyState::Enabled } else { KeyState::PendingImport };
         }
     }
 
-    /// Sees to it that the deletion window of a primary begins when its last replica is gone, and that
-    /// of any other key at once.
+    /// Starts or suspends the deletion window. The window of a primary runs only once its last
+    /// replica is deleted; the window of any other key runs at once.
     pub(crate) fn settle_deletion(&mut self, clock: UnixMillis) {
         let waits = self.as_primary().is_some_and(|primary| !primary.replicas.is_empty());
         match (self.state, self.deletion) {
@@ -42,22 +42,22 @@ impl Key {
         }
     }
 
-    /// Whether this is a primary that another one is to take over from.
+    /// Returns whether this key is a primary that has asked another Region to take over.
     pub(crate) fn is_succeeded(&self) -> bool {
         self.as_primary().is_some_and(|primary| primary.successor.is_some())
     }
 
-    /// The imported material that waits for a rotation, if it is here.
+    /// Returns the id of the key material that is pending rotation, if it was imported here.
     pub(crate) fn imported(&self) -> Option<MaterialId> {
         self.pending().filter(|pending| pending.is_present()).map(|pending| pending.id)
     }
 
-    /// Whether the newest material waits for replicas to have it.
+    /// Returns whether the newest key material has yet to reach all replicas.
     pub fn spreads(&self) -> bool {
         self.materials.iter().any(|material| material.state == MaterialState::Spreading)
     }
 
-    /// Ends the update of a new primary, unless it waits for its predecessor to be a replica.
+    /// Ends the state `Updating` of a new primary, once its predecessor has become a replica.
     pub(crate) fn finish_take_over(&mut self) {
         let Some(relatives) = self.as_primary().filter(|primary| primary.successor.is_none())
         else {

@@ -1,26 +1,26 @@
-//! Policies as they are shared by whatever carries them.
+//! Policy documents, deduplicated across keys and IAM entities.
 
 use std::collections::BTreeMap;
 
 use keystead_policy::{Document, Kind, PolicyError};
 
-/// A policy document. Whatever carries equal documents shares one.
+/// A policy document. Keys and entities with equal documents share one instance.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Policy {
-    /// What [`Policy::new`] or [`Policy::trust`] makes of text and principals: its row key.
+    /// The row key: a hash of the text and principals, from [`Policy::new`] or [`Policy::trust`].
     pub id: [u8; 32],
     /// The document as it was given.
     pub text: String,
-    /// Whom a key or trust policy names: the unique id that each ARN stood for when the policy was put.
+    /// For a key or trust policy: the unique id that each ARN referred to when the policy was set.
     pub principals: BTreeMap<String, String>,
-    /// The document as it is evaluated; where the text is no policy, one that denies everything.
+    /// The parsed document. If the text is invalid, this document denies everything.
     pub document: Document,
-    /// Why the text is no policy.
+    /// The parse error, if the text is invalid.
     pub error: Option<PolicyError>,
 }
 
 impl Policy {
-    /// A key's policy or one of IAM's: that a text says itself, for only a key's has principals.
+    /// Parses a key policy or an identity policy. Only a key policy has principals in its text.
     pub(crate) fn new(text: &str, principals: BTreeMap<String, String>) -> Self {
         let parsed = Document::parse(Kind::Key, text);
         let parsed =
@@ -28,7 +28,7 @@ impl Policy {
         Self::compiled(Kind::Key, parsed, text, principals)
     }
 
-    /// The trust policy of roles. A key could have the same text, but it would mean something else.
+    /// Parses a role's trust policy. The same text would mean something else as a key policy.
     pub(crate) fn trust(text: &str, principals: BTreeMap<String, String>) -> Self {
         let parsed = Document::parse(Kind::Trust, text);
         Self::compiled(Kind::Trust, parsed, text, principals)
@@ -40,7 +40,7 @@ impl Policy {
         text: &str,
         principals: BTreeMap<String, String>,
     ) -> Self {
-        // No policy holds a zero byte, so that nothing else reads the same.
+        // No policy contains a zero byte, so this encoding is unambiguous.
         let bound = principals.iter().flat_map(|(arn, id)| [arn.as_str(), id.as_str()]);
         let mut identity = text.as_bytes().to_vec();
         for part in bound.chain((kind == Kind::Trust).then_some("trust")) {
@@ -55,13 +55,12 @@ impl Policy {
         Self { id, text: text.to_owned(), principals, document, error }
     }
 
-    /// Whether it is the trust policy of roles.
     pub(crate) fn is_trust(&self) -> bool {
         self.document.kind() == Kind::Trust
     }
 }
 
-/// The size of a policy document as IAM counts it: its characters without white space.
+/// Returns the size of a policy document as IAM counts it: characters other than white space.
 pub fn policy_size(document: &str) -> usize {
     document.chars().filter(|c| !c.is_ascii_whitespace()).count()
 }

@@ -1,60 +1,60 @@
-//! Other regions, and how far the messages to and from them have come.
+//! Peer Regions, and the positions of the message streams to and from them.
 
 use keystead_types::{ClusterId, Region, UnixMillis};
 
-/// Who this region is to its peers.
+/// The keys with which this Region authenticates itself to its peers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegionIdentity {
-    /// Its signing keys, see [`RegionKeys`](keystead_crypto::region::RegionKeys).
+    /// The public signing keys; see [`RegionKeys`](keystead_crypto::region::RegionKeys).
     pub public: Vec<u8>,
-    /// The private ones, sealed for the purpose "credential".
+    /// The private signing keys, sealed for the purpose "credential".
     pub sealed_private: Vec<u8>,
-    /// When they were made.
+    /// The creation time.
     pub created: UnixMillis,
 }
 
-/// Another region that an operator connected with this one.
+/// Another Region that an operator connected with this one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegionPeer {
-    /// Its name.
+    /// The peer's Region name.
     pub region: Region,
-    /// The id of its cluster.
+    /// The id of the peer's cluster.
     pub cluster: ClusterId,
-    /// Its signing keys.
+    /// The peer's public signing keys.
     pub identity: Vec<u8>,
-    /// The certificate that those of its nodes are signed by, in DER.
+    /// The CA certificate that signs the certificates of the peer's nodes, in DER.
     pub authority: Vec<u8>,
-    /// Where it is reached, `host:port`.
+    /// The peer's addresses, as `host:port`.
     pub endpoints: Vec<String>,
-    /// When it was connected.
+    /// The time when the peer was connected.
     pub added: UnixMillis,
 }
 
-/// How far the streams of messages to and from a peer have come.
+/// The positions of the message streams to and from a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RegionStream {
     /// The name of the stream to the peer.
     pub outgoing: [u8; 16],
-    /// Sequence number of the last message in it; 0 if there is none.
+    /// The sequence number of the last outgoing message; 0 if there is none.
     pub sent: u64,
     /// Tag of the last message that the peer has confirmed.
     pub confirmed_tag: u64,
     /// The name of the stream from the peer, once there is one.
     pub incoming: Option<[u8; 16]>,
-    /// Sequence number of the last message applied from it.
+    /// The sequence number of the last incoming message that was applied.
     pub received: u64,
-    /// Its tag.
+    /// The tag of the last incoming message that was applied.
     pub received_tag: u64,
-    /// While this region waits to be told all: what it asked with.
+    /// The id of this Region's request for a full sync, until the peer has answered it.
     pub wanted: Option<[u8; 16]>,
-    /// Whether it waits because the peer is new, and not because it was rolled back.
+    /// Whether the full sync was requested because the peer is new, not because of a rollback.
     pub joining: bool,
-    /// What the peer asked with when it was last told all.
+    /// The id of the peer's last request for a full sync that this Region answered.
     pub answered: Option<[u8; 16]>,
 }
 
 impl RegionStream {
-    /// The first stream to a peer.
+    /// Returns the initial positions for a newly connected peer.
     pub(crate) fn first(random: [u8; 16]) -> Self {
         Self {
             outgoing: name_stream(random, 1),
@@ -69,19 +69,19 @@ impl RegionStream {
         }
     }
 
-    /// Whether this region was rolled back, and has not yet heard all from the peer.
+    /// Returns whether this Region was rolled back and is still waiting for the peer's full sync.
     pub fn is_behind(&self) -> bool {
         self.wanted.is_some() && !self.joining
     }
 }
 
-/// The generation of a stream: a region counts those that it begins to a peer.
+/// Returns the generation in a stream name. A Region numbers the streams that it starts to a peer.
 pub(crate) fn generation(name: &[u8; 16]) -> u64 {
     let (generation, _) = name.split_first_chunk().unwrap_or((&[0; 8], &[]));
     u64::from_be_bytes(*generation)
 }
 
-/// The name of a stream: `u64 generation ‖ 8 random bytes`.
+/// Builds a stream name: `u64 generation ‖ 8 random bytes`.
 pub(crate) fn name_stream(random: [u8; 16], generation: u64) -> [u8; 16] {
     let mut name = random;
     name[..8].copy_from_slice(&generation.to_be_bytes());

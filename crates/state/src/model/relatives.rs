@@ -1,4 +1,4 @@
-//! What a multi-Region key knows of its relatives.
+//! The information that a multi-Region key stores about its related keys.
 
 use std::fmt;
 
@@ -7,60 +7,60 @@ use keystead_types::{KeyId, MaterialId, Region, UnixMillis};
 
 use crate::proto::Reason;
 
-/// The order of the shared properties of a key: equal revisions are of equal properties, and of two
-/// that differ, the greater one counts. A new primary begins an epoch; whatever a primary changes gets
-/// the next number.
+/// The version of a key's shared properties. Equal revisions have equal properties; otherwise the
+/// greater revision wins. A new primary starts an epoch, and each change by a primary takes the
+/// next number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Revision {
-    /// Counts the primaries.
+    /// Increases with each new primary.
     pub epoch: u64,
-    /// Counts the changes by one of them.
+    /// Counts the changes within the epoch.
     pub number: u64,
-    /// Differs from change to change: a region that was set back may give a number again.
+    /// Differs for each change, because a Region that was rolled back may reuse a number.
     pub tag: u64,
 }
 
 impl Revision {
-    /// That of a new key.
+    /// The revision of a new key.
     pub(crate) const FIRST: Self = Self { epoch: 1, number: 1, tag: 0 };
 
-    /// The one that the same primary's next change makes.
+    /// Returns the revision for the next change by the same primary.
     #[must_use]
     pub(crate) fn next(self, tag: u64) -> Self {
         Self { number: self.number.saturating_add(1), tag, ..self }
     }
 
-    /// The first one of an epoch that comes so much later.
+    /// Returns the first revision of the epoch that is `epochs` later.
     #[must_use]
     pub(crate) fn first_after(self, epochs: u64, tag: u64) -> Self {
         Self { epoch: self.epoch.saturating_add(epochs), number: 1, tag }
     }
 }
 
-/// So many epochs later a key goes on after a failover: the primary that is lost may have been taking back
-/// what its successor was taking over.
+/// The number of epochs that a failover advances. The lost primary may have advanced by two, by
+/// cancelling a takeover that its successor had started.
 const FAILOVER: u64 = 3;
 
 impl Revision {
-    /// The first one after a failover from the primary of this one.
+    /// Returns the first revision after a failover from the primary of this revision.
     #[must_use]
     pub(crate) fn failed_over(self, tag: u64) -> Self {
         self.first_after(FAILOVER, tag)
     }
 
-    /// Whether this is of a primary that did not wait for the one of another revision.
+    /// Returns whether this revision is far enough after `before` to result from a failover.
     pub(crate) fn has_failed_over_from(self, before: Self) -> bool {
         self.epoch >= before.epoch.saturating_add(FAILOVER)
     }
 }
 
-/// Known only to the relatives of a key: with it a region proves that it has one. A key that
-/// a development node was seeded with has none.
+/// A secret that only related keys share; a Region uses it to prove that it has such a key. Keys
+/// that a development node was seeded with have none.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 pub struct Family(Option<[u8; 16]>);
 
 impl Family {
-    /// `None` if these are not sixteen bytes, or none.
+    /// Parses 16 bytes, or an empty slice for no family. Returns `None` for any other length.
     pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
         read_optional_id(bytes).map(Self)
     }
@@ -69,14 +69,14 @@ impl Family {
         self.0.map(Vec::from).unwrap_or_default()
     }
 
-    /// What shows a relative that one is asked by another one, in this Region. It tells nothing to
-    /// anybody else, and is none in the mouth of another Region.
+    /// Returns the proof that the Region `requester` has a related key. The proof reveals nothing
+    /// to other parties, and is invalid if another Region presents it.
     pub(crate) fn proof(self, id: KeyId, asks: &Region) -> Option<[u8; 32]> {
         let (family, asks) = (self.0?, asks.as_str().as_bytes());
         Some(sha256(&[&b"keystead.v1.family"[..], &family, &id.bytes()[..], asks].concat()))
     }
 
-    /// Whether to know it shows anything.
+    /// Returns whether the key has a family. Without one, a matching family proves nothing.
     pub(crate) fn is_known(self) -> bool {
         self.0.is_some()
     }
@@ -91,64 +91,64 @@ impl fmt::Debug for Family {
 /// A replica, as the primary knows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Replica {
-    /// Its Region.
+    /// The replica's Region.
     pub region: Region,
-    /// Which one it is, of those that the Region had in turn: the revision that it came with.
+    /// The revision that created the replica. It distinguishes successive replicas in one Region.
     pub since: Revision,
-    /// The newest revision that it is known to have; `None` until it is there.
+    /// The newest revision that the replica is known to have; `None` until it is known to exist.
     pub holds: Option<Revision>,
-    /// The imported material that waits for a rotation, if it has that.
+    /// The key material that is pending rotation, if the replica has imported it.
     pub imported: Option<MaterialId>,
 }
 
 impl Replica {
-    /// One that is not known to be there yet.
+    /// Returns a replica that was offered but is not yet known to exist.
     pub fn offered(region: Region, since: Revision) -> Self {
         Self { region, since, holds: None, imported: None }
     }
 
-    /// Whether it is not known to have anything of what the key shares.
+    /// Returns whether the replica has yet to confirm any shared properties.
     pub fn is_creating(&self) -> bool {
         self.holds.is_none_or(|holds| holds == Revision::default())
     }
 }
 
-/// The relatives of a multi-Region key.
+/// The multi-Region configuration of a key: its related keys and its revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MultiRegion {
     /// The Region of the primary.
     pub primary: Region,
-    /// The replicas, in the order in which they came.
+    /// The replicas, in the order in which they were added.
     pub replicas: Vec<Replica>,
     /// The revision of the key's shared properties.
     pub revision: Revision,
-    /// Of a replica: which one it is.
+    /// On a replica: the revision that created it. `None` on the primary.
     pub since: Option<Revision>,
-    /// Of a primary: the revision that its newest material came with, while it does not encrypt
-    /// because not every replica has it.
+    /// On a primary: the revision that added the newest key material, while that material is not
+    /// current because some replica lacks it.
     pub spreads: Option<Revision>,
-    /// Of a primary that waits for the answer of the next one: its Region.
+    /// On a primary: the Region that was asked to take over, until it answers.
     pub successor: Option<Region>,
-    /// What only its relatives know.
+    /// The secret that only the related keys know.
     pub family: Family,
-    /// What was given up of this key since it had two primaries: there was a failover.
+    /// The changes that were discarded because a failover left the key with two primaries.
     pub given_up: Option<Box<GivenUp>>,
-    /// Offers of replicas that were refused, each Region's last one.
+    /// The last refused replica offer for each Region.
     pub refused: Vec<RefusedOffer>,
 }
 
-/// What one of two primaries had changed, and counts no more. Each of them knows what it has seen.
+/// The discarded changes of one of two competing primaries. Each Region records those it has seen.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GivenUp {
     /// The Region that had the other primary.
     pub region: Region,
-    /// When this Region heard of it.
+    /// The time when this Region learnt of the conflict.
     pub at: UnixMillis,
-    /// Materials that it had rotated to. They decrypt, and encrypt no more.
+    /// The key material of the discarded rotations. It still decrypts, but does not encrypt.
     pub materials: Vec<MaterialId>,
-    /// The days after which it rotated, if that was another number; 0 for never.
+    /// The discarded rotation period, if it differed; 0 means no automatic rotation.
     pub period_days: Option<u32>,
-    /// Regions that it had offered a replica to.
+    /// The Regions to which the losing primary had offered a replica.
     pub replicas: Vec<Region>,
 }
 
@@ -158,19 +158,19 @@ impl GivenUp {
     }
 }
 
-/// A replica that a Region did not take.
+/// A replica offer that a Region refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RefusedOffer {
-    /// The Region.
+    /// The Region that refused.
     pub region: Region,
-    /// Why not.
+    /// The reason for the refusal.
     pub reason: Reason,
-    /// When this region heard of it.
+    /// The time when this Region received the refusal.
     pub at: UnixMillis,
 }
 
 impl MultiRegion {
-    /// The relatives of a new primary, which has none.
+    /// Returns the configuration of a new primary without replicas.
     pub(crate) fn alone(region: Region, family: Family) -> Self {
         Self {
             primary: region,
@@ -185,12 +185,12 @@ impl MultiRegion {
         }
     }
 
-    /// Whether a Region has a relative, as far as this one knows.
+    /// Returns whether `region` is known to have a related key.
     pub fn is_related(&self, region: &Region) -> bool {
         self.primary == *region || self.replica(region).is_some()
     }
 
-    /// The replica in a Region.
+    /// Returns the replica in `region`.
     pub fn replica(&self, region: &Region) -> Option<&Replica> {
         self.replicas.iter().find(|replica| replica.region == *region)
     }
@@ -200,7 +200,7 @@ impl MultiRegion {
     }
 }
 
-/// Sixteen bytes or none; `None` for anything else.
+/// Parses a 16-byte id, or an empty slice for no id. Returns `None` for any other length.
 #[expect(clippy::option_option, reason = "absent and malformed are two things")]
 pub(crate) fn read_optional_id(bytes: &[u8]) -> Option<Option<[u8; 16]>> {
     match bytes {

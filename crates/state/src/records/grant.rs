@@ -1,4 +1,4 @@
-//! Grants as they are stored and as a command brings them.
+//! Converts grants to and from their records, which commands also carry.
 
 use std::collections::BTreeMap;
 
@@ -27,13 +27,13 @@ pub(crate) fn grant(grant: &Grant) -> Vec<u8> {
 }
 
 impl Grant {
-    /// A grant as a command brings it, with the principals that it names.
+    /// Parses a grant from the record in a command. Returns `None` if the record is malformed.
     pub fn from_record(record: proto::GrantRecord) -> Option<Self> {
         read_grant(record)
     }
 }
 
-/// A grant from its record, whose principals are taken for whom they say they are.
+/// Parses a grant record. Does not check that its principals exist.
 pub(crate) fn read_grant(record: proto::GrantRecord) -> Option<Grant> {
     let operations: Option<Vec<_>> =
         record.operations.iter().map(|&op| code(op, GrantOperation::from_code)).collect();

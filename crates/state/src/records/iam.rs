@@ -1,4 +1,4 @@
-//! Between the records of IAM on disk and the model in memory.
+//! Converts IAM entities to and from their stored records.
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -12,7 +12,7 @@ use crate::model::{
 use crate::proto;
 use crate::records::Arc;
 
-/// Finds the shared policy of a stored id.
+/// Looks up a shared policy by its stored id.
 pub(crate) type Shared<'a> = dyn Fn(&[u8]) -> Option<Arc<Policy>> + 'a;
 
 pub(crate) fn user(user: &User) -> Vec<u8> {
@@ -217,7 +217,7 @@ fn read_permissions(
     Some(Permissions { inline, attached: read_all(attached)? })
 }
 
-/// The inner `None` is a user or a role without one.
+/// Returns `Some(None)` if there is no permissions boundary, and `None` if the id is malformed.
 #[allow(clippy::option_option, reason = "the outer one is a record that makes no sense")]
 fn read_boundary(id: &str) -> Option<Option<PolicyId>> {
     if id.is_empty() { Some(None) } else { id.parse().ok().map(Some) }

@@ -1,4 +1,4 @@
-//! The last uses of keys, as they are stored and as a command brings them.
+//! Converts key uses to and from their records, which commands also carry.
 
 use keystead_types::{CryptographicOperation, KeyId, RequestId, UnixMillis};
 
@@ -7,7 +7,7 @@ use crate::proto;
 use crate::records::code;
 
 impl KeyUse {
-    /// The record of it.
+    /// Converts the use to its protobuf record.
     pub fn record(&self) -> proto::KeyUseRecord {
         proto::KeyUseRecord {
             key_id: self.key.bytes().to_vec(),
@@ -19,7 +19,6 @@ impl KeyUse {
         }
     }
 
-    /// Reads a record.
     pub(crate) fn from_record(record: &proto::KeyUseRecord) -> Option<Self> {
         let id = |bytes: &[u8]| Some(RequestId::new(bytes.try_into().ok()?));
         let key = record.key_id.as_slice().try_into().ok()?;

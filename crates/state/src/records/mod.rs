@@ -1,4 +1,4 @@
-//! Between the records on disk and the model in memory. One function each way per record.
+//! Converts the model to and from stored records, with one function per record and direction.
 
 mod grant;
 mod iam;

@@ -1,4 +1,4 @@
-//! Between the records of regions on disk and the model in memory.
+//! Converts peers, streams and outgoing messages to and from their stored records.
 
 use keystead_types::{Region, UnixMillis};
 use prost::Message;

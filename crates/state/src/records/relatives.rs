@@ -1,4 +1,4 @@
-//! The relatives of multi-Region keys, as they are stored and as regions tell each other of them.
+//! Converts multi-Region configurations to and from records, for storage and for messages to peers.
 
 use keystead_types::{MaterialId, Origin, UnixMillis};
 
@@ -7,8 +7,8 @@ use crate::proto::{self, Reason};
 use crate::records;
 
 impl Key {
-    /// What this key and its relatives share, with the wraps that it has them in here; `None` if it
-    /// can have no relatives. Imported material has none: it comes to each Region by itself.
+    /// Returns the shared properties, with key material as wrapped in this Region, or `None` for a
+    /// single-Region key. Imported key material is left empty: each Region imports it separately.
     pub fn shared(&self) -> Option<proto::SharedKeyRecord> {
         let relatives = self.multi_region.as_deref()?;
         let material = |material: &Material| {
@@ -47,13 +47,12 @@ pub(crate) fn read_revision(record: proto::RevisionRecord) -> Revision {
     Revision { epoch: record.epoch, number: record.number, tag: record.tag }
 }
 
-/// A replica as others are told of it.
+/// Returns the replica's record for messages to peers, without its progress.
 pub(crate) fn told_replica(replica: &Replica) -> proto::ReplicaRecord {
     let (region, since) = (replica.region.to_string(), Some(revision(replica.since)));
     proto::ReplicaRecord { region, since, holds: None, imported: Vec::new() }
 }
 
-/// A replica that this region is told of.
 pub(crate) fn read_replica(record: &proto::ReplicaRecord) -> Option<Replica> {
     Some(Replica {
         region: record.region.parse().ok()?,

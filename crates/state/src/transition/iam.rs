@@ -1,4 +1,4 @@
-//! Changes to the directory: indices, counts of documents, rows.
+//! Changes to the IAM directory, with its indices, policy reference counts and rows.
 
 use std::sync::Arc;
 
@@ -118,7 +118,7 @@ impl Transition<'_> {
         self.view.directory.access_keys.remove_mut(&entry);
     }
 
-    /// Counts documents out and in; in first, so that what stays is not taken away in between.
+    /// Updates policy reference counts. Adds first, so that a policy in both lists is not deleted.
     fn swap_documents(&mut self, old: Vec<[u8; 32]>, new: Vec<[u8; 32]>) {
         if old != new {
             new.iter().for_each(|id| self.count_policy(id, true));
@@ -126,7 +126,7 @@ impl Transition<'_> {
         }
     }
 
-    /// The shared policy of a stored id.
+    /// Returns the shared policy with this id.
     pub(crate) fn shared_policy(&self, id: &[u8]) -> Option<Arc<Policy>> {
         let id = <[u8; 32]>::try_from(id).ok()?;
         self.view.policies.get(&id).map(|shared| shared.policy.clone())

@@ -1,5 +1,5 @@
-//! A View in the making: every change goes through here, keeps the indices and the digest right, and leaves a
-//! row.
+//! Every change to a View goes through [`Transition`], which updates the indices and the digest and
+//! records the changed rows.
 
 mod iam;
 mod regions;
@@ -26,16 +26,16 @@ use crate::view::{SharedPolicy, View};
 
 pub(crate) use regions::change;
 
-/// The next View and the rows that make it, while a command is applied.
+/// The View that a command is changing, and the rows changed so far.
 pub(crate) struct Transition<'v> {
     pub(crate) view: &'v mut View,
     changes: Vec<RowChange>,
-    /// Differs from command to command, also after a region was set back.
+    /// Differs for each command, even after the Region was rolled back.
     pub(crate) tag: u64,
 }
 
 impl<'v> Transition<'v> {
-    /// Starts from a View; what comes of it is at log index `index`.
+    /// Starts changing `view` for the log entry at `index`.
     pub(crate) fn new(view: &'v mut View, index: u64) -> Self {
         view.applied = index;
         Self { view, changes: Vec::new(), tag: 0 }
@@ -50,7 +50,7 @@ impl<'v> Transition<'v> {
         self.changes
     }
 
-    /// Writes a row. `old` is the record that it has now, if it exists.
+    /// Writes a row. `old` is the record that is replaced, if any.
     fn put(&mut self, key: Vec<u8>, old: Option<Vec<u8>>, new: Vec<u8>) {
         if let Some(old) = old {
             self.view.digest.subtract(&key, &old);
@@ -59,7 +59,7 @@ impl<'v> Transition<'v> {
         self.changes.push(RowChange { key, value: Some(new) });
     }
 
-    /// Deletes a row. `old` is the record that it has now, if it exists.
+    /// Deletes a row. `old` is the record that is deleted, if any.
     fn delete(&mut self, key: Vec<u8>, old: Option<Vec<u8>>) {
         if let Some(old) = old {
             self.view.digest.subtract(&key, &old);
@@ -85,7 +85,7 @@ impl<'v> Transition<'v> {
         self.view.clock = time;
     }
 
-    /// From now on, unless it is so already, uses of keys are known.
+    /// Records that key usage is tracked from this time on, unless it already is.
     pub(crate) fn know_uses(&mut self) {
         let Some(cluster) = self.view.cluster.as_deref() else { return };
         if cluster.uses_known_since.is_none() {
@@ -121,7 +121,7 @@ impl<'v> Transition<'v> {
         self.view.credentials.insert_mut(credential.id.clone(), Arc::new(credential));
     }
 
-    /// The shared policy of this text; one that nothing carries yet is stored.
+    /// Returns the shared policy with this text, storing it first if it is new.
     pub(crate) fn policy(&mut self, text: &str) -> Arc<Policy> {
         let id = keystead_crypto::digest::sha256(text.as_bytes());
         match self.view.policies.get(&id) {
@@ -130,7 +130,7 @@ impl<'v> Transition<'v> {
         }
     }
 
-    /// The shared one of equal policies; one that nothing carries yet is stored.
+    /// Returns the shared instance of `policy`, storing it first if it is new.
     pub(crate) fn share_policy(&mut self, policy: Policy) -> Arc<Policy> {
         if let Some(shared) = self.view.policies.get(&policy.id) {
             return shared.policy.clone();
@@ -174,12 +174,12 @@ impl<'v> Transition<'v> {
         self.view.keys.insert_mut(key.id, Arc::new(key));
     }
 
-    /// Most changes leave alone what is indexed.
+    /// Updates the indices only if an indexed field has changed, which is rare.
     fn reindex_key(&mut self, old: &Key, new: &Key) {
         let indexed =
             |key: &Key| (key.policy.id, key.deletion, key.rotation_due(), key.next_expiry());
         if indexed(old) != indexed(new) {
-            // In this order, so that a document that both carry is not taken away in between.
+            // Count the new policy first, so that a policy that both versions use is not deleted.
             self.count_policy(&new.policy.id, true);
             self.unindex_key(old);
             self.index_dates(new);
@@ -203,7 +203,7 @@ impl<'v> Transition<'v> {
         }
     }
 
-    /// Removes a key, its aliases and grants and, with the record, its wrapped material.
+    /// Removes a key with its aliases, grants and wrapped key material.
     pub(crate) fn remove_key(&mut self, key: &Key) {
         let grants: Vec<Arc<Grant>> = self.view.grants_on(key.id, None).cloned().collect();
         for grant in grants {
@@ -232,14 +232,14 @@ impl<'v> Transition<'v> {
         }
     }
 
-    /// Counts a key in or out. Those that AWS manages are no part of anybody's quota.
+    /// Updates the account's key count. AWS managed keys do not count towards the quota.
     fn count_key(&mut self, key: &Key, enters: bool) {
         if key.manager == KeyManager::Customer {
             count(&mut self.view.key_counts, key.account, enters);
         }
     }
 
-    /// From now on each node has material of this key to erase.
+    /// Records that every node must erase key material of this key.
     fn lose_material(&mut self, key: &Key) {
         let (index, at) = (self.index(), self.view.clock);
         self.put_lost(LostMaterial { key: key.id, account: key.account, index, at });
@@ -251,7 +251,7 @@ impl<'v> Transition<'v> {
         self.view.erasures.put(lost);
     }
 
-    /// Tells no more that a key lost material.
+    /// Removes the record that a key lost key material.
     pub(crate) fn forget_lost(&mut self, key: &KeyId) {
         let old = self.view.erasures.of(key).map(|old| old.record().encode_to_vec());
         self.delete(rows::lost_material(key), old);
@@ -308,7 +308,7 @@ impl<'v> Transition<'v> {
         self.view.identity_uses.insert_mut(told.id.clone(), told);
     }
 
-    /// Forgets when an access key or a role was used, which is gone.
+    /// Removes the last use of a deleted access key or role.
     pub(crate) fn forget_identity(&mut self, id: &str) {
         if let Some(old) = self.view.identity_uses.get(id) {
             self.delete(rows::identity_use(id), Some(old.record().encode_to_vec()));
@@ -329,7 +329,7 @@ impl<'v> Transition<'v> {
         }
     }
 
-    /// Counts a use of a policy in or out; the last to leave takes the document along.
+    /// Increments or decrements a policy's reference count, and deletes the policy at zero.
     pub(crate) fn count_policy(&mut self, id: &[u8; 32], enters: bool) {
         let Some(shared) = self.view.policies.get(id).cloned() else { return };
         let uses = if enters { shared.uses + 1 } else { shared.uses.saturating_sub(1) };
@@ -394,8 +394,8 @@ impl<'v> Transition<'v> {
         self.view.grants.remove_mut(&id);
     }
 
-    /// Adds a request that is later than all others. The digest counts each request, not the row that
-    /// they share: a command would otherwise hash all the others of its chunk again.
+    /// Stores a request that is later than all others. The digest covers each request, not their
+    /// shared row; otherwise every command would hash its whole chunk again.
     pub(crate) fn put_request(&mut self, request: &Remembered) {
         let number = chunk_number(request.index);
         if !self.view.request_chunks.contains_key(&number) {
@@ -425,7 +425,7 @@ impl<'v> Transition<'v> {
         let key = rows::request_chunk(number);
         for request in chunk.requests() {
             self.view.digest.subtract(&key, &request.record().encode_to_vec());
-            // One that was forgotten may have come again, and stands in a later chunk, too.
+            // An expired request may have been sent again, and then also appears in a later chunk.
             if self.view.requests.get(&request.id) == Some(&request.index) {
                 self.view.requests.remove_mut(&request.id);
             }
@@ -434,13 +434,12 @@ impl<'v> Transition<'v> {
         self.changes.push(RowChange { key, value: None });
     }
 
-    /// A key that a command names.
     pub(crate) fn key(&self, id: &KeyId) -> Option<Arc<Key>> {
         self.view.keys.get(id).cloned()
     }
 }
 
-/// Counts one in or out. What has none is not there.
+/// Increments or decrements a count, and removes the entry at zero.
 fn count<K: Hash + Eq + Copy>(counts: &mut HashTrieMapSync<K, usize>, of: K, enters: bool) {
     let before = counts.get(&of).copied().unwrap_or_default();
     match if enters { before + 1 } else { before.saturating_sub(1) } {

@@ -1,4 +1,4 @@
-//! Changes of what a region knows of others, and the messages that changes of keys are to them.
+//! Changes to peers, streams and the outbox, and the messages that key changes send to peers.
 
 use std::sync::Arc;
 
@@ -45,7 +45,7 @@ impl Transition<'_> {
         self.view.regions.outbox.remove_mut(&place);
     }
 
-    /// Removes a peer and all that it was still to be told.
+    /// Removes a peer with its streams and its outbox.
     pub(crate) fn remove_region_peer(&mut self, region: &Region) {
         let untold: Vec<u64> = self.view.outbox(region).map(|(sequence, _)| sequence).collect();
         untold.into_iter().for_each(|sequence| self.remove_outgoing(region, sequence));
@@ -57,12 +57,12 @@ impl Transition<'_> {
         self.view.regions.peers.remove_mut(region);
     }
 
-    /// Adds a message to what a peer is to be told; whoever is no peer is told nothing.
+    /// Adds a message about a key to a peer's outbox. Does nothing if `region` is not a peer.
     pub(crate) fn tell(&mut self, region: &Region, key: KeyId, kind: Kind) {
         self.tell_of(region, key.bytes().to_vec(), kind);
     }
 
-    /// The same, of a message that is about no key.
+    /// Adds a message that is not about a key to a peer's outbox.
     pub(crate) fn tell_of_no_key(&mut self, region: &Region, kind: Kind) {
         self.tell_of(region, Vec::new(), kind);
     }
@@ -72,7 +72,7 @@ impl Transition<'_> {
         self.tell_again(region, &RegionMessage { key_id, kind, told_ms, tag });
     }
 
-    /// The same, of a message that there is already.
+    /// Adds a copy of `message` to a peer's outbox, with a new sequence number and tag.
     pub(crate) fn tell_again(&mut self, region: &Region, message: &RegionMessage) {
         let Some(stream) = self.view.region_stream(region).copied() else { return };
         let sequence = stream.sent + 1;
@@ -81,8 +81,8 @@ impl Transition<'_> {
         self.put_outgoing(region.clone(), sequence, Arc::new(message));
     }
 
-    /// Begins a new stream to a peer, in which nothing has been told yet. What it was still to be
-    /// told of the old one comes back, but for what is told anyway then.
+    /// Starts a new, empty stream to a peer. Returns the unconfirmed messages of the old stream,
+    /// except those that a full sync replaces.
     pub(crate) fn begin_stream(
         &mut self,
         region: &Region,
@@ -100,9 +100,9 @@ impl Transition<'_> {
         untold
     }
 
-    /// Gives a primary whose shared properties change its next revision, and tells the replicas
-    /// that are there. Whatever changes a key comes by here. One without replicas shares with nobody,
-    /// and whoever gives a revision itself knows what it does.
+    /// Gives a primary a new revision and notifies its replicas if its shared properties have
+    /// changed. Every key update passes through here. Skips a primary without replicas, and a key
+    /// whose revision the caller has already changed.
     pub(crate) fn note_shared_change(&mut self, old: &Key, new: &mut Key) {
         self.note_imported(old, new);
         let has_replicas =
@@ -117,8 +117,8 @@ impl Transition<'_> {
         }
     }
 
-    /// Tells the primary of a replica which imported material waits here for a rotation, if that or the
-    /// primary is another one.
+    /// Reports a replica's pending imported key material to the primary, if that key material or
+    /// the primary has changed.
     fn note_imported(&mut self, old: &Key, new: &Key) {
         let Some(replica) = new.as_replica() else { return };
         let primary = old.multi_region.as_deref().map(|relatives| &relatives.primary);
@@ -128,8 +128,8 @@ impl Transition<'_> {
         }
     }
 
-    /// Gives a primary the next revision, with which its newest material may come, and tells the
-    /// replicas that are there.
+    /// Gives a primary its next revision and notifies its existing replicas. `starts_spreading`
+    /// says that this revision introduces the newest key material.
     pub(crate) fn renew(&mut self, key: &mut Key, spreads_anew: bool) {
         let tag = self.tag;
         let Some(relatives) = key.multi_region.as_deref_mut() else { return };
@@ -141,11 +141,11 @@ impl Transition<'_> {
             relatives.spreads = Some(relatives.revision);
         }
         self.tell_replicas(key);
-        // There may be none that it could wait for.
+        // There may be no replica to wait for.
         self.settle(key);
     }
 
-    /// Tells the replicas that are there what a key shares now.
+    /// Queues the key's shared properties for each replica that is known to exist.
     pub(crate) fn tell_replicas(&mut self, key: &Key) {
         let Some(relatives) = key.multi_region.as_deref() else { return };
         for replica in relatives.replicas.iter().filter(|replica| replica.holds.is_some()) {
@@ -153,8 +153,8 @@ impl Transition<'_> {
         }
     }
 
-    /// Lets the newest material of a primary encrypt, or be rotated to if it was imported, once every
-    /// replica that can be told has it.
+    /// Makes a primary's newest key material current (or, if imported, ready for rotation) once
+    /// every replica in a connected Region has it.
     pub(crate) fn settle(&self, key: &mut Key) {
         let Some(relatives) = key.as_primary() else { return };
         let mut told = relatives.replicas.iter().filter(|replica| {
@@ -175,7 +175,7 @@ impl Transition<'_> {
     }
 }
 
-/// The message that what keys share has changed.
+/// Builds the message that the shared properties have changed.
 pub(crate) fn change(relatives: &MultiRegion) -> Kind {
     let revisions = (Some(revision(relatives.revision)), relatives.since.map(revision));
     let (revision, since) = revisions;
@@ -183,7 +183,7 @@ pub(crate) fn change(relatives: &MultiRegion) -> Kind {
 }
 
 impl Key {
-    /// The newest material encrypts from now on.
+    /// Makes the key material that was spreading current.
     fn finish_spreading(&mut self) {
         if let Some(relatives) = self.multi_region.as_deref_mut() {
             relatives.spreads = None;
@@ -200,8 +200,8 @@ impl Key {
     }
 }
 
-/// Whether what a key shares with its replicas is another one: not what only the primary knows of
-/// them, nor the wraps.
+/// Returns whether the shared properties differ. Ignores the replicas' progress, which only the
+/// primary tracks, and how the key material is wrapped.
 fn shared_differs(old: &Key, new: &Key) -> bool {
     let relatives = |key: &Key| {
         let regions = |relatives: &MultiRegion| {

@@ -1,4 +1,4 @@
-//! What regions tell each other of their streams, and how one that was set back finds out by it.
+//! The stream positions that Regions exchange, and how a Region detects its rollback from them.
 
 use keystead_types::Region;
 
@@ -6,7 +6,7 @@ use crate::model::{RegionStream, generation, read_optional_id};
 use crate::proto::StreamCursors;
 use crate::view::View;
 
-/// What a peer says of the streams between it and this region; see [`StreamCursors`].
+/// The stream positions that a peer reported: a validated [`StreamCursors`].
 pub(crate) struct Cursors {
     pub(crate) outgoing: [u8; 16],
     pub(crate) confirmed: u64,
@@ -18,11 +18,11 @@ pub(crate) struct Cursors {
 }
 
 impl Cursors {
-    /// `None` if it makes no sense.
+    /// Returns `None` if the positions are malformed.
     pub(crate) fn read(said: &StreamCursors) -> Option<Self> {
         let outgoing = said.outgoing.as_slice().try_into().ok()?;
         let incoming = read_optional_id(&said.incoming)?;
-        // Generations and messages are counted: one near the end of the numbers is no count.
+        // Generations and sequence numbers are counters, so a huge value cannot be genuine.
         let is_count = |name: &[u8; 16]| generation(name) < u64::MAX / 2;
         let is_sane = said.confirmed.max(said.received) < u64::MAX / 2;
         if !is_sane || !is_count(&outgoing) || !incoming.as_ref().is_none_or(is_count) {
@@ -39,14 +39,14 @@ impl Cursors {
         })
     }
 
-    /// Whether the peer wants to be told all, and has not been.
+    /// Returns whether the peer has requested a full sync that this Region has not sent yet.
     pub(crate) fn is_to_be_told(&self, stream: &RegionStream) -> bool {
         self.wanted.is_some() && stream.answered != self.wanted
     }
 }
 
 impl View {
-    /// What this region says of the streams between it and a peer.
+    /// Returns this Region's stream positions for a peer.
     pub fn stream_cursors(&self, region: &Region) -> Option<StreamCursors> {
         let stream = self.region_stream(region)?;
         let id = |id: Option<[u8; 16]>| id.map(Vec::from).unwrap_or_default();
@@ -61,8 +61,8 @@ impl View {
         })
     }
 
-    /// Whether there is anything to do after a peer said this of the streams: this region was set
-    /// back, or the peer was and wants to be told all. What makes no sense is for the state to refuse.
+    /// Returns whether the peer's positions show that this Region was rolled back, or that the peer
+    /// needs a full sync. Also returns `true` for malformed positions, for `apply` to reject.
     pub fn is_out_of_step(&self, region: &Region, peer: &StreamCursors) -> bool {
         let read = Cursors::read(peer).zip(self.region_stream(region));
         read.is_none_or(|(peer, stream)| {
@@ -70,7 +70,7 @@ impl View {
         })
     }
 
-    /// Whether a peer has got what this region never sent, or got a word for what never came here.
+    /// Returns whether the peer has a message or a confirmation that this Region has no record of.
     pub(crate) fn is_set_back(&self, region: &Region, peer: &Cursors) -> bool {
         let Some(stream) = self.region_stream(region) else { return false };
         let has_got_more = match peer.incoming {
@@ -91,7 +91,7 @@ impl View {
         has_got_more || has_sent_more
     }
 
-    /// The tag of a message to a peer, if that is still known.
+    /// Returns the tag of an outgoing message, if it is still known.
     fn sent_tag(&self, region: &Region, stream: &RegionStream, sequence: u64) -> Option<u64> {
         if sequence == self.confirmed(region) {
             return Some(stream.confirmed_tag);

@@ -1,4 +1,4 @@
-//! Every entity of IAM, with an index for everything that is looked up or listed.
+//! The directory: all IAM entities, with an index for every lookup and listing.
 
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -13,26 +13,26 @@ use crate::model::{Group, ManagedPolicy, OidcProvider, Role, User, aws_policies}
 /// How a user, a group or a role uses a managed policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PolicyUse {
-    /// A user has it attached.
+    /// The policy is attached to a user.
     User(UserId),
-    /// A group has it attached.
+    /// The policy is attached to a group.
     Group(GroupId),
-    /// It is a user's permissions boundary.
+    /// The policy is a user's permissions boundary.
     Boundary(UserId),
-    /// A role has it attached.
+    /// The policy is attached to a role.
     Role(RoleId),
-    /// It is a role's permissions boundary.
+    /// The policy is a role's permissions boundary.
     RoleBoundary(RoleId),
 }
 
 impl PolicyUse {
-    /// Whether the policy only bounds.
+    /// Returns whether the policy is used as a permissions boundary.
     pub fn is_boundary(&self) -> bool {
         matches!(self, Self::Boundary(_) | Self::RoleBoundary(_))
     }
 }
 
-/// The part of a View that is IAM's.
+/// The IAM part of a View.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Directory {
     pub(crate) users: Table<User>,
@@ -42,12 +42,12 @@ pub(crate) struct Directory {
     pub(crate) oidc_providers: Table<OidcProvider>,
     pub(crate) members: RedBlackTreeSetSync<(GroupId, UserId)>,
     pub(crate) uses: RedBlackTreeSetSync<(PolicyId, PolicyUse)>,
-    /// The owner of an access key is a user, or the account's root.
+    /// Access keys by owner: a user, or `None` for the account root.
     pub(crate) access_keys: RedBlackTreeSetSync<(AccountId, Option<UserId>, AccessKeyId)>,
 }
 
 impl Directory {
-    /// Whether nothing in it refers to something that is not there.
+    /// Returns whether every group, policy and user that the indices refer to exists.
     pub(crate) fn is_whole(&self) -> bool {
         self.members.iter().all(|(group, _)| self.groups.get(*group).is_some())
             && self.uses.iter().all(|(policy, _)| {
@@ -58,7 +58,7 @@ impl Directory {
             })
     }
 
-    /// What a user's record says about others goes into the indices, or out of them.
+    /// Adds a user's groups, attached policies and boundary to the indices, or removes them.
     pub(crate) fn index_user(&mut self, user: &User, enters: bool) {
         for group in &user.groups {
             set(&mut self.members, (*group, user.id), enters);
@@ -95,13 +95,13 @@ fn set<T: Ord>(index: &mut RedBlackTreeSetSync<T>, entry: T, enters: bool) {
     }
 }
 
-/// What a [`Table`] needs to know of its entries.
+/// An IAM entity that a [`Table`] can store.
 pub(crate) trait Entity {
     type Id: Copy + Debug + Ord + Hash;
 
     fn id(&self) -> Self::Id;
     fn account(&self) -> AccountId;
-    /// The name without regard to case.
+    /// Returns the name in the form for case-insensitive comparison.
     fn folded_name(&self) -> Arc<str>;
 }
 
@@ -133,7 +133,7 @@ entity!(Role, RoleId);
 
 entity!(ManagedPolicy, PolicyId);
 
-/// Known by its issuer, whose case tells it from others: tokens name it to the letter.
+/// A provider's name is its issuer, which is case-sensitive: tokens must match it exactly.
 impl Entity for OidcProvider {
     type Id = OidcProviderId;
 
@@ -177,7 +177,7 @@ impl<E: Entity> Table<E> {
         self.by_name.get(&(account, folded))
     }
 
-    /// Those of an account whose names come after `after`, in order of their names.
+    /// Returns an account's entities whose names come after `after`, ordered by name.
     pub(crate) fn of(
         &self,
         account: AccountId,
@@ -193,7 +193,7 @@ impl<E: Entity> Table<E> {
             .map(|(_, entity)| entity)
     }
 
-    /// How many an account has.
+    /// Returns the number of entities in an account.
     pub(crate) fn count(&self, account: AccountId) -> usize {
         self.counts.get(&account).copied().unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! What the server asks a View about IAM.
+//! Queries for IAM entities and their policies.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -14,28 +14,27 @@ use crate::model::{
 };
 use crate::view::{PolicyUse, View};
 
-/// A policy and where it comes from, such as `user/alice/notes` or the ARN of a managed policy.
+/// A policy and the name of its source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NamedPolicy {
-    /// Where it comes from.
+    /// The source, such as `user/alice/notes` or the ARN of a managed policy.
     pub name: String,
     /// The document.
     pub policy: Arc<Policy>,
 }
 
 impl View {
-    /// A user by its unique id.
+    /// Returns the user with this unique id.
     pub fn user(&self, id: &UserId) -> Option<&Arc<User>> {
         self.directory.users.get(*id)
     }
 
-    /// A user by account and name, whose case does not matter.
+    /// Returns the account's user with this name, ignoring case.
     pub fn user_named(&self, account: AccountId, name: &UserName) -> Option<&Arc<User>> {
         self.directory.users.named(account, name.folded())
     }
 
-    /// The users of an account whose names come after `after`, in order of their names without
-    /// regard to case.
+    /// Returns an account's users whose names come after `after`, ordered by name, ignoring case.
     pub fn users_of(
         &self,
         account: AccountId,
@@ -44,17 +43,17 @@ impl View {
         self.directory.users.of(account, after.map(UserName::folded))
     }
 
-    /// A role by its unique id.
+    /// Returns the role with this unique id.
     pub fn role(&self, id: &RoleId) -> Option<&Arc<Role>> {
         self.directory.roles.get(*id)
     }
 
-    /// A role by account and name, whose case does not matter.
+    /// Returns the account's role with this name, ignoring case.
     pub fn role_named(&self, account: AccountId, name: &RoleName) -> Option<&Arc<Role>> {
         self.directory.roles.named(account, name.folded())
     }
 
-    /// The roles of an account, as [`View::users_of`] lists users.
+    /// Returns an account's roles, ordered and paged like [`View::users_of`].
     pub fn roles_of(
         &self,
         account: AccountId,
@@ -63,17 +62,17 @@ impl View {
         self.directory.roles.of(account, after.map(RoleName::folded))
     }
 
-    /// A group by its unique id.
+    /// Returns the group with this unique id.
     pub fn group(&self, id: &GroupId) -> Option<&Arc<Group>> {
         self.directory.groups.get(*id)
     }
 
-    /// A group by account and name, whose case does not matter.
+    /// Returns the account's group with this name, ignoring case.
     pub fn group_named(&self, account: AccountId, name: &GroupName) -> Option<&Arc<Group>> {
         self.directory.groups.named(account, name.folded())
     }
 
-    /// The groups of an account, as [`View::users_of`] lists users.
+    /// Returns an account's groups, ordered and paged like [`View::users_of`].
     pub fn groups_of(
         &self,
         account: AccountId,
@@ -82,12 +81,12 @@ impl View {
         self.directory.groups.of(account, after.map(GroupName::folded))
     }
 
-    /// A managed policy by its unique id.
+    /// Returns the managed policy with this unique id.
     pub fn managed_policy(&self, id: &PolicyId) -> Option<&Arc<ManagedPolicy>> {
         self.directory.policies.get(*id).or_else(|| aws_policies::by_id(id))
     }
 
-    /// A managed policy by account and name, whose case does not matter.
+    /// Returns the account's managed policy with this name, ignoring case.
     pub fn managed_policy_named(
         &self,
         account: AccountId,
@@ -99,13 +98,13 @@ impl View {
         self.directory.policies.named(account, name.folded())
     }
 
-    /// The managed policy of an ARN, path included.
+    /// Returns the managed policy with this ARN. The path must match too.
     pub fn managed_policy_at(&self, arn: &IamArn) -> Option<&Arc<ManagedPolicy>> {
         let IamResource::Policy(name) = &arn.resource else { return None };
         self.managed_policy_named(arn.account, name).filter(|policy| policy.path == arn.path)
     }
 
-    /// The managed policies of an account, as [`View::users_of`] lists users.
+    /// Returns an account's managed policies, ordered and paged like [`View::users_of`].
     pub fn managed_policies_of(
         &self,
         account: AccountId,
@@ -114,17 +113,17 @@ impl View {
         self.directory.policies.of(account, after.map(PolicyName::folded))
     }
 
-    /// The managed policies that AWS has for every account, in the same order.
+    /// Returns the AWS managed policies, which every account can use, ordered by name.
     pub fn aws_policies(&self) -> &'static [Arc<ManagedPolicy>] {
         aws_policies::all()
     }
 
-    /// An OIDC provider by its unique id.
+    /// Returns the OIDC provider with this unique id.
     pub fn oidc_provider(&self, id: &OidcProviderId) -> Option<&Arc<OidcProvider>> {
         self.directory.oidc_providers.get(*id)
     }
 
-    /// The OIDC provider of an account for an issuer.
+    /// Returns the account's OIDC provider for an issuer.
     pub fn oidc_provider_of(
         &self,
         account: AccountId,
@@ -133,12 +132,12 @@ impl View {
         self.directory.oidc_providers.named(account, issuer.shared())
     }
 
-    /// The OIDC provider of an ARN.
+    /// Returns the OIDC provider with this ARN.
     pub fn oidc_provider_at(&self, arn: &OidcProviderArn) -> Option<&Arc<OidcProvider>> {
         self.oidc_provider_of(arn.account, &arn.issuer)
     }
 
-    /// The OIDC providers of an account, in order of their issuers.
+    /// Returns an account's OIDC providers, ordered by issuer.
     pub fn oidc_providers_of(
         &self,
         account: AccountId,
@@ -146,12 +145,12 @@ impl View {
         self.directory.oidc_providers.of(account, None)
     }
 
-    /// The OIDC providers of all accounts, in no order.
+    /// Returns the OIDC providers of all accounts, in any order.
     pub fn oidc_providers(&self) -> impl Iterator<Item = &Arc<OidcProvider>> {
         self.directory.oidc_providers.all()
     }
 
-    /// The members of a group, in order of their unique ids.
+    /// Returns the members of a group, ordered by unique id.
     pub fn members_of(&self, group: &GroupId) -> impl Iterator<Item = &Arc<User>> {
         let group = *group;
         self.directory
@@ -161,8 +160,8 @@ impl View {
             .filter_map(|(_, user)| self.directory.users.get(*user))
     }
 
-    /// Who of an account has a managed policy attached or as a boundary: users, groups, bounded users,
-    /// roles, bounded roles, each in order of their unique ids.
+    /// Returns the uses of a managed policy in one account: users, groups, user boundaries, roles
+    /// and role boundaries, each ordered by unique id.
     pub fn entities_in(
         &self,
         account: AccountId,
@@ -179,7 +178,7 @@ impl View {
         }
     }
 
-    /// The same of all accounts.
+    /// Returns the uses of a managed policy in all accounts, ordered like [`View::entities_in`].
     pub fn entities_of(&self, policy: &PolicyId) -> impl Iterator<Item = PolicyUse> {
         let policy = *policy;
         self.directory
@@ -189,7 +188,7 @@ impl View {
             .map(|(_, entity)| *entity)
     }
 
-    /// The access keys of a user or, where there is none, of the account's root, in order.
+    /// Returns a user's access keys, or the account root's if `user` is `None`, ordered by id.
     pub fn access_keys_of(
         &self,
         account: AccountId,
@@ -204,8 +203,8 @@ impl View {
             .filter_map(|(_, _, id)| self.credentials.get(id))
     }
 
-    /// The identity policies that a user is judged by: its own inline ones, those attached to it,
-    /// then the same of each of its groups.
+    /// Returns a user's identity policies: its inline and attached policies, followed by those of
+    /// each of its groups.
     pub fn identity_policies(&self, user: &User) -> Vec<NamedPolicy> {
         let mut list = Vec::new();
         self.list_policies(&format!("user/{}", user.name), &user.permissions, &mut list);
@@ -215,27 +214,26 @@ impl View {
         list
     }
 
-    /// The identity policies that a session of a role is judged by: the role's inline ones, and
-    /// those attached to it.
+    /// Returns the identity policies of a role's sessions: its inline and attached policies.
     pub fn role_policies(&self, role: &Role) -> Vec<NamedPolicy> {
         let mut list = Vec::new();
         self.list_policies(&format!("role/{}", role.name), &role.permissions, &mut list);
         list
     }
 
-    /// The policies that a group gives its members.
+    /// Returns the policies that a group gives its members.
     pub fn group_policies(&self, group: &Group) -> Vec<NamedPolicy> {
         let mut list = Vec::new();
         self.list_policies(&format!("group/{}", group.name), &group.permissions, &mut list);
         list
     }
 
-    /// The permissions boundary of a user or a role, by the id that stands in its record.
+    /// Returns the permissions boundary for the `boundary` field of a user or role.
     pub fn boundary(&self, id: Option<PolicyId>) -> Option<NamedPolicy> {
         id.and_then(|id| self.managed_policy(&id)).map(|policy| in_force(policy))
     }
 
-    /// The permissions boundary of a user.
+    /// Returns the permissions boundary of a user.
     pub fn boundary_of(&self, user: &User) -> Option<NamedPolicy> {
         self.boundary(user.boundary)
     }
@@ -250,7 +248,7 @@ impl View {
     }
 }
 
-/// What a managed policy says now.
+/// Returns the default version of a managed policy, named by the policy's ARN.
 pub(crate) fn in_force(policy: &ManagedPolicy) -> NamedPolicy {
     let name = policy.arn().to_string();
     NamedPolicy { name, policy: policy.default_version().policy.clone() }

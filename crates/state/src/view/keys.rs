@@ -1,4 +1,4 @@
-//! What the server asks a View about keys, aliases and grants.
+//! Queries for keys, aliases and grants.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -14,28 +14,28 @@ use crate::view::View;
 use crate::{proto, rows};
 
 impl View {
-    /// How many keys there are.
+    /// Returns the number of keys in all accounts.
     pub fn key_count(&self) -> usize {
         self.keys.size()
     }
 
-    /// How many keys an account has, in whatever state, but for those that AWS manages.
+    /// Returns the number of keys in an account, in any key state, not counting AWS managed keys.
     pub fn key_count_of(&self, account: AccountId) -> usize {
         self.key_counts.get(&account).copied().unwrap_or_default()
     }
 
-    /// How many grants there are on a key.
+    /// Returns the number of grants on a key.
     pub fn grant_count(&self, key: KeyId) -> usize {
         self.grant_counts.get(&key).copied().unwrap_or_default()
     }
 
-    /// A key by its id.
+    /// Returns the key with this id.
     pub fn key(&self, id: &KeyId) -> Option<&Arc<Key>> {
         self.keys.get(id)
     }
 
-    /// A key as a request sees it: without expired material, and `Unavailable` while its custom key store
-    /// is not connected. The record keeps the state that the key has again afterwards.
+    /// Returns a key as a request sees it: without expired key material, and `Unavailable` while
+    /// its custom key store is not connected. The stored key state does not change.
     pub fn key_as_of(&self, id: &KeyId, time: UnixMillis) -> Option<Arc<Key>> {
         let mut key = self.key(id)?.as_of(time);
         let store = key.stored.as_ref().and_then(|stored| self.key_stores.get(&stored.store_id));
@@ -47,27 +47,27 @@ impl View {
         Some(key)
     }
 
-    /// The custom key stores.
+    /// Returns the custom key stores.
     pub fn key_stores(&self) -> &KeyStores {
         &self.key_stores
     }
 
-    /// The last known use of a key.
+    /// Returns the last known use of a key.
     pub fn last_use(&self, key: &KeyId) -> Option<&KeyUse> {
         self.uses.get(key)
     }
 
-    /// Since when nodes tell of the uses of keys, if they do.
+    /// Returns when nodes started to report key usage, if they have.
     pub fn uses_known_since(&self) -> Option<UnixMillis> {
         self.cluster.as_ref()?.uses_known_since
     }
 
-    /// Which keys lost material, and which nodes have erased it.
+    /// Returns which keys lost key material, and which nodes have erased it.
     pub fn erasures(&self) -> &Erasures {
         &self.erasures
     }
 
-    /// The keys of an account whose ids come after `after`, in order of their ids.
+    /// Returns an account's keys whose ids come after `after`, ordered by id.
     pub fn keys_of(
         &self,
         account: AccountId,
@@ -83,16 +83,16 @@ impl View {
             .filter_map(|(_, id)| self.keys.get(id))
     }
 
-    /// All keys, in order of account and id, from the first after `after` on.
+    /// Returns all keys after `after`, ordered by account and id.
     pub fn all_keys(&self, after: Option<(AccountId, KeyId)>) -> impl Iterator<Item = &Arc<Key>> {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let ids = self.keys_by_account.range((start, Bound::Unbounded));
         ids.filter_map(|(_, id)| self.keys.get(id))
     }
 
-    /// What tells the keys of two states apart, with their policies, aliases and grants. It is the same on
-    /// every replica, and in a cluster that goes on from a backup: how material is wrapped and when a key is
-    /// deleted do not count, for that changes there by itself.
+    /// Returns a digest of the keys, policies, aliases and grants. It is equal on every member, and
+    /// in a cluster restored from a backup: it ignores wrapped key material and deletion times,
+    /// which such a cluster changes automatically.
     pub fn keys_digest(&self) -> [u8; 32] {
         self.rows().fold([0; 32], |digest, (row, value)| {
             let value = match row.first() {
@@ -105,12 +105,12 @@ impl View {
         })
     }
 
-    /// An alias by account and name.
+    /// Returns the account's alias with this name.
     pub fn alias(&self, account: AccountId, name: &AliasName) -> Option<&Alias> {
         self.aliases.get(&(account, name.clone())).map(|alias| &**alias)
     }
 
-    /// The aliases of an account whose names come after `after`, in order of their names.
+    /// Returns an account's aliases whose names come after `after`, ordered by name.
     pub fn aliases_of(
         &self,
         account: AccountId,
@@ -126,7 +126,7 @@ impl View {
             .take_while(move |alias| alias.account == account)
     }
 
-    /// The names that point at a key, in order.
+    /// Returns the names of a key's aliases, sorted.
     pub fn aliases_to(&self, key: KeyId) -> impl Iterator<Item = &AliasName> {
         self.aliases_by_key
             .range((Bound::Included((key, AliasName::least())), Bound::Unbounded))
@@ -134,12 +134,12 @@ impl View {
             .map(|(_, name)| name)
     }
 
-    /// A grant by its id.
+    /// Returns the grant with this id.
     pub fn grant(&self, id: &GrantId) -> Option<&Arc<Grant>> {
         self.grants.get(id)
     }
 
-    /// The grants on a key whose ids come after `after`, in order of their ids.
+    /// Returns the grants on a key whose ids come after `after`, ordered by id.
     pub fn grants_on(
         &self,
         key: KeyId,
@@ -155,7 +155,8 @@ impl View {
             .filter_map(|(_, id)| self.grants.get(id))
     }
 
-    /// The grants on a key to a grantee: a user by unique id, others by ARN or service name.
+    /// Returns a grantee's grants on a key. `grantee` is the unique id of a user or role, otherwise
+    /// an ARN or service name.
     pub fn grants_to(&self, key: KeyId, grantee: &str) -> impl Iterator<Item = &Arc<Grant>> {
         let grantee: Arc<str> = grantee.into();
         let start = Bound::Included((key, grantee.clone(), GrantId::new([0; 32])));
@@ -165,8 +166,8 @@ impl View {
             .filter_map(|(_, _, id)| self.grants.get(id))
     }
 
-    /// The grants that name a principal to retire them, a user by unique id, others by ARN or
-    /// service name, and whose ids come after `after`, in order of their ids.
+    /// Returns the grants with this retiring principal whose ids come after `after`, ordered by id.
+    /// `retiring` is the unique id of a user or role, otherwise an ARN or service name.
     pub fn grants_retirable_by(
         &self,
         retiring: &str,
@@ -183,12 +184,12 @@ impl View {
             .filter_map(|(_, id)| self.grants.get(id))
     }
 
-    /// Keys whose deletion window has ended by `clock`, the earliest first.
+    /// Returns the keys whose deletion window has ended by `clock`, earliest first.
     pub fn keys_due(&self, clock: UnixMillis) -> impl Iterator<Item = KeyId> {
         self.deletions.iter().take_while(move |(due, _)| *due <= clock).map(|(_, id)| *id)
     }
 
-    /// Enabled keys whose automatic rotation is due by `clock`, the earliest first.
+    /// Returns the enabled keys whose automatic rotation is due by `clock`, earliest first.
     pub fn rotations_due(&self, clock: UnixMillis) -> impl Iterator<Item = &Arc<Key>> {
         self.rotations
             .iter()
@@ -196,18 +197,18 @@ impl View {
             .filter_map(|(_, id)| self.keys.get(id))
     }
 
-    /// Keys of which some material has expired by `clock`, the earliest first.
+    /// Returns the keys with key material that has expired by `clock`, earliest first.
     pub fn keys_expired(&self, clock: UnixMillis) -> impl Iterator<Item = KeyId> {
         self.expiries.iter().take_while(move |(due, _)| *due <= clock).map(|(_, id)| *id)
     }
 
-    /// When the next deletion window ends.
+    /// Returns when the next deletion window ends.
     pub fn next_due(&self) -> Option<UnixMillis> {
         self.deletions.first().map(|(due, _)| *due)
     }
 }
 
-/// What stays as it is of an encoded key.
+/// Re-encodes a key record without its deletion time and wrapped key material.
 fn lasting(key: &[u8]) -> Vec<u8> {
     let mut record = proto::KeyRecord::decode(key).expect("this View encoded it");
     record.deletion_ms = None;

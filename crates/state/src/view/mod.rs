@@ -1,4 +1,4 @@
-//! One immutable version of the state, with an index for everything that is looked up or listed.
+//! The View: one immutable version of the state, with an index for every lookup and listing.
 
 mod cursors;
 mod directory;
@@ -48,7 +48,7 @@ pub struct View {
     pub(crate) policies: HashTrieMapSync<[u8; 32], SharedPolicy>,
     pub(crate) keys: HashTrieMapSync<KeyId, Arc<Key>>,
     pub(crate) uses: HashTrieMapSync<KeyId, KeyUse>,
-    /// By the ids of access keys and roles.
+    /// The last use of each access key and role, by id.
     pub(crate) identity_uses: HashTrieMapSync<Arc<str>, IdentityUse>,
     pub(crate) keys_by_account: RedBlackTreeSetSync<(AccountId, KeyId)>,
     pub(crate) key_counts: HashTrieMapSync<AccountId, usize>,
@@ -56,7 +56,7 @@ pub struct View {
     pub(crate) aliases_by_key: RedBlackTreeSetSync<(KeyId, AliasName)>,
     pub(crate) deletions: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
     pub(crate) rotations: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
-    /// When the first material of a key expires.
+    /// Keys ordered by the earliest expiry of their key material.
     pub(crate) expiries: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
     pub(crate) key_stores: KeyStores,
     pub(crate) erasures: Erasures,
@@ -68,21 +68,21 @@ pub struct View {
     pub(crate) grant_counts: HashTrieMapSync<KeyId, usize>,
     pub(crate) grants_by_grantee: RedBlackTreeSetSync<(KeyId, Arc<str>, GrantId)>,
     pub(crate) grants_by_retiring: RedBlackTreeSetSync<(Arc<str>, GrantId)>,
-    /// Where a request is remembered: the index of its log entry, by its id.
+    /// The log index of each stored request result, by request id.
     pub(crate) requests: HashTrieMapSync<[u8; 32], u64>,
-    /// By number, which is by age.
+    /// The stored request results by chunk number, and therefore oldest first.
     pub(crate) request_chunks: RedBlackTreeMapSync<u64, Arc<RequestChunk>>,
 }
 
-/// A policy and in how many places it is used.
+/// A policy and its reference count.
 #[derive(Debug, Clone)]
 pub(crate) struct SharedPolicy {
     pub(crate) policy: Arc<Policy>,
     pub(crate) uses: u64,
 }
 
-/// Branches of a node of the largest map, whose keys come in no order. A command copies the nodes
-/// on the way to its place, so that fewer branches are cheaper, though the way is longer.
+/// The branching factor of `requests`, the largest map, whose keys are random. An insert copies the
+/// nodes on its path, so fewer branches are cheaper, although the path is longer.
 const REQUEST_BRANCHES: u8 = 8;
 
 impl Default for View {
@@ -124,104 +124,104 @@ impl Default for View {
 }
 
 impl View {
-    /// The state before the first command.
+    /// Returns the state before the first command.
     pub fn empty() -> Self {
         Self::default()
     }
 
-    /// Index of the last log entry that this View includes.
+    /// Returns the index of the last log entry that this View includes.
     pub fn applied(&self) -> u64 {
         self.applied
     }
 
-    /// The digest of the whole state. Members that have applied the same entries have the same.
+    /// Returns the digest of the state. Members that applied the same entries have equal digests.
     pub fn digest(&self) -> StateDigest {
         self.digest
     }
 
-    /// The same state after a log entry that changes nothing (a blank or membership entry).
+    /// Returns this state after a log entry that changes nothing (a blank or membership entry).
     #[must_use]
     pub fn at_index(&self, applied: u64) -> Self {
         Self { applied, ..self.clone() }
     }
 
-    /// Whether the region has been initialised.
+    /// Returns whether the Region has been initialised.
     pub fn is_initialised(&self) -> bool {
         self.cluster.is_some()
     }
 
-    /// The id of the cluster, once initialised.
+    /// Returns the id of the cluster, once initialised.
     pub fn cluster_id(&self) -> Option<ClusterId> {
         self.cluster.as_ref().map(|cluster| cluster.id)
     }
 
-    /// Which life of the cluster it is.
+    /// Returns the cluster's incarnation, which changes with each recovery or restore.
     pub fn incarnation(&self) -> Incarnation {
         self.cluster.as_ref().map_or(Incarnation::FIRST, |cluster| cluster.incarnation)
     }
 
-    /// The Region, once initialised.
+    /// Returns the Region, once initialised.
     pub fn region(&self) -> Option<&Region> {
         self.cluster.as_ref().map(|cluster| &cluster.region)
     }
 
-    /// The software version that every member understands; 0 before initialisation.
+    /// Returns the cluster version, which every member supports; 0 before initialisation.
     pub fn cluster_version(&self) -> u32 {
         self.cluster.as_ref().map_or(0, |cluster| cluster.version)
     }
 
-    /// The root key, wrapped by each seal.
+    /// Returns the root key as wrapped by each seal.
     pub fn sealed_roots(&self) -> &[SealedRoot] {
         self.cluster.as_ref().map_or(&[], |cluster| &cluster.sealed_roots)
     }
 
-    /// The replicated clock.
+    /// Returns the replicated clock.
     pub fn clock(&self) -> UnixMillis {
         self.clock
     }
 
-    /// A domain key by its epoch.
+    /// Returns the domain key of an epoch.
     pub fn domain_key(&self, epoch: u32) -> Option<&DomainKey> {
         self.domain_keys.get(&epoch).map(|key| &**key)
     }
 
-    /// All domain keys, by epoch.
+    /// Returns all domain keys, ordered by epoch.
     pub fn domain_keys(&self) -> impl Iterator<Item = &DomainKey> {
         self.domain_keys.values().map(|key| &**key)
     }
 
-    /// The node that this join token let in; `None` if nobody came, or for a token that ended long ago.
+    /// Returns the node that used a join token; `None` if the token is unused or expired long ago.
     pub fn joined_by(&self, token: &[u8]) -> Option<NodeId> {
         let used = &self.cluster.as_ref()?.used_join_tokens;
         used.iter().find(|used| used.id == token).map(|used| NodeId(used.node_id))
     }
 
-    /// The authority that signs the certificates of members, where there is one.
+    /// Returns the CA that signs the certificates of members, if there is one.
     pub fn authority(&self) -> Option<&Authority> {
         self.authority.as_deref()
     }
 
-    /// An account.
+    /// Returns the account with this id.
     pub fn account(&self, id: AccountId) -> Option<&Account> {
         self.accounts.get(&id)
     }
 
-    /// The account of a service.
+    /// Returns the account of a service.
     pub fn service(&self, name: &ServiceName) -> Option<&Account> {
         self.accounts().find(|account| account.service.as_ref() == Some(name))
     }
 
-    /// All accounts, by id.
+    /// Returns all accounts, ordered by id.
     pub fn accounts(&self) -> impl Iterator<Item = &Account> {
         self.accounts.values()
     }
 
-    /// An access key.
+    /// Returns the access key with this id.
     pub fn credential(&self, id: &AccessKeyId) -> Option<&Arc<Credential>> {
         self.credentials.get(id)
     }
 
-    /// How many rows [`View::rows`] has, but for a few.
+    /// Returns the approximate number of [`View::rows`]; a few rows are not counted.
     pub fn row_count(&self) -> usize {
         let small = self.domain_keys.size() + self.accounts.size() + self.credentials.size();
         let others = self.policies.size() + self.aliases.size() + self.request_chunks.size();
@@ -235,7 +235,7 @@ impl View {
         small + others + iam + directory.policies.size() + keys + told + regions
     }
 
-    /// How many policies are stored; equal documents are one.
+    /// Returns the number of stored policies. Equal documents count once.
     pub fn policy_count(&self) -> usize {
         self.policies.size()
     }

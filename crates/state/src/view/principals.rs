@@ -1,4 +1,4 @@
-//! What a principal brings along to every decision, and who is behind the name of one.
+//! Queries for the policies, tags, ids and ARNs of principals.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::model::{IdentityUse, Role, User};
 use crate::view::{NamedPolicy, View};
 
 impl NamedPolicy {
-    /// As the evaluator takes it.
+    /// Returns the policy in the form that the evaluator takes.
     pub fn attached(&self) -> Attached<'_> {
         Attached { name: &self.name, document: &self.policy.document }
     }
@@ -18,15 +18,15 @@ impl NamedPolicy {
 /// The policies of a principal.
 #[derive(Debug, Clone, Default)]
 pub struct OwnPolicies {
-    /// Its own, those attached to it, and its groups'.
+    /// The inline and attached policies of the principal and of its groups.
     pub identity: Vec<NamedPolicy>,
-    /// Its permissions boundary.
+    /// The permissions boundary.
     pub boundary: Option<NamedPolicy>,
 }
 
 impl View {
-    /// The policies of a user or a role, by unique id; of an account's root, whose id is empty,
-    /// there are none. `None` for somebody who does not exist.
+    /// Returns the policies of the user or role with this unique id, or `None` if it does not
+    /// exist. An empty id means the account root, which has no policies.
     pub fn own_policies(&self, id: &str) -> Option<OwnPolicies> {
         if id.is_empty() {
             return Some(OwnPolicies::default());
@@ -42,13 +42,13 @@ impl View {
         })
     }
 
-    /// The ARN of a user or a role, by unique id.
+    /// Returns the ARN of the user or role with this unique id.
     pub fn principal_arn(&self, id: &str) -> Option<IamArn> {
         let role = || self.role_by_id(id).map(Role::arn);
         self.user_by_id(id).map(User::arn).or_else(role)
     }
 
-    /// The unique id of a user or a role; `None` if there is none of this name and path.
+    /// Returns the unique id of a user or role; `None` if none has this name and path.
     pub fn unique_id(&self, arn: &IamArn) -> Option<String> {
         match &arn.resource {
             IamResource::User(name) => {
@@ -63,7 +63,7 @@ impl View {
         }
     }
 
-    /// The tags of a user, or of the role of a session; the root of an account has none.
+    /// Returns the tags of a user, or of a session's role. An account root has no tags.
     pub fn principal_tags(&self, principal: &Principal) -> impl Iterator<Item = (&str, &str)> {
         let user = principal.user_id().and_then(|id| self.user_by_id(id)).map(|user| &user.tags);
         let role = principal.role_id().and_then(|id| self.role_by_id(id)).map(|role| &role.tags);
@@ -71,19 +71,19 @@ impl View {
         tags.iter().map(|(key, value)| (key.as_str(), value.as_str()))
     }
 
-    /// The unique id of a user; `None` if there is none of this name.
+    /// Returns the unique id of a user; `None` if no user has this ARN.
     pub fn principal_id(&self, arn: &PrincipalArn) -> Option<UserId> {
         let PrincipalArn::User(arn) = arn else { return None };
         let user = self.user_named(arn.account, arn.user_name()?)?;
         (user.arn() == *arn).then_some(user.id)
     }
 
-    /// When an access key or a role was last used, by its id, as far as the state was told.
+    /// Returns the last reported use of the access key or role with this id.
     pub fn last_identity_use(&self, id: &str) -> Option<&IdentityUse> {
         self.identity_uses.get(id)
     }
 
-    /// Whether there is an access key or a role of this id.
+    /// Returns whether an access key or role with this id exists.
     pub fn has_identity(&self, id: &str) -> bool {
         let is_key = |id: AccessKeyId| self.credential(&id).is_some();
         self.role_by_id(id).is_some() || id.parse().is_ok_and(is_key)

@@ -1,4 +1,4 @@
-//! First results, kept so that a request that is sent again is not carried out again.
+//! Queries for the first result of a request, so that a retry is not executed twice.
 
 use keystead_types::UnixMillis;
 use prost::Message;
@@ -10,36 +10,34 @@ use crate::proto::outcome::Result as OutcomeResult;
 use crate::requests::{Remembered, chunk_number};
 
 impl View {
-    /// Whether a request was carried out, within the time that results are promised for, and had
-    /// nothing to tell but that.
+    /// Returns whether a request was executed within the retention time and its result was `Done`.
     pub fn is_done(&self, request: &[u8; 32]) -> bool {
         matches!(self.first_result(request), Some(OutcomeResult::Done(_)))
     }
 
-    /// The first result of a request that was carried out within the time that results are promised
-    /// for.
+    /// Returns the first result of a request that was executed within the retention time.
     pub fn first_result(&self, request: &[u8; 32]) -> Option<OutcomeResult> {
         self.first_outcome(request)?.result
     }
 
     pub(crate) fn first_outcome(&self, request: &[u8; 32]) -> Option<Outcome> {
         let remembered = self.request(request)?;
-        // One that is older waits for its chunk to go.
+        // An expired result stays stored until its whole chunk is removed.
         if self.is_forgotten(remembered.at) {
             return None;
         }
-        // What was encoded here decodes here; a record that does not is as good as forgotten.
+        // Decoding should not fail; treat a result that does not decode as expired.
         Outcome::decode(remembered.outcome.as_slice()).ok()
     }
 
-    /// The first result of a request, if it is remembered.
+    /// Returns the stored result of a request, even if it has expired.
     fn request(&self, id: &[u8; 32]) -> Option<Remembered> {
         let index = *self.requests.get(id)?;
         let chunk = self.request_chunks.get(&chunk_number(index))?;
         chunk.requests().find(|request| request.index == index)
     }
 
-    /// Whether a result of this time is older than what is promised.
+    /// Returns whether a result from time `at` is older than the retention time.
     pub(crate) fn is_forgotten(&self, at: UnixMillis) -> bool {
         at.plus(REQUEST_MEMORY_MS) < self.clock
     }

@@ -1,4 +1,4 @@
-//! The authority of the members' certificates is replaced in steps, in which no member is left behind.
+//! The members' certificate authority is replaced in steps, so that no member is locked out.
 
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{self, Reason};
@@ -14,7 +14,7 @@ fn advance(step: u64) -> Operation {
     Operation::AdvanceAuthority(proto::AdvanceAuthority { step })
 }
 
-/// The step, and the certificates that are trusted, that of the authority which signs first.
+/// Returns the replacement step and the trusted certificates, starting with the one that signs.
 fn standing(replica: &mut Replica) -> (u64, Vec<u8>) {
     replica.reload();
     let authority = replica.view.authority().unwrap();
@@ -29,7 +29,7 @@ fn each_step_is_taken_once() {
     assert_eq!(replica.run(create_authority(1)), done());
     assert_eq!(replica.run(advance(0)), done());
     assert_eq!(standing(&mut replica), (0, vec![1]));
-    // A second operator, and a second leader, change nothing.
+    // Repeated commands, as from a second operator or leader, change nothing.
     for operation in [rotate(2), rotate(3), advance(0)] {
         assert_eq!(replica.run(operation), done());
         assert_eq!(standing(&mut replica), (1, vec![1, 2]));

@@ -1,4 +1,4 @@
-//! Keys that lost material, and what nodes tell of having erased it.
+//! Tests for lost key material and the nodes' erasure reports.
 
 use crate::common::*;
 use keystead_state::proto::command::Operation;
@@ -13,7 +13,7 @@ fn erased(node: NodeId, through: u64) -> Operation {
     Operation::RecordErased(proto::RecordErased { node_id: node.0, through })
 }
 
-/// Deletes a key, whose window has ended; gives the index.
+/// Schedules a key's deletion, waits for the window and deletes the key. Returns the log index.
 fn delete(replica: &mut Replica, key: u8) -> u64 {
     replica.run(schedule(key, 7));
     replica.wait(7 * DAY);

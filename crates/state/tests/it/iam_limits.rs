@@ -1,4 +1,4 @@
-//! How many of everything there may be, and that what goes makes room.
+//! Tests for the IAM limits. Deleting an entity frees its share of a limit.
 
 use crate::common::iam::*;
 use crate::common::*;
@@ -6,7 +6,7 @@ use keystead_state::proto::command::Operation;
 use keystead_state::proto::{self, Reason};
 use keystead_state::{limits, policy_size};
 
-/// Ids beyond what [`user_id`] numbers.
+/// Sets the name and id of a create operation, for more ids than [`user_id`] can produce.
 fn numbered(operation: Operation, number: usize, name: &str) -> Operation {
     let (id, name) = (format!("{number:017}"), name.to_owned());
     match operation {
@@ -28,7 +28,7 @@ fn numbered(operation: Operation, number: usize, name: &str) -> Operation {
     }
 }
 
-/// Creates up to the limit, is refused one more, deletes one, and is not refused any more.
+/// Creates entities up to the limit, and checks that one more is accepted only after a deletion.
 fn fill(prototype: &Operation, limit: usize, reason: Reason, delete: &Operation) {
     let mut replica = Replica::initialised();
     let one_more = |replica: &mut Replica, number: usize| {
@@ -39,7 +39,7 @@ fn fill(prototype: &Operation, limit: usize, reason: Reason, delete: &Operation)
         assert_eq!(one_more(&mut replica, number), done(), "{number}");
     }
     assert_eq!(one_more(&mut replica, limit), rejected(reason));
-    // Another account has room of its own.
+    // The limit applies to each account separately.
     let elsewhere = match numbered(prototype.clone(), limit, "elsewhere") {
         Operation::CreateUser(op) => {
             Operation::CreateUser(proto::CreateUser { account: ACCOUNTS[1], ..op })
@@ -113,7 +113,7 @@ fn ten_policies_are_attached_at_most() {
         assert_eq!(replica.run(detach(entity.clone(), "p0")), done());
         assert_eq!(replica.run(attach(entity, "p10")), done());
     }
-    // A boundary is not among them.
+    // A permissions boundary does not count as an attached policy.
     assert_eq!(replica.run(put_boundary("alice", "p0")), done());
     assert_eq!(limits::ATTACHED_POLICIES, 10);
 }
@@ -190,7 +190,7 @@ fn an_owner_has_two_access_keys_at_most() {
     replica.run(create_user(0, "alice"));
     let limit = rejected(Reason::AccessKeyLimit);
     for (owner, prefix, first) in [("alice", "U", 0), ("", "R", 1)] {
-        // The root has one from the beginning.
+        // The account root starts with one access key.
         for number in first..2 {
             let id = format!("{prefix}{number}");
             assert_eq!(replica.run(create_access_key(owner, &id)), key_created(&id));
@@ -200,7 +200,7 @@ fn an_owner_has_two_access_keys_at_most() {
         assert_eq!(replica.run(delete_access_key(owner, &format!("{prefix}1"))), done());
         assert_eq!(replica.run(create_access_key(owner, &third)), key_created(&third));
     }
-    // Ids are unique in the region, and an owner changes its own keys alone.
+    // Ids are unique in the Region, and a command only finds the access keys of the named owner.
     assert_eq!(
         replica.run(create_access_key("alice", "ACCESS1")),
         rejected(Reason::AccessKeyExists)

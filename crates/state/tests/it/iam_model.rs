@@ -1,4 +1,4 @@
-//! IAM's part of the state against a naive model of it, written from IAM's rules alone.
+//! Compares the IAM state with a naive model that is based only on IAM's rules.
 
 use std::collections::BTreeSet;
 
@@ -80,7 +80,7 @@ fn seen_policy(policy: &ManagedPolicy) -> ModelPolicy {
     }
 }
 
-/// All that can be looked up or listed is what the model says.
+/// Checks every lookup and listing against the model.
 fn check(view: &View, model: &Model) {
     check_entities(view, model);
     for account_number in ACCOUNTS {
@@ -234,7 +234,7 @@ fn check_access_keys(view: &View, model: &Model, owner: u64, user: Option<&str>)
     }
 }
 
-/// What to do, who does it, and how many entries ago it was authorised.
+/// An operation, its author, and how many log entries ago it was authorised.
 type Step = (Operation, Author, u64);
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -273,7 +273,7 @@ fn random_commands_reach_every_outcome() {
     use keystead_state::proto::Reason;
     use proptest::strategy::ValueTree;
     use proptest::test_runner::TestRunner;
-    // These limits need more entities than the small world has. Each has a test of its own.
+    // These limits need more entities than the random commands create. Each has its own test.
     let unreachable = [
         Reason::UserLimit,
         Reason::GroupLimit,

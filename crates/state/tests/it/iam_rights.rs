@@ -1,5 +1,5 @@
-//! Whoever loses a right, or may have lost one, decides nothing any more with what was authorised
-//! before; everybody else goes on.
+//! If a principal may have lost a right, its commands that were authorised earlier are stale. The
+//! commands of other principals are not affected.
 
 use crate::common::iam::*;
 use crate::common::*;
@@ -58,13 +58,13 @@ const ROOT: Author = Author::Key(OWNER, ACCESS_KEYS[0]);
 const OTHER_ROOT_KEY: Author = Author::Key(OWNER, "AKIA2");
 const STRANGER: Author = Author::Key(ACCOUNTS[1], ACCESS_KEYS[1]);
 
-/// What comes of an author's command that was authorised at an index; the state stays as it was.
+/// Returns the outcome of an author's command authorised at a log index, without changing `view`.
 fn asks(view: &View, author: &Author, authorised_at: u64) -> OutcomeResult {
     let mut replica = Replica { view: view.clone(), changes: Vec::new() };
     replica.send(&author.sends(authorised_at, describe(1, "x")))
 }
 
-/// Carries out a change, and checks that exactly these authors have to be authorised again.
+/// Applies a change, and checks that exactly these authors have to be authorised again.
 fn check_loss(what: &str, change: Operation, losers: &[&Author]) {
     let mut replica = two_teams();
     let before = replica.view.applied();
@@ -164,7 +164,7 @@ fn what_takes_no_right_away_makes_nothing_stale() {
         ("another's group", join("carol", "devs")),
         ("another's policy", attach(user("carol"), "write")),
     ] {
-        // Carol is in some of them the one who is changed.
+        // Some of these changes modify Carol, which makes her commands stale.
         let losers: &[&Author] = if what.starts_with("another's") { &[&CAROL] } else { &[] };
         check_loss(what, change, losers);
     }
@@ -226,7 +226,7 @@ fn an_inactive_access_key_is_kept_and_counted() {
     assert!(!key.active);
 }
 
-/// Every operation on alice, by whoever.
+/// Returns every operation on the user "alice".
 fn touching_alice() -> Vec<Operation> {
     vec![
         update_entity(user("alice"), Some("alicia"), None),
@@ -280,7 +280,7 @@ fn touching_devs() -> Vec<Operation> {
     ]
 }
 
-/// A name may mean another entity, or an entity be under another path, than when it was allowed.
+/// After authorisation, a name may refer to another entity, or the entity may have another path.
 #[test]
 fn what_touches_an_entity_is_stale_after_it_changed() {
     let cases = [

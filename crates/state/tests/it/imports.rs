@@ -1,4 +1,4 @@
-//! Key material that was made elsewhere: how it comes, goes, expires and comes again.
+//! Tests for importing, deleting, expiring and reimporting key material.
 
 use crate::common::*;
 use keystead_state::proto::command::Operation;
@@ -7,7 +7,7 @@ use keystead_state::proto::{self, ImportIntent, Reason};
 use keystead_state::{Command, Key, Material, MaterialState};
 use keystead_types::{KeySpec, KeyState, KeyUsage, Origin, UnixMillis};
 
-/// Materials by number.
+/// Key material numbers.
 const FIRST: u8 = 0x11;
 const SECOND: u8 = 0x22;
 const THIRD: u8 = 0x33;
@@ -17,13 +17,13 @@ fn external_key(number: u8) -> proto::CreateKey {
     proto::CreateKey { origin, material: None, ..symmetric_key(number) }
 }
 
-/// An import of a material into a key, for ever, with a token that lasts.
+/// Builds an import in which neither the key material nor the import token expires.
 fn import(key: u8, number: u8) -> proto::ImportMaterial {
     proto::ImportMaterial {
         key: key_ref(key),
         material: Some(proto::MaterialRecord {
             origin: Origin::External.code().into(),
-            // That it is the current one, the command cannot say.
+            // The command cannot choose the state of the key material.
             state: proto::MaterialState::NonCurrent.into(),
             ..material(number)
         }),
@@ -70,21 +70,21 @@ fn expire(keys: &[u8]) -> Operation {
     Operation::ExpireMaterials(proto::ExpireMaterials { keys })
 }
 
-/// Key 1 waits for its first material.
+/// Returns a state in which key 1 is pending import.
 fn waiting() -> Replica {
     let mut replica = Replica::initialised();
     replica.run(Operation::CreateKey(external_key(1)));
     replica
 }
 
-/// Key 1 has its first material.
+/// Returns a state in which key 1 has its first key material.
 fn with_first() -> Replica {
     let mut replica = waiting();
     assert_eq!(replica.run(imported(import(1, FIRST))), accepted(FIRST));
     replica
 }
 
-/// Key 1 has its first material, and a second one that waits for a rotation.
+/// Returns a state in which key 1 also has a second key material, pending rotation.
 fn with_second() -> Replica {
     let mut replica = with_first();
     assert_eq!(replica.run(imported(new(import(1, SECOND)))), accepted(SECOND));
@@ -95,7 +95,7 @@ fn key(replica: &Replica) -> &Key {
     replica.view.key(&key_id(1)).unwrap()
 }
 
-/// Of each material: its number, its state, and whether it is there.
+/// Returns the number and state of each key material, and whether it is present.
 fn materials(replica: &Replica) -> Vec<(u8, MaterialState, bool)> {
     let shown = |one: &Material| (one.id.bytes()[0], one.state, one.is_present());
     key(replica).materials.iter().map(shown).collect()
@@ -160,7 +160,7 @@ fn new_material_waits_and_only_one_does() {
     refused(&mut replica, imported(new(import(1, SECOND))), Reason::MaterialMismatch);
     assert_eq!(replica.run(imported(import(1, SECOND))), accepted(SECOND));
     assert_eq!(materials(&replica), both);
-    // It has encrypted nothing, so that nothing is lost with it, and another one may take its place.
+    // Pending key material has encrypted nothing, so it can be dropped and replaced.
     assert_eq!(replica.run(delete(1, Some(SECOND))), deleted(SECOND));
     assert_eq!(materials(&replica), both[..1]);
     assert_eq!(replica.key_state(1), Some(KeyState::Enabled));
@@ -178,10 +178,10 @@ fn what_is_deleted_is_gone_and_remembered() {
         materials(&replica),
         [(FIRST, MaterialState::Current, false), (SECOND, MaterialState::PendingRotation, true)]
     );
-    // Whatever was allowed before is authorised again.
+    // Requests that were authorised before the deletion are stale.
     assert_eq!(replica.run_authorised_at(before, describe(1, "late")), stale());
     let rights = key(&replica).rights_removed_at;
-    // Nothing is left to take away.
+    // Deleting the key material again removes no right.
     assert_eq!(replica.run(delete(1, Some(FIRST))), deleted(FIRST));
     assert_eq!(key(&replica).rights_removed_at, rights);
     refused(&mut replica, delete(1, Some(THIRD)), Reason::MaterialNotFound);
@@ -190,7 +190,7 @@ fn what_is_deleted_is_gone_and_remembered() {
 #[test]
 fn a_key_needs_all_that_it_ever_encrypted_with() {
     let mut replica = waiting();
-    // As after a rotation.
+    // Give the key two key materials, as after a rotation.
     let mut both: Vec<_> =
         [FIRST, SECOND].into_iter().map(|number| import(1, number).material.unwrap()).collect();
     both[1].state = proto::MaterialState::Current.into();
@@ -214,13 +214,13 @@ fn a_key_needs_all_that_it_ever_encrypted_with() {
     assert_eq!(replica.key_state(1), Some(KeyState::Enabled));
 }
 
-/// The tag of the rows of keys.
+/// Returns the row tag of keys.
 fn key_row() -> u8 {
     let replica = waiting();
     let before = Replica::initialised().rows();
     let rows = replica.rows();
     let tags = rows.keys().filter(|row| !before.contains_key(*row)).map(|row| row[0]);
-    // The policy comes first.
+    // The other new row is the policy's, which has a lower tag.
     tags.max().unwrap()
 }
 
@@ -231,7 +231,7 @@ fn expired_material_goes_when_the_clock_says_so() {
     let expires = UnixMillis(START + MINUTE);
     assert_eq!(replica.view.keys_expired(expires).collect::<Vec<_>>(), [key_id(1)]);
     assert_eq!(replica.view.keys_expired(UnixMillis(expires.0 - 1)).count(), 0);
-    // Too early: whoever proposes it is asked for the time again where it is applied.
+    // Too early: `apply` checks the expiry again, against the replicated clock.
     assert_eq!(replica.run(expire(&[1, 2])), done());
     assert_eq!(replica.key_state(1), Some(KeyState::Enabled));
     replica.wait(MINUTE - 1);
@@ -244,7 +244,7 @@ fn expired_material_goes_when_the_clock_says_so() {
     assert_eq!(materials(&replica), [(FIRST, MaterialState::Current, false)]);
     assert_eq!(replica.view.keys_expired(UnixMillis(u64::MAX)).count(), 0);
     assert_eq!(replica.run_authorised_at(before, describe(1, "late")), stale());
-    // Of what it was is nothing left on disk.
+    // No row contains the wrapped key material.
     let wrapped = vec![FIRST; 80];
     assert!(!replica.rows().values().any(|row| row.windows(80).any(|part| part == wrapped)));
 }

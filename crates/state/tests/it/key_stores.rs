@@ -1,4 +1,4 @@
-//! Commands on custom key stores that overtake each other.
+//! Tests for concurrent commands on custom key stores.
 
 use keystead_state::Backend;
 use keystead_state::proto::command::Operation;

@@ -1,5 +1,5 @@
-//! A connected Region may have a later cluster version. Its messages must not make this program's result
-//! differ from that of a member of the first release.
+//! A connected Region may have a later cluster version. This program must apply that Region's
+//! messages with the same result as a member of the first release.
 
 use crate::common::*;
 use crate::regions::{HERE, KEY, Regions, THERE, replicate};

@@ -1,4 +1,4 @@
-//! The replicated state, asked as a node asks it. One program for all, which compiles and links once.
+//! Tests of the state through its public API. They share one binary, which is linked only once.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod authority;

@@ -1,4 +1,4 @@
-//! Commands and rows that nobody sound would write: answered, never a panic, never half done.
+//! Malformed commands and rows never cause a panic, and are never partly applied.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use keystead_state::{Command, View, apply};
 use proptest::prelude::*;
 use prost::Message;
 
-/// Tag of the row that every command may write, besides that of its request: the clock is in it.
+/// The tag of the cluster row. It holds the clock, so even a rejected command may write it.
 const CLUSTER: u8 = 0x10;
 
 fn populated(steps: &[Step]) -> Replica {
@@ -22,7 +22,7 @@ fn populated(steps: &[Step]) -> Replica {
     replica
 }
 
-/// Applies it, and checks that a refusal changed nothing.
+/// Applies a command to a copy of `view`, and checks that a rejection changes nothing.
 fn survives(view: &View, command: &Command) {
     let mut next = view.clone();
     let Ok(applied) = apply(&mut next, view.applied() + 1, command) else { return };
@@ -273,7 +273,7 @@ proptest! {
         for command in &commands {
             survives(&View::empty(), command);
             survives(&replica.view, command);
-            // Odd ones that are carried out must leave a state that loads again.
+            // A malformed command that is accepted must leave a state that can be reloaded.
             let index = replica.view.applied() + 1;
             if apply(&mut replica.view, index, command).is_ok() {
                 replica.reload();
@@ -310,7 +310,7 @@ proptest! {
         let row = row % rows.len();
         let (key, value) = &mut rows[row];
         for (at, byte) in mutations {
-            // The first place is the row's tag, the others are in its record.
+            // Position 0 is the row's tag; the other positions are in its record.
             match at % (value.len() + 1) {
                 0 => key[0] = byte,
                 at => value[at - 1] = byte,

@@ -1,4 +1,4 @@
-//! AWS-managed keys: one for each account and service, and nobody changes it.
+//! AWS managed keys: one per account and service, and they cannot be changed.
 
 use crate::common::*;
 use keystead_state::proto::command::Operation;
@@ -22,7 +22,7 @@ fn key(replica: &Replica, number: u8) -> Key {
     Key::clone(replica.view.key(&key_id(number)).unwrap())
 }
 
-/// The key of an alias.
+/// Returns the target key of an alias.
 fn target(replica: &Replica, owner: u64, name: &str) -> Option<keystead_types::KeyId> {
     replica.view.alias(account(owner), &alias_name(name)).map(|alias| alias.target)
 }
@@ -64,7 +64,7 @@ fn it_is_what_aws_makes() {
     assert!(made.tags.is_empty() && made.multi_region.is_none() && made.deletion.is_none());
 }
 
-/// What only a key's account does to it, on key 1.
+/// Returns every operation with which an account could change key 1.
 fn changes() -> Vec<Operation> {
     let key = || key_ref(1);
     let origin = Origin::External.code().into();
@@ -106,7 +106,7 @@ fn its_account_cannot_change_it() {
         assert_eq!(outcome, rejected(Reason::KeyAwsManaged), "{operation:?}");
         assert!(replica.rows() == before, "{operation:?}");
     }
-    // Nor is it swept up, whatever somebody believes to be due.
+    // Scheduled deletion, expiry and rotation also skip the key, even if a command names it.
     let before = replica.rows();
     replica.run(delete_due(&[1]));
     let keys = key_ref(1).into_iter().collect();

@@ -1,4 +1,4 @@
-//! The state against a naive model of it, written from the meaning of the commands alone.
+//! Compares the state with a naive model that is based only on the meaning of the commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use keystead_state::{Key, Material, MaterialState, View};
 use keystead_types::{KeyId, KeyManager, KeySpec, KeyState, KeyUsage, Origin, UnixMillis};
 use proptest::prelude::*;
 
-/// What a key looks like from outside.
+/// The observable properties of a key.
 #[derive(Debug, Clone, PartialEq)]
 struct ModelKey {
     account: u64,
@@ -32,7 +32,7 @@ struct ModelKey {
     rights_removed_at: u64,
 }
 
-/// Its number, when it came, and whether a rotation brought it: one on demand, or another one.
+/// The number, the creation time and, if a rotation added it, whether that was on demand.
 type ModelMaterial = (u8, u64, Option<bool>);
 
 #[derive(Debug, Clone, PartialEq)]
@@ -42,14 +42,14 @@ struct ModelAlias {
     updated: u64,
 }
 
-/// The whole state, without a single index.
+/// The whole state, without any indices.
 struct Model {
     index: u64,
     clock: u64,
-    /// The number it was made of, and when.
+    /// The number that the CA was created from, and its creation time.
     authority: Option<(u8, u64)>,
     accounts: BTreeMap<u64, u64>,
-    /// And the index at which their secrets were set.
+    /// The log index at which each access key's secret was set.
     access_keys: BTreeMap<&'static str, u64>,
     keys: BTreeMap<KeyId, ModelKey>,
     aliases: BTreeMap<(u64, &'static str), ModelAlias>,
@@ -405,7 +405,7 @@ fn seen_material(material: &Material) -> ModelMaterial {
     (number, material.created.0, material.rotation.map(|rotation| rotation.on_demand))
 }
 
-/// All that can be looked up or listed is what the model says.
+/// Checks every lookup and listing against the model.
 fn check(view: &View, model: &Model) {
     assert_eq!((view.applied(), view.clock().0), (model.index, model.clock));
     let authority = view.authority().map(|made| {
@@ -557,7 +557,7 @@ fn a_key_has_fifty_tags_at_most() {
     assert_eq!(replica.run(tag(0, &tags)), rejected(Reason::TagLimit));
     assert_eq!(replica.run(tag(0, &tags[..TAGS_PER_KEY])), done());
     assert_eq!(replica.run(tag(0, &tags[TAGS_PER_KEY..])), rejected(Reason::TagLimit));
-    // A tag that is there already takes no more room.
+    // Overwriting an existing tag does not count towards the limit.
     assert_eq!(replica.run(tag(0, &[("tag0", "new")])), done());
     assert_eq!(replica.run(untag(0, &["tag1", "absent"])), done());
     assert_eq!(replica.run(tag(0, &tags[TAGS_PER_KEY..])), done());

@@ -1,4 +1,4 @@
-//! OIDC providers: whose tokens an account takes, and what ends with them.
+//! Tests for OIDC providers and the sessions that depend on them.
 
 use crate::common::iam::*;
 use crate::common::*;
@@ -13,7 +13,7 @@ fn issuer(text: &str) -> Issuer {
     text.parse().unwrap()
 }
 
-/// A provider, and a role for whose sessions it may answer.
+/// Returns a state with a provider, a role for its sessions, and key 1.
 fn provided() -> Replica {
     let mut replica = Replica::initialised();
     for operation in [create_provider(0, IDP), create_role(0, "app"), create_key(1)] {
@@ -63,7 +63,7 @@ fn an_issuer_has_one_provider_per_account() {
     let mut replica = provided();
     assert_eq!(replica.run(create_provider(1, IDP)), rejected(Reason::OidcProviderExists));
     assert_eq!(replica.run(create_provider(0, "b")), rejected(Reason::UniqueIdExists));
-    // Its case and its last slash tell it from others.
+    // Issuers that differ in case or in a trailing slash are distinct.
     for (number, name) in [(1, "idp.example.com/A"), (2, "idp.example.com/a/")] {
         assert_eq!(replica.run(create_provider(number, name)), done());
     }
@@ -144,7 +144,7 @@ fn nothing_is_decided_in_sessions_whose_provider_is_gone() {
         replica.send(&Command { provider_id: provider_id(0), ..command })
     };
     assert_eq!(in_session(&mut replica), done());
-    // Client ids decide about new sessions alone.
+    // Client ids only affect new sessions.
     replica.run(remove_client_id(IDP, "one"));
     assert_eq!(in_session(&mut replica), done());
     replica.run(delete_entity(provider(IDP)));

@@ -1,4 +1,4 @@
-//! Key policies and grants: whom they name, whom they lock out, what ends with them.
+//! Tests for key policies and grants: their principals, the lockout check, and removal.
 
 use crate::common::iam::*;
 use crate::common::*;
@@ -73,7 +73,7 @@ fn created(id: u8) -> OutcomeResult {
     OutcomeResult::GrantCreated(proto::GrantCreated { grant_id: vec![id; 32] })
 }
 
-/// Applies what the user alice authorised on the present View.
+/// Applies an operation as the user alice, authorised on the current View.
 fn run_as_alice(replica: &mut Replica, operation: Operation) -> OutcomeResult {
     let authorised_at = replica.view.applied();
     let (principal, user_id) = (ALICE.into(), user_id(0));
@@ -158,7 +158,7 @@ fn a_name_in_a_policy_or_grant_is_who_had_it_then() {
     assert_eq!(names, [NamedPrincipal::UniqueId(user_id(0))]);
     assert_eq!(grantees(&replica.view), [NamedPrincipal::UniqueId(user_id(0))]);
 
-    // Whoever comes under the same name is somebody else, and a rename changes nothing.
+    // A new user with the same name is a different principal, and a rename changes nothing.
     assert_eq!(replica.run(update_entity(user("alice"), Some("zoe"), Some("/x/"))), done());
     assert_eq!(replica.view.grants_to(key_id(1), &user_id(0)).count(), 1);
     assert!(!matches!(replica.run(create_user(2, "alice")), OutcomeResult::Rejected(_)));
@@ -167,7 +167,7 @@ fn a_name_in_a_policy_or_grant_is_who_had_it_then() {
     assert_eq!(replica.view.grants_to(key_id(1), &user_id(0)).count(), 1);
     assert_eq!(replica.view.grants_to(key_id(1), &user_id(2)).count(), 0);
 
-    // The same text names the new one when it is put again, and is another policy.
+    // Setting the same text again binds it to the new user, and gives a different policy.
     assert_eq!(replica.run(put(&policy(&[ALICE]), false)), done());
     let new = replica.view.key(&key_id(1)).unwrap().policy.clone();
     assert_eq!((new.text == old.text, new.id == old.id), (true, false));
@@ -258,6 +258,6 @@ fn grants_go_with_their_key() {
     replica.wait(8 * DAY);
     assert_eq!(replica.run(delete_due(&[1])), done());
     assert_eq!(replica.view.grants_retirable_by(ROOT, None).count(), 0);
-    // The key's own row and its policy's go as well, and one comes: that it lost material.
+    // The key's row and its policy's row are also deleted; one for lost material is added.
     assert_eq!(replica.rows().len(), without - 2 + 1);
 }

@@ -1,4 +1,4 @@
-//! Quotas come with the commands that they limit.
+//! Commands carry the quotas that limit them.
 
 use crate::common::*;
 use keystead_state::proto::Reason;
@@ -16,7 +16,7 @@ fn limited(quotas: Quotas, operation: Operation) -> Command {
     command
 }
 
-/// What a command gives, which changes nothing if it is refused.
+/// Applies a command and returns its outcome. Checks that a rejection changes nothing.
 fn send(replica: &mut Replica, command: &Command) -> OutcomeResult {
     let before = replica.rows();
     let outcome = replica.send(command);

@@ -1,5 +1,5 @@
-//! Multi-Region keys: what a primary shares gets to its replicas, once and in order, and nothing
-//! else does.
+//! Multi-Region keys: the shared properties of a primary reach its replicas once and in order, and
+//! other properties stay local.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -16,7 +16,7 @@ pub(crate) const THERE: &str = "eu-west-1";
 /// A multi-Region key.
 pub(crate) const KEY: u8 = 2;
 
-/// Two regions that are connected, and key [`KEY`] in the first.
+/// Two connected Regions. The first one has key [`KEY`].
 pub(crate) struct Regions {
     pub(crate) here: Replica,
     pub(crate) there: Replica,
@@ -40,7 +40,7 @@ fn connect(name: &str, cluster: u8, stream: u8) -> Operation {
     })
 }
 
-/// The name of stream `random` of a generation.
+/// Builds a stream name from a generation and a filler byte.
 fn stream_name(generation: u64, random: u8) -> Vec<u8> {
     [generation.to_be_bytes(), [random; 8]].concat()
 }
@@ -60,13 +60,13 @@ pub(crate) fn replicate(name: &str) -> Operation {
     })
 }
 
-/// What is in the outbox for a region, as it goes on its way.
+/// Returns the first sequence number and the messages for a Region, as they would be sent.
 fn messages(from: &View, to: &str) -> (u64, Vec<RegionMessage>) {
     let first = from.outbox(&region(to)).next().map_or(0, |(sequence, _)| sequence);
     (first, from.outbox(&region(to)).map(|(_, message)| from.as_told(message)).collect())
 }
 
-/// Hands over what one region has for another one; `None` if it has nothing.
+/// Delivers and confirms the outbox from one Region to another. Returns `None` if it is empty.
 fn deliver(from: &mut Replica, to: &mut Replica) -> Option<proto::MessagesReceived> {
     let names = [from.view.region().unwrap().to_string(), to.view.region().unwrap().to_string()];
     let (first, messages) = messages(&from.view, &names[1]);
@@ -90,13 +90,13 @@ fn deliver(from: &mut Replica, to: &mut Replica) -> Option<proto::MessagesReceiv
     Some(*received)
 }
 
-/// Sixteen bytes that nobody had before.
+/// Returns 16 bytes that differ on each call.
 fn random() -> Vec<u8> {
     static NEXT: AtomicU8 = AtomicU8::new(20);
     vec![NEXT.fetch_add(1, Ordering::Relaxed); 16]
 }
 
-/// A region compares what its peer says of the streams, and does what is to be done then.
+/// Compares the peer's stream positions with the Region's own, and resynchronises if needed.
 fn compare(region: &mut Replica, peer: &Replica) {
     let said = peer.view.stream_cursors(&name(region)).unwrap();
     if region.view.is_out_of_step(&name(peer), &said) {
@@ -139,7 +139,7 @@ impl Regions {
         Self { here, there }
     }
 
-    /// The same, with a replica of the key in the second region.
+    /// Like `connected`, with a replica of the key in the second Region.
     pub(crate) fn replicated() -> Self {
         let mut regions = Self::connected();
         assert_eq!(regions.here.run(replicate(THERE)), done());
@@ -147,7 +147,7 @@ impl Regions {
         regions
     }
 
-    /// Hands messages to and fro until there are none.
+    /// Delivers messages in both directions until both outboxes are empty.
     pub(crate) fn settle(&mut self) {
         for _ in 0..20 {
             let to = deliver(&mut self.here, &mut self.there);
@@ -159,7 +159,7 @@ impl Regions {
         panic!("the regions never stop talking");
     }
 
-    /// Hands messages to and fro until there are none, and lets a region that was set back ask.
+    /// Lets a rolled-back Region request a full sync, then delivers all messages.
     fn reconcile(&mut self) {
         for _ in 0..2 {
             compare(&mut self.here, &self.there);
@@ -392,7 +392,7 @@ fn a_region_that_is_no_peer_is_told_nothing_and_waited_for_by_nobody() {
     assert_eq!(regions.here.run(rotate(KEY, 11)).clone(), done());
     assert_eq!(regions.primary().current().unwrap().id.bytes()[0], 11);
 
-    // Connected anew, it hears of what it missed.
+    // After reconnecting, the replica receives the changes that it missed.
     assert_eq!(regions.here.run(connect(THERE, 8, 6)), done());
     regions.reconcile();
     assert_eq!(regions.replica().current().unwrap().id.bytes()[0], 11);
@@ -473,7 +473,7 @@ fn a_primary_that_was_set_back_takes_back_what_it_shared() {
     regions.here.run(enable_rotation(KEY, 100));
     regions.settle();
     regions.here = set_back(&earlier);
-    // Alone for a while, it goes its own way.
+    // The rolled-back primary rotates before it hears from its peer.
     assert_eq!(regions.here.run(rotate(KEY, 11)), done());
     regions.reconcile();
     for key in [regions.primary(), regions.replica()] {

@@ -1,8 +1,8 @@
-//! Random worlds of three regions that share keys: replicas come and go, primaries move, materials are
-//! new, letters are lost, and regions are set back to what they were. Once all have heard of each other,
-//! each key has one primary, all have the same of it, and no material is lost.
+//! Random histories of three Regions that share keys: replicas are created and deleted, primaries
+//! move, keys rotate, messages are lost, and Regions are rolled back. After all messages are
+//! delivered, each key has one primary, all Regions agree, and no key material is lost.
 //!
-//! `KEYSTEAD_WORLDS` says how many, `KEYSTEAD_SEED` which is the first.
+//! `KEYSTEAD_WORLDS` sets the number of histories, and `KEYSTEAD_SEED` the first seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,9 +23,9 @@ const STEPS: usize = 100;
 struct World {
     rng: Rng,
     regions: Vec<Replica>,
-    /// What each region was, at times.
+    /// The earlier Views of each Region, to roll back to.
     earlier: Vec<Vec<View>>,
-    /// Whom each has heard since it was rolled back; before, it changes nothing that it shares with them.
+    /// The peers that each Region has heard from since its rollback. See `may_change`.
     heard: Vec<BTreeSet<usize>>,
     story: Vec<String>,
 }
@@ -34,7 +34,7 @@ fn name(region: usize) -> Region {
     REGIONS[region].parse().unwrap()
 }
 
-/// What a region does to a message of a letter: materials of keys that it has not, it cannot wrap.
+/// Simulates receiving a message: a Region cannot wrap the key material of a key that it lacks.
 fn wrapped(at: &View, mut message: RegionMessage) -> RegionMessage {
     let id = message.key_id.as_slice().try_into().ok();
     let is_here = id.is_some_and(|id| at.key(&keystead_types::KeyId::new(id, true)).is_some());
@@ -65,7 +65,7 @@ impl World {
             let initialise = proto::Initialise { cluster_id, region: name.into(), ..initialise };
             world.regions[region].send(&command(START, Operation::Initialise(initialise)));
             if !seed.is_multiple_of(4) {
-                // The others are of the first release.
+                // Every fourth seed stays at the cluster version of the first release.
                 world.run(region, Operation::RaiseVersion(proto::RaiseVersion { version: 9 }));
             }
             world.run(region, create_account(ACCOUNTS[0], ACCESS_KEYS[0]));
@@ -108,7 +108,7 @@ impl World {
         })
     }
 
-    /// Whether regions can fail over from one another.
+    /// Returns whether the cluster version supports failover.
     fn fails_over(&self) -> bool {
         self.regions[0].view.cluster_version() == 9
     }
@@ -118,7 +118,7 @@ impl World {
         self.earlier[region].push(view);
     }
 
-    /// What the leader of a region does with a peer. Whether anything came of it.
+    /// Runs one exchange of a Region's leader with a peer. Returns whether it did anything.
     fn exchange(&mut self, from: usize, to: usize, whole: bool) -> bool {
         let said = self.regions[to].view.stream_cursors(&name(from)).unwrap();
         self.heard[from].insert(to);
@@ -149,7 +149,7 @@ impl World {
         let OutcomeResult::MessagesReceived(received) =
             self.run(to, Operation::ReceiveMessages(receive))
         else {
-            // One of them was set back, and the other one will find out.
+            // One of the two Regions was rolled back; a later exchange detects that.
             return true;
         };
         if whole || self.rng.u8(..5) > 0 {
@@ -160,7 +160,8 @@ impl World {
         true
     }
 
-    /// Whether a region has heard, since it was rolled back, of all that have a relative of a key.
+    /// Returns whether a Region may change a key's shared properties: since its rollback, it must
+    /// have heard from every Region with a related key.
     fn may_change(&self, at: usize, key: u8) -> bool {
         let view = &self.regions[at].view;
         let Some(key) = view.key(&key_id(key)) else { return false };
@@ -176,7 +177,7 @@ impl World {
         let (key, choice) = (self.rng.choice(KEYS).unwrap(), self.rng.u8(..100));
         let (mut at, other) = (self.rng.usize(..3), self.rng.usize(..3));
         if (52..88).contains(&choice) {
-            // Whoever thinks that it is the primary, or nobody gets anywhere.
+            // Prefer a Region that believes it has the primary, or most commands would be rejected.
             let id = key_id(key);
             let mut primaries = (0..3).filter(|at| {
                 self.regions[*at].view.key(&id).is_some_and(|key| key.as_primary().is_some())
@@ -248,7 +249,7 @@ impl World {
         self.remember(at);
     }
 
-    /// Lets all speak until nobody has anything to say.
+    /// Runs exchanges between all Regions until none has anything to send.
     fn settle(&mut self) {
         for _ in 0..200 {
             let mut silent = true;
@@ -324,7 +325,7 @@ impl World {
     }
 }
 
-/// An operation, in a word or two.
+/// Summarises an operation for the failure message.
 fn told(operation: &Operation) -> String {
     let text = format!("{operation:?}").replace("multi_region: true", "");
     let name = text.split('(').next().unwrap_or_default().to_owned();
@@ -340,7 +341,7 @@ fn number(variable: &str, default: u64) -> u64 {
 #[test]
 fn regions_agree_whatever_happened_to_them() {
     let (worlds, first) = (number("KEYSTEAD_WORLDS", 75), number("KEYSTEAD_SEED", 1));
-    // What took place, so that it is seen whether the worlds are lively.
+    // Count the events, to show whether the histories are varied enough.
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     for seed in first..first + worlds {
         let mut world = World::new(seed);

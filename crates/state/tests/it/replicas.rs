@@ -1,4 +1,4 @@
-//! Replicas agree: whatever way a state was reached, it is the same, byte for byte.
+//! Replicas agree byte for byte, however they reached a state.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +9,12 @@ use proptest::prelude::*;
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Commands before the region exists, its making, and what follows.
+/// Generates the steps before and after the Region is initialised.
 fn history() -> impl Strategy<Value = (Vec<Step>, Vec<Step>)> {
     (steps(4), mixed_steps(60))
 }
 
-/// Runs a history; between any two commands, `between` may do something to the replica.
+/// Runs a history and returns the rows after each command. Calls `between` before each command.
 fn run(
     (early, later): &(Vec<Step>, Vec<Step>),
     mut between: impl FnMut(usize, &mut Replica),

@@ -1,4 +1,4 @@
-//! A request that is sent again is not carried out again.
+//! A retried request is not executed twice.
 
 use crate::common::*;
 use keystead_state::limits::{REQUEST_MEMORY_COUNT, REQUEST_MEMORY_MS};
@@ -8,7 +8,7 @@ use keystead_state::proto::{self, Reason};
 use keystead_state::{Command, View};
 use prost::Message;
 
-/// A request under an id, authorised on the newest View.
+/// Applies an operation with a request id, authorised on the newest View.
 fn ask(replica: &mut Replica, id: u32, operation: Operation) -> OutcomeResult {
     let authorised_at = replica.view.applied();
     replica.send(&Command { request_id: request_id(id), authorised_at, ..command(0, operation) })
@@ -33,7 +33,7 @@ fn a_repeat_gives_the_first_outcome_and_changes_nothing() {
     let rows = replica.rows();
     assert_eq!(ask(&mut replica, 1, create_key(1)), created);
     assert_eq!(ask(&mut replica, 2, schedule(1, 7)), scheduled);
-    // It would succeed by now, but it was answered.
+    // The request would succeed now, but its first result is returned.
     assert_eq!(ask(&mut replica, 3, describe(1, "new")), refused);
     assert_eq!(replica.changes, []);
     assert_eq!(replica.rows(), rows);
@@ -71,7 +71,7 @@ fn a_stale_outcome_is_not_remembered() {
     };
     assert_eq!(replica.send(&late), stale());
     assert_eq!(replica.changes, []);
-    // Authorised anew, the same request is carried out.
+    // After a new authorisation, the same request is executed.
     assert_eq!(ask(&mut replica, 1, describe(1, "late")), done());
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "late");
 }
@@ -148,7 +148,7 @@ fn requests_of_64_log_entries_share_a_row() {
     written.dedup();
     let rows = replica.rows();
     let numbers = written.iter().map(|key| requests_in(&rows[key]).len()).collect::<Vec<_>>();
-    // The region, its accounts and the key took the entries 1 to 4.
+    // Initialisation, the two accounts and the key used log entries 1 to 4.
     assert_eq!(numbers, [64 - 5, 64, 64, 13]);
     let ids: Vec<_> = replica.remembered().into_iter().map(|request| request.request_id).collect();
     assert!(ids.into_iter().eq((0..200).map(request_id)));
@@ -179,7 +179,7 @@ fn the_number_of_remembered_requests_is_bounded() {
     let template = replica.changes.pop().expect("the row of the requests comes last");
     let outcome = proto::Outcome { result: Some(first) }.encode_to_vec();
 
-    // The rest of a full memory, as a snapshot would bring it, from the next chunk on.
+    // Fill the stored results up to the limit, as a snapshot would, starting at the next chunk.
     let full = u32::try_from(REQUEST_MEMORY_COUNT).unwrap();
     let others: Vec<_> = (1..full)
         .map(|n| proto::RequestRecord {
@@ -198,11 +198,11 @@ fn the_number_of_remembered_requests_is_bounded() {
     replica.view = View::from_rows(rows, applied).unwrap();
     assert_eq!(replica.remembered().len(), REQUEST_MEMORY_COUNT);
 
-    // One more makes the oldest go; the second oldest is still known.
+    // One more request evicts the oldest result; the second oldest is still stored.
     ask(&mut replica, full, describe(1, "one more"));
     assert_eq!(replica.remembered().len(), REQUEST_MEMORY_COUNT);
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "one more");
-    // Those of one chunk go together.
+    // The results of one chunk are evicted together.
     ask(&mut replica, 0, describe(1, "carried out again"));
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "carried out again");
     assert_eq!(replica.remembered().len(), REQUEST_MEMORY_COUNT - 64 + 1);

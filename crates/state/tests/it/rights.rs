@@ -1,5 +1,5 @@
-//! What was allowed by an older View is not carried out after the right is gone; and what time
-//! does to keys.
+//! A command that was authorised on an older View is not executed once the right is removed. This
+//! file also tests scheduled deletion and the replicated clock.
 
 use crate::common::*;
 use keystead_state::proto::command::Operation;
@@ -11,7 +11,7 @@ use prost::Message;
 
 const OWNER: u64 = ACCOUNTS[0];
 
-/// Keys 1 and 2, and "alias/a" at key 1.
+/// Returns a state with keys 1 and 2, and "alias/a" pointing to key 1.
 fn with_keys() -> Replica {
     let mut replica = Replica::initialised();
     replica.run(create_key(1));
@@ -62,7 +62,7 @@ fn what_touches_a_key_is_stale_after_the_key_lost_a_right() {
             let outcome = replica.run_authorised_at(before, operation.clone());
             assert_eq!(outcome, stale(), "{what}: {operation:?}");
             assert_eq!(replica.rows(), rows);
-            // Authorised on the View that includes the loss, it is judged by the state.
+            // The command is not stale if it was authorised on a View that includes the loss.
             let loss_at = before + 1;
             assert_ne!(replica.run_authorised_at(loss_at, operation), stale(), "{what}");
         }
@@ -106,7 +106,7 @@ fn disabling_what_is_disabled_takes_nothing_away() {
 fn an_alias_that_moved_is_not_changed_by_rights_on_its_old_key() {
     for operation in [delete_alias(OWNER, "alias/a"), update_alias(OWNER, "alias/a", 1)] {
         let mut replica = with_keys();
-        // Allowed because of key 1, which the alias pointed at then.
+        // The command was authorised on key 1, the alias's target at that time.
         let before = replica.view.applied();
         assert_eq!(replica.run(update_alias(OWNER, "alias/a", 2)), done());
         assert_eq!(replica.run_authorised_at(before, operation), stale());
@@ -115,13 +115,13 @@ fn an_alias_that_moved_is_not_changed_by_rights_on_its_old_key() {
     }
 }
 
-/// The replica with a credential as it would be after a change at an index.
+/// Returns a copy of the replica in which the first access key has these field values.
 fn with_credential(replica: &Replica, active: bool, rights_removed_at: u64) -> Replica {
     let record = |value: &[u8]| {
         let old = proto::CredentialRecord::decode(value).unwrap();
         proto::CredentialRecord { active, rights_removed_at, ..old }.encode_to_vec()
     };
-    // The row is found by what creating an account writes.
+    // Find the access key's row key among the rows that creating an account writes.
     let mut fresh = Replica::default();
     fresh.send(&command(START, initialise()));
     fresh.run(create_account(OWNER, ACCESS_KEYS[0]));
@@ -219,7 +219,7 @@ fn a_deletion_is_cancelled_before_its_time_or_never() {
     replica.wait(7 * DAY - 1);
     assert_eq!(replica.run(cancel(1)), done());
     assert_eq!(replica.key_state(1), Some(KeyState::Disabled));
-    // The cancelling command itself brings the time at which it is too late.
+    // The cancelling command's own time advances the clock to the end of the window.
     let time = replica.view.clock().plus(1).0;
     let authorised_at = replica.view.applied();
     let late = Command { authorised_at, ..command(time, cancel(2)) };

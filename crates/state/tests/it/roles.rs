@@ -1,4 +1,4 @@
-//! Roles: who takes them on, who acts in their sessions, and what ends with them.
+//! Tests for roles: trust policies, sessions, revocation and deletion.
 
 use crate::common::iam::*;
 use crate::common::*;
@@ -10,12 +10,13 @@ use keystead_state::{Command, NamedPolicy, View};
 use keystead_types::RoleName;
 
 const ARN: &str = "arn:aws:iam::111122223333:role/app";
-/// When the sessions of the tests were issued: before every revocation.
+/// The issue time of the test sessions, which is before every revocation.
 const ISSUED: u64 = START - 1;
 const APP: Author = Author::Session(OWNER, 0, ISSUED);
 const DEPLOY: Author = Author::Session(OWNER, 1, ISSUED);
 
-/// "app" has "read" attached, "in" in it, and "all" as its boundary; "deploy" has "look".
+/// Role "app" has "read" attached, the inline policy "in" and the boundary "all"; "deploy" has
+/// "look".
 fn two_roles() -> Replica {
     let mut replica = Replica::initialised();
     let operations = [
@@ -45,7 +46,7 @@ fn asks(replica: &Replica, author: &Author, authorised_at: u64) -> OutcomeResult
     sends(&replica.view, &author.sends(authorised_at, describe(1, "x")))
 }
 
-/// What comes of a command; the state stays as it was.
+/// Returns the outcome of a command, without changing `view`.
 fn sends(view: &View, command: &Command) -> OutcomeResult {
     Replica { view: view.clone(), changes: Vec::new() }.send(command)
 }
@@ -71,7 +72,7 @@ fn a_session_decides_nothing_with_rights_that_its_role_may_have_lost() {
         let outcome = replica.run(change.clone());
         assert!(!matches!(outcome, OutcomeResult::Rejected(_)), "{outcome:?} to {change:?}");
         assert_eq!(asks(&replica, &APP, before), stale(), "{change:?}");
-        // Authorised once more, it may; and others may all the time.
+        // The session works after a new authorisation, and other roles are never affected.
         assert_eq!(asks(&replica, &APP, replica.view.applied()), done(), "{change:?}");
         assert_eq!(asks(&replica, &DEPLOY, before), done(), "{change:?}");
     }
@@ -103,7 +104,7 @@ fn whoever_was_a_deleted_role_is_not_the_next_one_of_its_name() {
     assert!(!assumes(&replica.view, "deploy", &new));
     let after = &replica.view.key(&key_id(1)).unwrap().policy;
     assert_eq!((after.id, &after.principals[ARN]), (before.id, &role_id(0)));
-    // Nobody can name the old one any more, and by name everybody means the new one.
+    // The old role's id can no longer be used, and the name refers to the new role.
     assert_eq!(
         replica.run(put_trust("deploy", &trust(&role_id(0)))),
         rejected(Reason::PolicyPrincipal)
@@ -119,7 +120,7 @@ fn session_of(id: &str) -> Caller {
     Caller::session(account(OWNER), "app", "s").with_unique_id(id)
 }
 
-/// Whether somebody without policies of their own may take on a role.
+/// Returns whether a caller without identity policies may assume a role.
 fn assumes(view: &View, name: &str, caller: &Caller) -> bool {
     let name: RoleName = name.parse().unwrap();
     let role = view.role_named(account(OWNER), &name).unwrap();
@@ -189,7 +190,7 @@ fn revoked_sessions_decide_nothing_and_later_ones_do() {
     for author in [alice(), root()] {
         let later = in_session(author.clone(), clock + 1);
         assert_eq!(sends(&replica.view, &later), done(), "{author:?}");
-        // An access key itself is no session.
+        // A request that is signed directly with the access key has no session to revoke.
         assert_eq!(sends(&replica.view, &in_session(author.clone(), 0)), done(), "{author:?}");
     }
     assert_eq!(replica.run(revoke("alice", "app")), rejected(Reason::Malformed));
@@ -210,14 +211,14 @@ fn a_session_ends_with_its_account_and_with_the_key_that_it_was_issued_to() {
     assert_eq!(asks(&replica, &APP, now), stale());
 }
 
-/// Puts a policy on the key, if whoever acts in a session with this policy could do so again.
+/// Builds a `PutKeyPolicy` with the lockout check, for a session with this session policy.
 fn put_checked(policy: &str, session_policy: &str) -> Operation {
     let (policy, session_policy) = (policy.to_owned(), session_policy.to_owned());
     let lockout_check = Some(proto::LockoutCheck { context: Vec::new(), session_policy });
     Operation::PutKeyPolicy(proto::PutKeyPolicy { key: key_ref(1), policy, lockout_check })
 }
 
-/// The same command, in a session that these managed policies narrow.
+/// Adds managed session policies to a command.
 fn narrowed(command: Command, numbers: &[u8]) -> Command {
     let session_policy_ids = numbers.iter().map(|number| policy_id(*number)).collect();
     Command { session_policy_ids, ..command }
@@ -276,7 +277,7 @@ fn what_narrows_a_session_narrows_what_it_can_put_again() {
     for (inline, managed) in [(lists, &[][..]), ("", &[4]), (lists, &[4]), ("no policy", &[3])] {
         assert_eq!(by(&to(bare), inline, managed), lockout, "{inline} {managed:?}");
     }
-    // What names the session itself is not narrowed.
+    // Session policies do not limit a key policy that names the session itself.
     let session = "arn:aws:sts::111122223333:assumed-role/bare/session";
     assert_eq!(by(&to(session), lists, &[4]), done());
 }
@@ -301,7 +302,7 @@ fn a_session_locks_nobody_out_and_is_judged_by_its_role() {
     };
     assert_eq!(by(2, &names("bound")), rejected(Reason::PolicyLockout), "it names another");
     assert_eq!(by(2, &names("bare")), done());
-    // What a policy gives a role is cut by the role's boundary.
+    // The role's permissions boundary limits what a key policy gives the role.
     assert_eq!(by(3, &names("bound")), rejected(Reason::PolicyLockout));
 }
 

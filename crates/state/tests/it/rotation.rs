@@ -1,4 +1,4 @@
-//! When keys get new material, and that nothing takes the old one away.
+//! Tests for when keys rotate, and that old key material is always kept.
 
 use crate::common::*;
 use keystead_state::limits::ON_DEMAND_ROTATIONS;
@@ -8,10 +8,10 @@ use keystead_state::{Command, Key, MaterialState, View};
 use keystead_types::{KeySpec, KeyState, KeyUsage, Origin};
 use prost::Message;
 
-/// Tag of the rows of keys.
+/// The row tag of keys.
 const KEY: u8 = 0x15;
 
-/// Key 1, which rotates by itself every 90 days.
+/// Returns a state in which key 1 rotates automatically every 90 days.
 fn rotating() -> Replica {
     let mut replica = Replica::initialised();
     replica.run(create_key(1));
@@ -44,7 +44,7 @@ fn a_key_rotates_when_its_period_is_over_and_not_before() {
     assert_eq!(due(&replica), [key_id(1)]);
     assert_eq!(replica.run(rotate_due(&[(1, 10)])), rotated(&[1]));
     assert_eq!(materials(&replica, 1), [1, 10]);
-    // Another leader may have seen the same: its command finds nothing to do.
+    // Another leader may also have found the key due; its command does nothing.
     assert_eq!(replica.run(rotate_due(&[(1, 11)])), rotated(&[]));
     assert_eq!(due(&replica), []);
 
@@ -76,7 +76,7 @@ fn a_refused_batch_rotates_nothing() {
     replica.run(create_key(2));
     replica.run(enable_rotation(2, 90));
     replica.wait(90 * DAY);
-    // The second material is there already: its ciphertexts could not be told apart.
+    // Key 2 already has this key material id, so its ciphertexts would be ambiguous.
     assert_eq!(replica.run(rotate_due(&[(1, 10), (2, 2)])), rejected(Reason::Malformed));
     let without = proto::DueRotation { key: key_ref(1), material: None };
     let operation = Operation::RotateDueKeys(proto::RotateDueKeys { rotations: vec![without] });
@@ -218,7 +218,7 @@ fn only_enabled_symmetric_keys_rotate() {
     }
 }
 
-/// Key 1 with imported material, and these besides: number, state, and whether there is anything.
+/// Creates key 1 with imported key material, plus `others` as (number, state, present).
 fn imported(others: &[(u8, proto::MaterialState, bool)]) -> Replica {
     let mut replica = Replica::initialised();
     let origin = u32::from(Origin::External.code());
@@ -246,7 +246,7 @@ fn imported(others: &[(u8, proto::MaterialState, bool)]) -> Replica {
 fn imported_material_that_waits_becomes_current() {
     use proto::MaterialState::{NonCurrent, PendingRotation};
     let mut replica = imported(&[(7, NonCurrent, true), (8, PendingRotation, true)]);
-    // What the command brings is none of an imported key's.
+    // A key with imported key material ignores the key material in the command.
     assert_eq!(replica.run(rotate(1, 10)), done());
     let rotated = key(&replica, 1);
     assert_eq!(materials(&replica, 1), [1, 7, 8]);

@@ -1,4 +1,4 @@
-//! Accounts of services, and what they forward.
+//! Tests for service accounts and the requests that services forward.
 
 use crate::common::iam::{revoke, suspend};
 use crate::common::*;
@@ -27,7 +27,7 @@ fn region() -> Replica {
     replica
 }
 
-/// What a command gives that the service forwarded for the root of another account.
+/// Returns the outcome of a command that the service forwarded for another account's root.
 fn forwarded(replica: &mut Replica, authorised_at: u64, issued: u64) -> OutcomeResult {
     let plain = command(0, describe(1, "x"));
     replica.send(&Command {
@@ -112,7 +112,7 @@ fn what_a_service_forwarded_ends_with_the_service() {
     assert_eq!(forwarded(&mut replica, at, later), stale());
 }
 
-/// Of a call that a service signed at `signed_ms`, the `number`-th at that time.
+/// Builds the command that records call `number`, which a service signed at `signed_ms`.
 fn record(number: u32, signed_ms: u64) -> Operation {
     let mut digest = vec![7; 32];
     digest[..4].copy_from_slice(&number.to_be_bytes());

@@ -1,4 +1,4 @@
-//! When keys were last used: what reports of nodes make of it.
+//! Tests for the nodes' reports of key usage.
 
 use crate::common::*;
 use keystead_state::View;
@@ -78,7 +78,7 @@ fn a_report_leaves_keys_and_requests_on_them_alone() {
     assert!(tags.contains(&KEY_USE) && !tags.contains(&0x15), "{tags:x?}");
     // Authorised before the report, and not stale.
     assert_eq!(replica.run_authorised_at(before, describe(1, "x")), done());
-    // One that tells nothing new writes nothing.
+    // A report without a newer use writes no row.
     replica.run(record_uses(vec![use_of(1, START, ENCRYPT)]));
     assert_eq!(replica.changes, []);
 }

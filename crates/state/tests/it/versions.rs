@@ -1,4 +1,4 @@
-//! What a released version wrote is still understood, and what a newer one wrote is not guessed at.
+//! Data from released versions is still understood, and data from newer versions is rejected.
 
 use std::collections::HashSet;
 use std::mem;
@@ -21,7 +21,7 @@ const ROTATION_ROWS: &str = include_str!("../data/rotation-rows.hex");
 /// How many kinds of commands the first release had.
 const OPERATIONS: usize = 77;
 
-/// The two columns of rows; lines that start with # say what they are.
+/// Parses a fixture into row keys and records. Lines that start with # are comments.
 fn columns(fixture: &str) -> Vec<(Vec<u8>, Vec<u8>)> {
     let lines = fixture.lines().filter(|line| !line.starts_with('#'));
     lines.map(|line| line.split_once(' ').unwrap()).map(|(a, b)| (bytes(a), bytes(b))).collect()
@@ -116,7 +116,7 @@ fn rows_of_the_first_release_load_and_are_written_the_same() {
     }
 }
 
-/// Members of different releases compare these. They were computed from the rows without Keystead.
+/// Members of different releases compare these digests. They were computed without Keystead.
 #[test]
 fn digests_of_rows_never_change() {
     for (fixture, expected) in [

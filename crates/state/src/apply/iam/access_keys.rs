@@ -1,4 +1,4 @@
-//! Access keys of users and of the roots of accounts.
+//! Commands for the access keys of users and account roots.
 
 use keystead_types::{AccessKeyId, AccountId, UserId};
 
@@ -40,7 +40,7 @@ pub(crate) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateAcces
     if key.active != op.active {
         if !op.active {
             key.rights_removed_at = next.index();
-            // Sessions name the version: those that end now stay ended when the key is active again.
+            // Sessions contain the version, so a new one keeps them invalid after reactivation.
             if next.view.cluster_version() >= ENDED_IS_ENDED {
                 key.version = next.index();
             }
@@ -57,7 +57,7 @@ pub(crate) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteAcces
     Ok(done())
 }
 
-/// An access key of the owner that a command names; another's is as good as none.
+/// Returns an access key of the named owner. Another owner's key counts as not found.
 fn find(
     next: &Transition<'_>,
     at: u64,

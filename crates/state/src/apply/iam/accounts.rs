@@ -1,4 +1,4 @@
-//! Accounts that the operator stops.
+//! The operator's command that suspends or resumes an account.
 
 use keystead_types::UnixMillis;
 
@@ -20,7 +20,7 @@ pub(crate) fn set_suspended(
         } else {
             account.rights_removed_at = next.index();
             if next.view.cluster_version() >= ENDED_IS_ENDED {
-                // A session that was issued in this very millisecond ends, too.
+                // Add 1 so that a session issued in this millisecond also ends.
                 account.ended_until = UnixMillis(next.view.clock.0.saturating_add(1));
             }
         }

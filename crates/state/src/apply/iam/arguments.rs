@@ -1,4 +1,4 @@
-//! What commands name, and whether it is still what was authorised.
+//! Parsing and staleness checks for the arguments of IAM commands.
 
 use std::str::FromStr;
 
@@ -8,7 +8,7 @@ use super::Refusal;
 use crate::proto::Reason;
 use crate::transition::Transition;
 
-/// An account that a command names and that is there.
+/// Returns the id of the account with this number, if the account exists.
 pub(super) fn account(next: &Transition<'_>, number: u64) -> Result<AccountId, Reason> {
     let id = AccountId::from_number(number).ok_or(Reason::Malformed)?;
     next.view.account(id).map(|account| account.id).ok_or(Reason::AccountNotFound)
@@ -18,7 +18,7 @@ pub(super) fn parse<T: FromStr>(text: &str) -> Result<T, Reason> {
     text.parse().map_err(|_| Reason::Malformed)
 }
 
-/// Refuses what lost a right since the request was authorised.
+/// Returns `Stale` if a right was removed after the request was authorised.
 pub(super) fn refuse_stale(rights_removed_at: u64, authorised_at: u64) -> Result<(), Refusal> {
     if rights_removed_at > authorised_at { Err(Refusal::Stale) } else { Ok(()) }
 }

@@ -1,4 +1,4 @@
-//! Managed policies on users, groups and roles.
+//! Commands that attach managed policies to users, groups and roles, and detach them.
 
 use super::entity::{self, Holder};
 use super::{Execution, done};

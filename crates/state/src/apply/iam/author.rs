@@ -1,4 +1,4 @@
-//! Whether whoever asked may still ask.
+//! Checks that the author of a command has lost no right since authorisation.
 
 use std::str::FromStr;
 
@@ -12,9 +12,9 @@ use crate::model::{Role, User};
 use crate::proto::{Command, Reason};
 use crate::transition::Transition;
 
-/// A command whose author lost a right after the request was authorised decides nothing any more.
-/// An author is an access key, a user or a role, the session of either with the managed policies that
-/// narrow it and the OIDC provider that answered for it, and the account of all.
+/// Returns `Stale` if the command's author lost a right after the request was authorised. The check
+/// covers the access key, the user or role, the session with its managed session policies and its
+/// OIDC provider, and the accounts of all these.
 pub(in crate::apply) fn check_author(
     next: &Transition<'_>,
     command: &Command,
@@ -42,7 +42,7 @@ pub(in crate::apply) fn check_author(
     if let Some(id) = unique_id::<OidcProviderId>(&command.provider_id)? {
         next.view.oidc_provider(&id).ok_or(Refusal::Stale)?;
     }
-    // Those who come with a certificate have no access key, but an ARN.
+    // Callers with a client certificate have no access key, but they do have an ARN.
     let account = Arn::parse(&command.principal).and_then(|arn| arn.account.parse().ok());
     let Some(account) = account else { return Ok(()) };
     if user.is_none() && role.is_none() {
@@ -66,9 +66,9 @@ fn check_credential(
     }
     let id = parse(&command.access_key_id)?;
     let key = next.view.credential(&id).ok_or(Refusal::Stale)?;
-    // A session of a role may have been issued to anybody's access key.
+    // A role session may have been issued to the access key of any principal.
     let owned = key.user == user || !command.role_id.is_empty();
-    // An id that was deleted may come again; what it signed before is not the new one's.
+    // An access key id can be reused; the new key must not cover the old one's requests.
     if !key.active || !owned || key.version > command.authorised_at {
         return Err(Refusal::Stale);
     }
@@ -76,7 +76,7 @@ fn check_credential(
     check_account(next, key.account, command.authorised_at)
 }
 
-/// The service that forwarded the request still has the access key that it did so with.
+/// Checks that the access key of the service that forwarded the request is still valid.
 fn check_service(next: &Transition<'_>, command: &Command) -> Result<(), Refusal> {
     if command.via_access_key_id.is_empty() {
         return Ok(());

@@ -1,5 +1,5 @@
-//! What bounds the permissions of users and roles. That a boundary goes gives rights to who had it,
-//! but others may have had rights on the user or the role because of it.
+//! Permissions boundaries of users and roles. Deleting a boundary gives its holder more rights, but
+//! still counts as removing rights: policies of others may depend on that boundary.
 
 use super::entity::{self, put_role, put_user};
 use super::{Execution, done};

@@ -1,4 +1,5 @@
-//! The entities that a command names: found, and as fresh as its authorisation.
+//! Looks up the IAM entities that a command names. A lookup returns `Stale` if the entity lost a
+//! right after the command was authorised.
 
 use keystead_types::{
     AccountId, GroupName, IamArn, Issuer, PolicyId, PolicyName, RoleName, UserName,
@@ -12,7 +13,6 @@ use crate::model::{Group, ManagedPolicy, OidcProvider, Permissions, Role, User};
 use crate::proto::{EntityKind, EntityRef, Reason};
 use crate::transition::Transition;
 
-/// A user, by the account and name of a command.
 pub(super) fn user(
     next: &Transition<'_>,
     at: u64,
@@ -25,7 +25,6 @@ pub(super) fn user(
     Ok(User::clone(user))
 }
 
-/// A group, by the account and name of a command.
 pub(super) fn group(
     next: &Transition<'_>,
     at: u64,
@@ -38,7 +37,6 @@ pub(super) fn group(
     Ok(Group::clone(group))
 }
 
-/// A role, by the account and name of a command.
 pub(super) fn role(
     next: &Transition<'_>,
     at: u64,
@@ -51,7 +49,6 @@ pub(super) fn role(
     Ok(Role::clone(role))
 }
 
-/// An OIDC provider, by the account and issuer of a command.
 pub(super) fn oidc_provider(
     next: &Transition<'_>,
     at: u64,
@@ -67,7 +64,6 @@ pub(super) fn oidc_provider(
     Ok(OidcProvider::clone(provider))
 }
 
-/// A managed policy, by the account and name of a command.
 pub(super) fn managed_policy(
     next: &Transition<'_>,
     at: u64,
@@ -83,8 +79,7 @@ pub(super) fn managed_policy(
     Ok(ManagedPolicy::clone(policy))
 }
 
-/// The managed policy that an entity is to have, or has: by its name in the account, or by its ARN if
-/// it is AWS's own.
+/// Resolves a managed policy: by name in the account, or by ARN if it is an AWS managed policy.
 pub(super) fn attachable(
     next: &Transition<'_>,
     at: u64,
@@ -99,7 +94,7 @@ pub(super) fn attachable(
     Ok(policy.ok_or(Reason::ManagedPolicyNotFound)?.id)
 }
 
-/// What can have policies.
+/// An entity that can have policies.
 pub(super) enum Holder {
     User(User),
     Group(Group),
@@ -107,7 +102,7 @@ pub(super) enum Holder {
 }
 
 impl Holder {
-    /// The user, group or role that a command names.
+    /// Returns the user, group or role that a command names.
     pub(super) fn find(
         next: &Transition<'_>,
         at: u64,
@@ -140,7 +135,7 @@ impl Holder {
         }
     }
 
-    /// What its inline policies may be in size together.
+    /// Returns the maximum total size of the entity's inline policies.
     pub(super) fn inline_limit(&self) -> usize {
         match self {
             Self::User(_) => USER_INLINE_SIZE,
@@ -149,7 +144,7 @@ impl Holder {
         }
     }
 
-    /// Puts it back, changed.
+    /// Stores the changed entity, which makes earlier authorisations stale.
     pub(super) fn put(self, next: &mut Transition<'_>) {
         match self {
             Self::User(user) => put_user(next, user),

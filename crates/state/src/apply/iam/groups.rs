@@ -1,4 +1,4 @@
-//! The life of a group, and who is in it. Membership stands in the user's record.
+//! Commands for groups and their members. Membership is stored in the user's record.
 
 use keystead_types::{GroupId, GroupName};
 

@@ -1,4 +1,4 @@
-//! Policies within users, groups and roles.
+//! Commands for the inline policies of users, groups and roles.
 
 use keystead_types::PolicyName;
 

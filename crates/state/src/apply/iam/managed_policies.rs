@@ -1,4 +1,4 @@
-//! The life of a managed policy.
+//! Commands that create and delete managed policies.
 
 use keystead_types::{PolicyId, PolicyName};
 

@@ -1,6 +1,6 @@
-//! Users, groups, roles, managed policies and who is allowed to act. Entities are named as the request
-//! named them. Every change to one moves its `rights_removed_at`: a policy that comes, goes or
-//! changes may take a right away, and so may a tag, a name or a path that policies speak of.
+//! IAM commands, and the check of every command's author. Commands name entities as the request
+//! did. Every change to an entity updates its `rights_removed_at`: adding, removing or changing a
+//! policy may remove a right, and so may changing a tag, name or path that policies refer to.
 
 pub(super) mod access_keys;
 pub(super) mod accounts;

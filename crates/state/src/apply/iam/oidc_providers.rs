@@ -1,5 +1,5 @@
-//! The life of an OIDC provider. Its issuer never changes. What its tokens are taken for is judged
-//! when a session is made of one; once it is gone, so are the sessions that it answered for.
+//! Commands for OIDC providers. The issuer never changes. Tokens are checked against the provider's
+//! settings only when a session is created. Deleting a provider ends its sessions.
 
 use keystead_types::{Issuer, OidcProviderId};
 

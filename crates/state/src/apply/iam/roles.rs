@@ -1,4 +1,4 @@
-//! The life of a role. Its name and path never change.
+//! Commands for roles. The name and path of a role never change.
 
 use keystead_types::{RoleId, RoleName, UnixMillis};
 

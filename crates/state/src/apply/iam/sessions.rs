@@ -1,4 +1,4 @@
-//! Sessions that end before their time.
+//! Revocation of sessions.
 
 use keystead_types::UnixMillis;
 
@@ -10,7 +10,7 @@ use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
 pub(crate) fn revoke(next: &mut Transition<'_>, at: u64, op: &proto::RevokeSessions) -> Execution {
-    // A session that was issued in this very millisecond ends, too.
+    // Add 1 so that a session issued in this millisecond also ends.
     let from = UnixMillis(next.view.clock.0.saturating_add(1));
     match (op.user.as_str(), op.role.as_str()) {
         ("", "") => {
@@ -33,7 +33,7 @@ pub(crate) fn revoke(next: &mut Transition<'_>, at: u64, op: &proto::RevokeSessi
     Ok(done())
 }
 
-/// Ends all sessions of everybody that were issued up to now.
+/// Revokes every session issued so far, in all accounts.
 pub(crate) fn revoke_all(next: &mut Transition<'_>) {
     let from = UnixMillis(next.view.clock.0.saturating_add(1));
     let accounts: Vec<Account> = next.view.accounts().cloned().collect();
@@ -50,7 +50,7 @@ pub(crate) fn revoke_all(next: &mut Transition<'_>) {
     }
 }
 
-/// Refuses what was asked in a session that has ended since; zero stands for none.
+/// Returns `Stale` if the request's session was revoked. An `issued_ms` of 0 means no session.
 pub(super) fn refuse_ended(valid_after: UnixMillis, issued_ms: u64) -> Result<(), Refusal> {
     if issued_ms != 0 && issued_ms < valid_after.0 { Err(Refusal::Stale) } else { Ok(()) }
 }

@@ -1,5 +1,5 @@
-//! Tags of users, roles, managed policies and OIDC providers. Their names keep their case; no two of a
-//! user or a role differ in nothing else.
+//! Tags of users, roles, managed policies and OIDC providers. Tag keys keep their case, but a user
+//! or role cannot have two that differ only in case.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +26,7 @@ pub(crate) fn untag(next: &mut Transition<'_>, at: u64, op: &proto::UntagEntity)
     })
 }
 
-/// Whether names that differ in case alone are one name.
+/// Whether tag keys are compared case-sensitively.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Case {
     Ignored,
@@ -50,7 +50,7 @@ impl Case {
     }
 }
 
-/// The tags of what is created with these.
+/// Validates and returns the tags of a new entity.
 pub(super) fn initial(view: &View, kind: EntityKind, tags: &Tags) -> Result<Tags, Reason> {
     let mut all = Tags::new();
     add(&mut all, tags, Case::of(view, kind))?;

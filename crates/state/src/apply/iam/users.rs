@@ -1,4 +1,4 @@
-//! The life of a user.
+//! Commands that create, update and delete users.
 
 use std::collections::BTreeSet;
 

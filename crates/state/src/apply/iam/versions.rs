@@ -1,4 +1,4 @@
-//! The versions of a managed policy. Only what is in force gives rights or takes them away.
+//! Commands for managed policy versions. Only the default version affects rights.
 
 use super::entity::{self, put_managed_policy};
 use super::{Execution, done};
@@ -20,7 +20,7 @@ pub(crate) fn create(
     if policy.versions.len() >= POLICY_VERSIONS {
         return Err(Reason::PolicyVersionLimit.into());
     }
-    // Four thousand million versions of one policy: the numbers are never used again.
+    // Version numbers are never reused, so a policy is limited to about four billion versions.
     let number = policy.latest_version.checked_add(1).ok_or(Reason::PolicyVersionLimit)?;
     let created = next.view.clock;
     policy.latest_version = number;

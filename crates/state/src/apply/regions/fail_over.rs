@@ -1,5 +1,5 @@
-//! A region is lost, as an operator says, and those that are left go on without it. If it comes back, it
-//! hears of that by a greater epoch, and has replicas.
+//! Failover: an operator declares a Region lost, and the others continue without it. If the lost
+//! Region returns, it sees a greater epoch and its primaries become replicas.
 
 use keystead_types::{KeyId, Region};
 
@@ -11,7 +11,7 @@ use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Reason};
 use crate::transition::{self, Transition};
 
-/// Lets keys go on without a region: all that are related to it, or those that are named.
+/// Fails over the named keys or, if none are named, all keys related to the lost Region.
 pub(in crate::apply) fn fail_over(next: &mut Transition<'_>, op: &proto::FailOver) -> Execution {
     let lost: Region = op.region.parse().map_err(|_| Reason::Malformed)?;
     let own = next.view.region().cloned().ok_or(Reason::NotInitialised)?;
@@ -37,12 +37,12 @@ pub(in crate::apply) fn fail_over(next: &mut Transition<'_>, op: &proto::FailOve
     Ok(OutcomeResult::FailedOver(proto::FailedOver { promoted }))
 }
 
-/// Makes a replica the primary if the one that it had is lost. Whether it is now.
+/// Promotes a replica whose primary is in the lost Region. Returns whether it was promoted.
 fn promote(next: &mut Transition<'_>, key: &Key, own: &Region, lost: &Region) -> bool {
     let mut new = key.clone();
     let tag = next.tag;
     let Some(relatives) = new.multi_region.as_deref_mut() else { return false };
-    // One that nothing ever came to has no material.
+    // A replica that never received the shared properties has no key material.
     if relatives.primary != *lost || relatives.revision == Revision::default() {
         return false;
     }
@@ -50,7 +50,7 @@ fn promote(next: &mut Transition<'_>, key: &Key, own: &Region, lost: &Region) ->
     relatives.primary = own.clone();
     (relatives.since, relatives.spreads, relatives.successor) = (None, None, None);
     relatives.replicas.retain(|replica| replica.region != *own && replica.region != *lost);
-    // What the others have, they will say.
+    // The other replicas will report which revision they hold.
     let holds = Some(Revision::default());
     relatives.replicas.iter_mut().for_each(|replica| replica.holds = holds);
     relatives.replicas.push(Replica::offered(lost.clone(), relatives.revision));
@@ -62,12 +62,12 @@ fn promote(next: &mut Transition<'_>, key: &Key, own: &Region, lost: &Region) ->
     true
 }
 
-/// Lets a primary wait for nothing that is to come from a region.
+/// Stops a primary from waiting for its replica in the lost Region.
 fn go_on(next: &mut Transition<'_>, key: &Key, lost: &Region) {
     let mut new = key.clone();
     let Some(relatives) = new.multi_region.as_deref_mut() else { return };
     let moves = relatives.successor.as_ref() == Some(lost);
-    // It waits for an offer that the region has not taken yet, and for nothing else.
+    // If the Region has not accepted the offer yet, the primary waits only for that answer.
     let Some(replica) = relatives.replica_mut(lost).filter(|replica| replica.holds.is_some())
     else {
         return;
@@ -77,7 +77,7 @@ fn go_on(next: &mut Transition<'_>, key: &Key, lost: &Region) {
         take_back(&mut new, next.tag);
         next.tell_replicas(&new);
     } else if !new.is_succeeded() {
-        // It would wait for its predecessor.
+        // A new primary would otherwise keep waiting for its predecessor.
         new.end_update();
     }
     next.settle(&mut new);
@@ -85,7 +85,7 @@ fn go_on(next: &mut Transition<'_>, key: &Key, lost: &Region) {
     tell(next, key.id, lost);
 }
 
-/// What a key shares goes to the region as soon as it is back.
+/// Queues the key's shared properties, to be sent when the Region is reachable again.
 fn tell(next: &mut Transition<'_>, id: KeyId, region: &Region) {
     let key = next.key(&id);
     if let Some(relatives) = key.as_deref().and_then(|key| key.multi_region.as_deref()) {

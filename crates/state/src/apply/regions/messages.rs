@@ -1,4 +1,5 @@
-//! The streams of messages: what comes is applied once and in order, what was confirmed goes.
+//! Message streams between Regions. Incoming messages are applied once and in order. Outgoing
+//! messages stay in the outbox until the peer confirms them.
 
 use keystead_types::{KeyId, Region};
 
@@ -12,8 +13,8 @@ use crate::proto::{self, Command, Reason};
 use crate::records::read_revision;
 use crate::transition::{self, Transition};
 
-/// Applies messages of a peer. Nothing in a message can stop the stream: what makes no sense in the
-/// state as it is, is passed over.
+/// Applies a batch of messages from a peer. No message can block the stream: one that is invalid in
+/// the current state is skipped.
 pub(in crate::apply) fn receive(
     next: &mut Transition<'_>,
     command: &Command,
@@ -25,7 +26,7 @@ pub(in crate::apply) fn receive(
         if generation(&name) <= stream.incoming.as_ref().map_or(0, generation) {
             return Err(Reason::MessagesMissing.into());
         }
-        // The peer has begun anew.
+        // The peer has started a new stream.
         stream = RegionStream { incoming: Some(name), received: 0, received_tag: 0, ..stream };
     }
     if op.first == 0 || op.first > stream.received + 1 {
@@ -38,8 +39,8 @@ pub(in crate::apply) fn receive(
             (stream.received, stream.received_tag) = (sequence, message.tag);
         }
         match &message.kind {
-            // What a key shares goes along as it is when the message is sent. So a peer that was set back
-            // may have said more by it the first time, or less; revisions tell.
+            // A change gets its contents when it is sent, so a peer that was rolled back may repeat
+            // it with other contents. Apply repeated changes, and let the revisions decide.
             Some(kind) if is_known && !matches!(kind, Kind::Change(_)) => {}
             Some(Kind::AllTold(told)) => {
                 stream.wanted = stream.wanted.filter(|wanted| told.wanted != *wanted);
@@ -49,9 +50,9 @@ pub(in crate::apply) fn receive(
             None => {}
         }
     }
-    // No further: if the peer was set back, what it says next is news, whatever it said before.
+    // Confirm only this batch: a rolled-back peer may reuse later numbers for new messages.
     received.through = stream.received.min(op.first.saturating_add(op.messages.len() as u64) - 1);
-    // What was taken may have told this peer something.
+    // Applying the messages may have queued replies to this peer.
     let sent = next.view.region_stream(&region).map_or(stream.sent, |now| now.sent);
     next.put_region_stream(&region, RegionStream { sent, ..stream });
     Ok(OutcomeResult::MessagesReceived(Box::new(received)))
@@ -102,7 +103,7 @@ fn take(
             }
         }
         Kind::TakeOverRefusal(refusal) => take_over::take_refusal(next, from, id, refusal),
-        // It is of no key.
+        // This message is not about a key; `receive` handles it.
         Kind::AllTold(_) => {}
     }
 }
@@ -111,7 +112,7 @@ fn revision_of(next: &Transition<'_>, id: KeyId) -> Option<Revision> {
     Some(next.key(&id)?.multi_region.as_deref()?.revision)
 }
 
-/// Takes out of the outbox what the peer has applied.
+/// Removes the messages that the peer has applied from the outbox.
 pub(in crate::apply) fn confirm(
     next: &mut Transition<'_>,
     op: &proto::ConfirmMessages,
@@ -141,14 +142,14 @@ pub(in crate::apply) fn confirm(
     Ok(done())
 }
 
-/// Notes that a replica has a revision; with the last one, new material may begin to encrypt.
+/// Records that a replica holds `revision`. Once all do, new key material can become current.
 pub(super) fn holds(next: &mut Transition<'_>, id: KeyId, region: &Region, revision: Revision) {
     let Some(key) = next.key(&id) else { return };
     let mut key = Key::clone(&key);
     let Some(relatives) = key.multi_region.as_deref_mut() else { return };
     let newest = relatives.revision;
     let Some(replica) = relatives.replica_mut(region) else { return };
-    // While it was lost, it was told nothing of what changed.
+    // While its Region counted as lost, the replica was sent no changes.
     let is_back = replica.holds.is_none() && next.view.cluster_version() >= FAILS_OVER;
     replica.holds = replica.holds.max(Some(revision));
     if is_back && revision < newest {
@@ -160,7 +161,7 @@ pub(super) fn holds(next: &mut Transition<'_>, id: KeyId, region: &Region, revis
     next.put_key(key);
 }
 
-/// A connected peer, and how far its streams have come.
+/// Returns a connected peer and the positions of its streams.
 pub(super) fn stream(
     next: &Transition<'_>,
     region: &str,

@@ -1,4 +1,4 @@
-//! Regions that are connected, and the messages between them.
+//! Commands for peer Regions and multi-Region keys.
 
 mod fail_over;
 mod messages;
@@ -36,8 +36,8 @@ pub(super) fn create_identity(
     Ok(done())
 }
 
-/// Connects a region, and tells it of all keys that have a replica there: it may have been connected
-/// before. One that is connected gets other endpoints and nothing else.
+/// Connects a Region and sends it all keys that have a related key there, because it may have been
+/// connected before. For a Region that is already connected, only updates the endpoints.
 pub(super) fn add_peer(next: &mut Transition<'_>, op: &proto::AddRegionPeer) -> Execution {
     let peer = op.peer.clone().and_then(records::read_peer).ok_or(Reason::Malformed)?;
     let peer = RegionPeer { added: next.view.clock, ..peer };
@@ -67,8 +67,8 @@ pub(super) fn add_peer(next: &mut Transition<'_>, op: &proto::AddRegionPeer) -> 
     Ok(done())
 }
 
-/// Nothing more goes to the region. Its replicas stay relatives, but nothing waits for them. A primary
-/// that was moving there stays here.
+/// Disconnects a Region. Its replicas remain related keys, but no primary waits for them. A primary
+/// that was moving to that Region stays here.
 pub(super) fn remove_peer(next: &mut Transition<'_>, op: &proto::RemoveRegionPeer) -> Execution {
     let region: Region = op.region.parse().map_err(|_| Reason::Malformed)?;
     if next.view.region_peer(&region).is_none() {

@@ -1,5 +1,5 @@
-//! Replicas whose primary is no more: its region was set back to before it had the key. They agree on the
-//! next primary without a word, as all know the same Regions.
+//! Replicas that lost their primary, because its Region was rolled back to before the key existed.
+//! They all know the same Regions, so they pick the same new primary without a vote.
 
 use keystead_types::{KeyId, Region};
 
@@ -8,8 +8,8 @@ use crate::proto;
 use crate::records::read_revision;
 use crate::transition::{self, Transition};
 
-/// The region of the primary has no such key. The relative in the first Region of all that are left is
-/// the primary now; if there is none either, it says so, and the next one is asked.
+/// Handles the report that the primary's Region has no such key. The key in the alphabetically
+/// first remaining Region becomes the primary. If that key is missing too, the step repeats.
 pub(super) fn take_primary_end(
     next: &mut Transition<'_>,
     from: &Region,
@@ -20,11 +20,11 @@ pub(super) fn take_primary_end(
     let Some(key) = next.key(&id) else { return };
     let Some(replica) = key.as_replica().filter(|replica| replica.primary == *from) else { return };
     if end.revision.map(read_revision) != Some(replica.revision) {
-        // It was asked about something older.
+        // The report is about an older revision.
         return;
     }
     if replica.revision == Revision::default() {
-        // Nothing ever came, and nothing will.
+        // This replica never received the shared properties, and never will.
         return next.remove_key(&key);
     }
     let reached = |region: &&Region| next.view.region_peer(region).is_some();
@@ -39,7 +39,7 @@ pub(super) fn take_primary_end(
     relatives.replicas.retain(|replica| replica.region != *from && replica.region != heir);
     if heir == own {
         relatives.since = None;
-        // What they have, they will say.
+        // The replicas will report which revision they hold.
         let holds = Some(Revision::default());
         relatives.replicas.iter_mut().for_each(|replica| replica.holds = holds);
         let spreads = new.spreads();

@@ -1,4 +1,4 @@
-//! Replicas come and go.
+//! Creation and removal of replica keys.
 
 use keystead_types::{
     AccountId, KeyArn, KeyId, KeyManager, KeySpec, KeyState, KeyUsage, Origin, Region,
@@ -15,8 +15,8 @@ use crate::quotas::Quotas;
 use crate::records::{code, read_revision, revision};
 use crate::transition::{self, Transition};
 
-/// Offers a replica to a peer. The key has it among its replicas from now on; what it shares goes
-/// there once the peer has taken the offer.
+/// Offers a replica to a peer. The primary lists the replica at once, but sends the shared
+/// properties only after the peer has accepted the offer.
 pub(in crate::apply) fn replicate(
     next: &mut Transition<'_>,
     command: &Command,
@@ -60,7 +60,7 @@ pub(in crate::apply) fn replicate(
     Ok(done())
 }
 
-/// Makes the replica that a primary offers, or tells it why not. Whether there is one now.
+/// Creates the offered replica, or sends a refusal. Returns whether a replica was created.
 pub(super) fn take_offer(
     next: &mut Transition<'_>,
     command: &Command,
@@ -70,13 +70,13 @@ pub(super) fn take_offer(
 ) -> bool {
     let known = next.key(&id).filter(|key| is_offered(key, from, offer));
     let new = match &known {
-        // One of the two was set back, and finds out by what this one has.
+        // One of the two Regions was rolled back; the reply with this key's revision shows which.
         Some(known) => Ok(Key::clone(known)),
         None => replica(next, Quotas::of(command), from, id, offer),
     };
     match new {
         Ok(key) => {
-            // What it has, which is nothing yet, is what the primary answers.
+            // Report the replica's revision (empty at first), so that the primary sends its own.
             let own = key.multi_region.as_deref().map(transition::change);
             next.put_key(key);
             own.into_iter().for_each(|own| next.tell(from, id, own));
@@ -91,7 +91,7 @@ pub(super) fn take_offer(
     known.is_none()
 }
 
-/// Whether this is the replica of an offer, or another relative of its key.
+/// Returns whether `key` is the offered replica, or is related to the key that makes the offer.
 fn is_offered(key: &Key, from: &Region, offer: &proto::ReplicaOffer) -> bool {
     let Some(relatives) = key.multi_region.as_deref() else { return false };
     let since = offer.since.map(read_revision);
@@ -100,7 +100,7 @@ fn is_offered(key: &Key, from: &Region, offer: &proto::ReplicaOffer) -> bool {
         || (relatives.primary == *from && relatives.since == since)
 }
 
-/// The replica as it is until what it shares comes.
+/// Builds a replica in the state `Creating`, which lasts until the shared properties arrive.
 fn replica(
     next: &mut Transition<'_>,
     quotas: Quotas,
@@ -157,7 +157,7 @@ fn replica(
     })
 }
 
-/// A peer takes no replica. Whether this region asked for it.
+/// Handles a peer's refusal of a replica. Returns whether this Region had made that offer.
 pub(super) fn take_refusal(
     next: &mut Transition<'_>,
     from: &Region,
@@ -170,7 +170,7 @@ pub(super) fn take_refusal(
     if next.view.cluster_version() >= FAILS_OVER
         && let Some(relatives) = key.multi_region.as_deref_mut()
     {
-        // The caller may not have waited for the answer.
+        // Store the refusal, because the caller may not have waited for the answer.
         let reason = Reason::try_from(reason).unwrap_or(Reason::Unspecified);
         relatives.refused.push(RefusedOffer { region: from.clone(), reason, at });
     }
@@ -178,7 +178,7 @@ pub(super) fn take_refusal(
     true
 }
 
-/// The replica of a peer is gone.
+/// Handles the message that a peer's replica was deleted.
 pub(super) fn take_end(
     next: &mut Transition<'_>,
     from: &Region,
@@ -190,7 +190,7 @@ pub(super) fn take_end(
     }
 }
 
-/// The primary whose replica in a peer is this very one.
+/// Returns the primary key, if its replica in `from` is the one that `since` identifies.
 fn primary_of(
     next: &Transition<'_>,
     from: &Region,
@@ -207,7 +207,7 @@ fn drop_replica(next: &mut Transition<'_>, mut key: Key, region: &Region) {
     let Some(relatives) = key.multi_region.as_deref_mut() else { return };
     relatives.replicas.retain(|replica| replica.region != *region);
     if relatives.successor.as_ref() == Some(region) {
-        // It will not answer any more, or not as what it was asked.
+        // The successor was deleted, so it can no longer answer the takeover request.
         take_back(&mut key, next.tag);
         next.tell_replicas(&key);
     }
@@ -217,14 +217,14 @@ fn drop_replica(next: &mut Transition<'_>, mut key: Key, region: &Region) {
     next.put_key(key);
 }
 
-/// Whether a primary waits for the answer of its successor in this region.
+/// Returns whether any primary here is waiting for `region` to take over.
 pub(super) fn is_successor(next: &Transition<'_>, region: &Region) -> bool {
     next.view.multi_region_keys().filter_map(|id| next.view.key(&id)).any(|key| {
         key.as_primary().is_some_and(|primary| primary.successor.as_ref() == Some(region))
     })
 }
 
-/// Takes back what was offered to a region that is no peer any more, and lets nothing wait for it.
+/// Withdraws open offers to a disconnected Region, and stops all primaries from waiting for it.
 pub(super) fn forget(next: &mut Transition<'_>, region: &Region) {
     let keys: Vec<KeyId> = next.view.multi_region_keys().collect();
     for id in keys {
@@ -243,7 +243,7 @@ pub(super) fn forget(next: &mut Transition<'_>, region: &Region) {
         }
         next.settle(&mut new);
         if !new.is_succeeded() {
-            // It would wait for its predecessor.
+            // A new primary would otherwise keep waiting for its predecessor.
             new.end_update();
         }
         if new != *key {
@@ -252,7 +252,7 @@ pub(super) fn forget(next: &mut Transition<'_>, region: &Region) {
     }
 }
 
-/// Tells the primary that a replica is gone.
+/// Notifies the primary that this replica was deleted.
 pub(in crate::apply) fn end_of_replica(next: &mut Transition<'_>, key: &Key) {
     let Some(relatives) = key.as_replica() else { return };
     let since = relatives.since.map(revision);

@@ -1,4 +1,4 @@
-//! A region that was set back asks its peers for all that concerns it, and tells them what it has.
+//! After a rollback, a Region requests a full sync from its peers and sends them its own keys.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::proto::{self, Reason, RegionMessage};
 use crate::transition::{self, Transition};
 use crate::view::Cursors;
 
-/// Looks whether this region was set back, or a peer was and asks, and does what is to be done then.
+/// Starts recovery if this Region was rolled back, and sends a full sync if the peer requests one.
 pub(in crate::apply) fn resynchronise(
     next: &mut Transition<'_>,
     op: &proto::Resynchronise,
@@ -24,7 +24,7 @@ pub(in crate::apply) fn resynchronise(
     let wanted = op.wanted.as_slice().try_into().map_err(|_| Reason::Malformed)?;
     let peer = op.peer.as_ref().and_then(Cursors::read).ok_or(Reason::Malformed)?;
     if next.view.is_set_back(&region, &peer) && stream(next, &op.region)?.1.joining {
-        // It was connected before, and this region does not know what they said then.
+        // The peer was connected before, and this Region no longer knows the old streams.
         begin_anew(next, &region, &peer, random);
         if let Some(stream) = next.view.region_stream(&region).copied() {
             next.put_region_stream(&region, RegionStream { wanted: Some(wanted), ..stream });
@@ -32,7 +32,7 @@ pub(in crate::apply) fn resynchronise(
         inquire(next, &region);
     } else if next.view.is_set_back(&region, &peer) {
         begin_anew(next, &region, &peer, random);
-        // If one of them knows more than this region, so may the others.
+        // If one peer knows more than this Region, the others may too.
         let all: Vec<Region> = next.view.region_peers().map(|peer| peer.region.clone()).collect();
         for region in &all {
             let Some(stream) = next.view.region_stream(region).copied() else { continue };
@@ -51,8 +51,8 @@ pub(in crate::apply) fn resynchronise(
     Ok(done())
 }
 
-/// Begins a new stream to a peer, with all that this region has, and goes on with the peer's where that
-/// is: what came before it is asked for.
+/// Starts a new outgoing stream with a full sync. The incoming stream continues from the peer's
+/// position; the caller requests a full sync to cover the earlier messages.
 fn begin_anew(next: &mut Transition<'_>, region: &Region, peer: &Cursors, random: [u8; 16]) {
     let Some(old) = next.view.region_stream(region).copied() else { return };
     let known = peer.incoming.as_ref().map_or(0, generation);
@@ -64,7 +64,7 @@ fn begin_anew(next: &mut Transition<'_>, region: &Region, peer: &Cursors, random
         answered: None,
         ..old
     };
-    // The peer may have been set back as well: an old stream of its is none to go on with.
+    // The peer may have been rolled back too, so never continue an older stream of the peer.
     if generation(&peer.outgoing) >= old.incoming.as_ref().map_or(0, generation) {
         new.incoming = Some(peer.outgoing);
         (new.received, new.received_tag) = (peer.confirmed, peer.confirmed_tag);
@@ -75,7 +75,7 @@ fn begin_anew(next: &mut Transition<'_>, region: &Region, peer: &Cursors, random
     tell_all(next, region);
 }
 
-/// Asks a peer for relatives of keys that have none there, as far as is known here.
+/// Asks a peer for related keys, for each key that has no known related key there.
 fn inquire(next: &mut Transition<'_>, region: &Region) {
     let Some(own) = next.view.region().cloned() else { return };
     let keys: Vec<KeyId> = next.view.multi_region_keys().collect();
@@ -89,7 +89,7 @@ fn inquire(next: &mut Transition<'_>, region: &Region) {
     }
 }
 
-/// Tells a peer of all keys that have a relative there.
+/// Queues a message for every key that has a related key in `region`.
 pub(super) fn tell_all(next: &mut Transition<'_>, region: &Region) {
     let untold = next.view.outbox(region).map(|(_, message)| message);
     let offers = untold.filter(|message| matches!(message.kind, Some(Kind::Offer(_))));
@@ -98,7 +98,7 @@ pub(super) fn tell_all(next: &mut Transition<'_>, region: &Region) {
     let keys: Vec<KeyId> = next.view.multi_region_keys().collect();
     for id in keys {
         let Some(key) = next.key(&id) else { continue };
-        // A replica that is still to be taken gets no material before it is.
+        // Repeat an open offer: a replica gets no key material before the peer accepts it.
         if let Some(offer) = offers.get(&id.bytes()[..]) {
             next.tell_again(region, offer);
         } else if let Some(kind) = told(next, &key, region) {
@@ -107,7 +107,7 @@ pub(super) fn tell_all(next: &mut Transition<'_>, region: &Region) {
     }
 }
 
-/// What there is to tell a peer of a key, so that its relative there is as it should be.
+/// Returns the message that brings the related key in `region` up to date, if there is such a key.
 fn told(next: &Transition<'_>, key: &Key, region: &Region) -> Option<Kind> {
     let relatives = key.multi_region.as_deref().filter(|relatives| relatives.is_related(region))?;
     Some(match relatives.successor.as_ref() == Some(region) {

@@ -1,5 +1,5 @@
-//! What keys of one id share. Whoever tells it: of two revisions the greater one counts, in every region,
-//! so that all come to have the same, whatever was lost or came in another order.
+//! Merges the shared properties of related keys. The greater revision wins, whichever Region sends
+//! it, so all Regions converge even if messages were lost or reordered.
 
 use keystead_types::{KeyId, KeySpec, KeyState, KeyUsage, MaterialId, Origin, Region};
 
@@ -10,7 +10,7 @@ use crate::proto::{self, SharedKeyRecord};
 use crate::records::{self, code, read_material, read_revision, read_rotation};
 use crate::transition::{self, Transition};
 
-/// Takes what a relative tells, or tells it what it does not know.
+/// Adopts a related key's shared properties if they are newer; replies with ours if they are older.
 pub(super) fn take_change(
     next: &mut Transition<'_>,
     from: &Region,
@@ -21,7 +21,7 @@ pub(super) fn take_change(
     let Some(key) = next.key(&id) else { return tell_absence(next, from, &own, id, shared) };
     let Some(told) = Told::read(shared).filter(|told| told.is_of(&key, from)) else { return };
     let Some(relatives) = key.multi_region.as_deref() else { return };
-    // What a replica says of itself.
+    // The sender's description of itself, if it is a replica.
     let replica = change.since.map(|since| Replica {
         region: from.clone(),
         since: read_revision(since),
@@ -38,7 +38,7 @@ pub(super) fn take_change(
     } else if told.revision != relatives.revision {
         next.tell(from, id, transition::change(relatives));
     } else if relatives.revision == Revision::default() {
-        // Neither has heard anything yet, and this one may be the primary, which was set back.
+        // Neither key has a revision. This one may be a rolled-back primary: record the sender.
         let mut new = Key::clone(&key);
         if let Some(relatives) = new.multi_region.as_deref_mut() {
             note_replica(relatives, replica);
@@ -47,7 +47,7 @@ pub(super) fn take_change(
     }
 }
 
-/// Tells a region that was set back of a relative that it does not know.
+/// Answers a rolled-back Region that asks for related keys, if its proof is valid.
 pub(super) fn take_inquiry(
     next: &mut Transition<'_>,
     from: &Region,
@@ -61,7 +61,7 @@ pub(super) fn take_inquiry(
     }
 }
 
-/// Tells a relative that there is no such key here.
+/// Reports to the sender that this Region does not have the key.
 fn tell_absence(
     next: &mut Transition<'_>,
     from: &Region,
@@ -74,20 +74,20 @@ fn tell_absence(
         let revision = shared.revision;
         next.tell(from, id, Kind::PrimaryEnd(proto::PrimaryEnd { revision }));
     } else if let Some(since) = replica.map(|replica| replica.since)
-        // Another replica may know of one that is still to be taken.
+        // Only answer the primary: another replica may list a replica whose offer is still open.
         && shared.primary_region == from.as_str()
     {
         next.tell(from, id, Kind::End(proto::ReplicaEnd { since }));
     }
 }
 
-/// Others know better that this region has the primary, which was set back then. It goes on from what
-/// they have.
+/// Makes this key the primary because a newer revision says so, which means that this Region was
+/// rolled back. The key continues from that revision.
 fn become_primary(next: &mut Transition<'_>, key: &Key, replica: Option<Replica>, told: &Told<'_>) {
     let mut new = key.clone();
     told.take_into(&mut new);
     let Some(relatives) = new.multi_region.as_deref_mut() else { return };
-    // Whoever followed it still does; one that is no more will say so.
+    // Keep the replicas that are known here; a deleted one will be reported by its Region.
     let follows = |own: &&Replica| key.as_primary().is_some() || own.holds.is_some();
     let is_told = |own: &&Replica| told.replicas.iter().any(|one| one.region == own.region);
     let others = relatives.replicas.iter().filter(follows).filter(|own| !is_told(own));
@@ -105,7 +105,7 @@ fn become_primary(next: &mut Transition<'_>, key: &Key, replica: Option<Replica>
     next.put_key(new);
 }
 
-/// Follows the primary that is told.
+/// Makes this key a replica of the primary that `received` names.
 fn become_replica(
     next: &mut Transition<'_>,
     own: &Region,
@@ -133,27 +133,27 @@ fn become_replica(
     new.end_update();
     settle(next, &mut new);
     next.put_key(new);
-    // After a failover, the primary may have heard that there is no replica here yet.
+    // After a failover, the new primary may believe that this replica does not exist yet.
     let is_news = next.view.cluster_version() >= FAILS_OVER && before.primary != told.primary;
     if lacks || known.is_none() || is_news {
         next.tell(&told.primary, key.id, change.clone());
     }
     if before.since.is_none() {
-        // Whoever followed this key may not know the next primary.
+        // This key was the primary, and its replicas may not know the new one.
         for replica in before.replicas.iter().filter(|replica| replica.region != told.primary) {
             next.tell(&replica.region, key.id, change.clone());
         }
     }
 }
 
-/// What a primary has that the one which failed over from it does not know.
+/// Returns the changes of this primary that are discarded because another Region failed over.
 fn given_up(
     next: &Transition<'_>,
     key: &Key,
     before: &MultiRegion,
     told: &Told<'_>,
 ) -> Option<Box<GivenUp>> {
-    // The other Region may fail over while this one still has members that know nothing of it.
+    // The other Region may fail over while members here still run a release without failover.
     if next.view.cluster_version() < FAILS_OVER {
         return None;
     }
@@ -179,8 +179,8 @@ fn given_up(
     (given_up != nothing).then(|| Box::new(given_up))
 }
 
-/// A primary takes note of a replica that it does not know, and of material that it lacks. Whoever has
-/// something older is told what it shares now.
+/// Handles a message that is not adopted by a primary: records an unknown replica and missing key
+/// material, and replies with the current shared properties if the sender's differ.
 fn answer_as_primary(
     next: &mut Transition<'_>,
     from: &Region,
@@ -192,7 +192,7 @@ fn answer_as_primary(
     let added = told.add_missing_to(&mut new);
     let Some(relatives) = new.multi_region.as_deref_mut() else { return };
     if !added.is_empty() && next.view.cluster_version() >= FAILS_OVER {
-        // It was rotated to by a Region that this one had failed over from, or did not know of.
+        // Another Region rotated to this key material: one that was failed over from, or unknown.
         let nothing = || Box::new(GivenUp::nothing(from.clone(), next.view.clock));
         relatives.given_up.get_or_insert_with(nothing).materials.extend(added);
     }
@@ -203,13 +203,13 @@ fn answer_as_primary(
     settle(next, &mut new);
     next.put_key(new);
     let now = next.key(&key.id).and_then(|key| Some(key.as_primary()?.revision));
-    // Else all have been told.
+    // If the revision has changed, all replicas have already been notified.
     if now == Some(before) && told.revision != before {
         next.tell(from, key.id, change);
     }
 }
 
-/// Notes which replica a region has, if it has one, and what it holds.
+/// Records the sender's replica, if it has one, and the revision that it holds.
 fn note_replica(relatives: &mut MultiRegion, replica: Option<Replica>) {
     let Some(replica) = replica else { return };
     let (region, since) = (&replica.region, replica.since);
@@ -220,7 +220,7 @@ fn note_replica(relatives: &mut MultiRegion, replica: Option<Replica>) {
     }
 }
 
-/// A key is usable once it has all its material, and no longer.
+/// Updates the key state: a key is usable only while it has all its key material.
 fn settle(next: &Transition<'_>, key: &mut Key) {
     key.state = match key.state {
         KeyState::Creating if key.is_whole() => KeyState::Enabled,
@@ -233,7 +233,7 @@ fn settle(next: &Transition<'_>, key: &mut Key) {
     key.settle_deletion(next.view.clock);
 }
 
-/// What a relative tells, read.
+/// The parsed shared properties from a related key's message.
 pub(super) struct Told<'a> {
     shared: &'a SharedKeyRecord,
     revision: Revision,
@@ -259,8 +259,8 @@ impl<'a> Told<'a> {
         })
     }
 
-    /// Whether this can be of the key, and of a relative: it is of the same kind and family. Where a key
-    /// has no family, only those are heard that are known.
+    /// Returns whether these properties can belong to `key`: spec, usage, origin and family must
+    /// match. A key without a family accepts them only from Regions with a known related key.
     pub(super) fn is_of(&self, key: &Key, from: &Region) -> bool {
         let Some(relatives) = key.multi_region.as_deref() else { return false };
         let is_heard = relatives.family.is_known() || relatives.is_related(from);
@@ -276,13 +276,13 @@ impl<'a> Told<'a> {
             && current.is_none_or(|at| at < self.materials.len())
     }
 
-    /// Whether all material is here that has to come along.
+    /// Returns whether the message includes all key material. Imported key material is never sent.
     pub(super) fn is_complete(&self, key: &Key) -> bool {
         key.origin == Origin::External || self.materials.iter().all(Material::is_present)
     }
 
-    /// Gives a key what is told. Material that only the key has stays: it may have been used. Whether
-    /// there is such.
+    /// Copies these properties into `key`. Key material that only `key` has is kept, because it may
+    /// have been used. Returns whether there is any such key material.
     pub(super) fn take_into(&self, key: &mut Key) -> bool {
         let mut materials: Vec<_> =
             self.materials.iter().map(|told| self.as_known(key, told)).collect();
@@ -297,7 +297,7 @@ impl<'a> Told<'a> {
         lacks
     }
 
-    /// A material that is told, in the key. Imported ones come to each Region by themselves.
+    /// Returns the local form of received key material. Imports are separate in each Region.
     fn as_known(&self, key: &Key, told: &Material) -> Material {
         if key.origin != Origin::External {
             return told.clone();
@@ -308,7 +308,7 @@ impl<'a> Told<'a> {
         }
     }
 
-    /// Gives a key the material that only the other one has: it may have been used. Which that is.
+    /// Adds the key material that `key` lacks, as it may have been used. Returns the added ids.
     fn add_missing_to(&self, key: &mut Key) -> Vec<MaterialId> {
         let is_known = |told: &Material| key.materials.iter().any(|own| own.id == told.id);
         let missing = self.materials.iter().filter(|told| told.is_lasting() && !is_known(told));
@@ -324,12 +324,12 @@ impl<'a> Told<'a> {
     }
 }
 
-/// A material that encrypts no more.
+/// Marks key material as usable for decryption only.
 fn retired(material: Material) -> Material {
     Material { state: MaterialState::NonCurrent, ..material }
 }
 
-/// An imported material that another Region has, and this one does not.
+/// Returns the entry for key material that was imported in another Region, but not in this one.
 fn elsewhere(material: Material) -> Material {
     let (wrapped, expires, description) = Default::default();
     Material { wrapped, expires, description, ..material }

@@ -1,6 +1,6 @@
-//! A replica becomes the primary, in two steps: the old primary asks and waits, the new one answers.
-//! From the question on, the old one changes nothing that is shared; from the answer on, it is a
-//! replica. Whatever a primary says is fenced by its epoch.
+//! A replica becomes the primary in two steps: the old primary sends a request, and the new one
+//! answers. After the request, the old primary changes no shared properties; after the answer, it
+//! is a replica. Every message of a primary is fenced by its epoch.
 
 use keystead_types::{KeyId, KeyState, Region};
 
@@ -13,7 +13,7 @@ use crate::proto::{self, Reason};
 use crate::records::{read_replica, read_revision, revision, told_replica};
 use crate::transition::{self, Transition};
 
-/// Asks the region of a replica to become the primary.
+/// Asks the Region of a replica to become the primary.
 pub(in crate::apply) fn update_primary(
     next: &mut Transition<'_>,
     at: u64,
@@ -28,7 +28,7 @@ pub(in crate::apply) fn update_primary(
     refuse_unusable(&key)?;
     refuse_unknown_relatives(next, &key)?;
     relatives.replica(&region).ok_or(Reason::ReplicaNotFound)?;
-    // Its region would not hear of another primary than the one that offered it.
+    // A replica that is still being created only knows the primary that offered it.
     if relatives.replicas.iter().any(Replica::is_creating) {
         return Err(Reason::KeyCreating.into());
     }
@@ -44,7 +44,7 @@ pub(in crate::apply) fn update_primary(
     Ok(done())
 }
 
-/// The question to the successor of a primary.
+/// Builds the takeover request that a primary sends to its successor.
 pub(super) fn take_over(relatives: &MultiRegion, successor: &Region, tag: u64) -> Kind {
     let since = relatives.revision.first_after(1, tag);
     let holds = Some(revision(Revision::default()));
@@ -59,7 +59,7 @@ pub(super) fn take_over(relatives: &MultiRegion, successor: &Region, tag: u64) -
     Kind::TakeOver(proto::TakeOver { revision: Some(revision(since)), shared: None, replicas })
 }
 
-/// Becomes the primary, or says that it cannot be. Whether it is now.
+/// Makes this replica the primary, or sends a refusal. Returns whether it became the primary.
 pub(super) fn take_take_over(
     next: &mut Transition<'_>,
     from: &Region,
@@ -70,7 +70,7 @@ pub(super) fn take_take_over(
     let key = next.key(&id);
     let relatives = key.as_deref().and_then(|key| key.multi_region.as_deref());
     if let Some(relatives) = relatives.filter(|own| own.revision.epoch >= first.epoch) {
-        // It has been answered; whoever asks again does not know.
+        // The request was already answered, but the sender does not know the answer.
         if relatives.is_related(from) {
             next.tell(from, id, transition::change(relatives));
         }
@@ -87,7 +87,7 @@ pub(super) fn take_take_over(
     false
 }
 
-/// The key as the primary that it is to be, if it can be one.
+/// Returns the replica changed into the new primary, or `None` if it cannot take over.
 fn successor(
     next: &Transition<'_>,
     from: &Region,
@@ -104,7 +104,7 @@ fn successor(
         return None;
     }
     let replicas: Vec<_> = op.replicas.iter().map(read_replica).collect::<Option<_>>()?;
-    // Of those that it could not reach it would never hear.
+    // The new primary would never hear from a replica in a Region that is not connected.
     if replicas.iter().any(|replica| next.view.region_peer(&replica.region).is_none()) {
         return None;
     }
@@ -125,8 +125,8 @@ fn successor(
     Some(new)
 }
 
-/// The successor does not want to: the old primary goes on, in an epoch in which nobody can take
-/// over any more what was offered.
+/// Handles the successor's refusal. The old primary continues in a later epoch, in which the
+/// refused request can no longer be accepted.
 pub(super) fn take_refusal(
     next: &mut Transition<'_>,
     from: &Region,
@@ -149,7 +149,7 @@ pub(super) fn take_refusal(
     next.put_key(key);
 }
 
-/// The primary goes on as such, whatever its successor answers.
+/// Cancels a takeover: the key stays the primary, whatever its successor answers.
 pub(super) fn take_back(key: &mut Key, tag: u64) {
     if let Some(relatives) = key.multi_region.as_deref_mut() {
         relatives.successor = None;

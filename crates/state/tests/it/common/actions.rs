@@ -1,4 +1,4 @@
-//! Random commands over a small world, so that they meet each other often.
+//! Random commands over a few keys and accounts, so that the commands often interact.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +12,13 @@ use super::*;
 
 /// Key numbers are below this.
 pub const KEYS: u8 = 6;
-/// So are the numbers of materials; that of a key's first one is the key's own.
+/// Key material numbers are below this. A key's first key material has the key's number.
 pub const MATERIALS: u8 = 30;
-/// The last ones are those of AWS-managed keys.
+/// Alias names. The last two belong to AWS managed keys.
 pub const NAMES: [&str; 6] =
     ["alias/-", "alias/a", "alias/a/b", "alias/Z_9", MANAGED[0], MANAGED[1]];
 pub const MANAGED: [&str; 2] = ["alias/aws/ebs", "alias/aws/s3"];
-/// Accounts that commands name: the two of the beginning, and one that may come to be.
+/// The accounts that commands use: the two initial ones, and one that a command may create.
 pub const ANY_ACCOUNT: [u64; 3] = [ACCOUNTS[0], ACCOUNTS[1], 0];
 pub const ANY_ACCESS_KEY: [&str; 3] = [ACCESS_KEYS[0], ACCESS_KEYS[1], "ACCESS2"];
 pub const POLICIES: [&str; 3] = ["", "{}", "{\"Version\":\"2012-10-17\"}"];
@@ -30,7 +30,7 @@ pub const KINDS: [(KeySpec, KeyUsage, u8); 4] = [
     (KeySpec::EccNistP256, KeyUsage::SignVerify, 2),
 ];
 
-/// One operation, in the words of the tests.
+/// One operation, in the simplified form that the tests use.
 #[derive(Debug, Clone)]
 pub enum Action {
     CreateAccount(u64, &'static str),
@@ -53,9 +53,9 @@ pub enum Action {
     DisableRotation(u8),
     Rotate(u8, u8),
     RotateDue(Vec<(u8, u8)>),
-    /// Key, time and operation of each.
+    /// The key, time and operation of each use.
     Uses(Vec<(u8, u64, u32)>),
-    /// One of IAM's, which have a model of their own.
+    /// An IAM operation. IAM has a separate model.
     Iam(Box<Operation>),
     Tick,
 }
@@ -70,7 +70,7 @@ pub struct NewKey {
     pub tags: BTreeMap<String, String>,
 }
 
-/// An action and what its command carries besides.
+/// An action and the other fields of its command.
 #[derive(Debug, Clone)]
 pub struct Step {
     pub action: Action,
@@ -83,7 +83,7 @@ pub struct Step {
 }
 
 impl Step {
-    /// The command, for a state whose clock and index are these.
+    /// Builds the command for a state with this clock and log index.
     pub fn command(&self, clock: u64, applied: u64) -> Command {
         Command {
             request_id: self.request.map(request_id).unwrap_or_default(),
@@ -163,14 +163,14 @@ pub fn steps(most: usize) -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step(), 0..=most)
 }
 
-/// A step that may be one of IAM's.
+/// Generates a step, which may be an IAM operation.
 pub fn mixed_step() -> BoxedStrategy<Step> {
     let of_iam = iam::operation().prop_map(|operation| Action::Iam(Box::new(operation)));
     let of_iam = (of_iam, step()).prop_map(|(action, step)| Step { action, ..step });
     prop_oneof![step(), of_iam].boxed()
 }
 
-/// A few entities of IAM, and steps of both kinds.
+/// Generates steps that create a few IAM entities, followed by random KMS and IAM steps.
 pub fn mixed_steps(most: usize) -> impl Strategy<Value = Vec<Step>> {
     let beginning = iam::beginning().into_iter().map(|first| {
         let action = Action::Iam(Box::new(first));
@@ -236,7 +236,7 @@ fn action() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// A use, not always in the past.
+/// Generates a key use, whose time may be in the future.
 fn key_use() -> impl Strategy<Value = (u8, u64, u32)> {
     (0..KEYS, START..START + 10 * DAY, 1..15_u32)
 }
@@ -260,12 +260,12 @@ fn new_key() -> impl Strategy<Value = NewKey> {
         })
 }
 
-/// Mostly one account, so that keys and aliases of the same one meet.
+/// Generates mostly the same account, so that keys and aliases often share one.
 fn owner() -> impl Strategy<Value = u64> {
     prop_oneof![4 => Just(ACCOUNTS[0]), 1 => proptest::sample::select(&ANY_ACCOUNT[..])]
 }
 
-/// A few tags, or so many that a few more are too many, or too many at once.
+/// Generates a few tags, or a number just below, at or above the limit.
 fn tags() -> impl Strategy<Value = BTreeMap<String, String>> {
     let many = |count: usize| (0..count).map(|n| (format!("many{n:02}"), "x".into())).collect();
     prop_oneof![

@@ -1,4 +1,4 @@
-//! What the tests of the state share: commands, and a replica to apply them to.
+//! Shared test helpers: command builders, and a replica to apply commands to.
 
 pub mod actions;
 pub mod iam;
@@ -12,7 +12,7 @@ use keystead_state::{Command, ROW_KEYS, RowChange, View, apply};
 use keystead_types::{AccountId, AliasName, KeyId, KeySpec, KeyState, KeyUsage, Origin};
 use prost::Message;
 
-/// When the region was made.
+/// The time when the Region was initialised.
 pub const START: u64 = 1_700_000_000_000;
 pub const MINUTE: u64 = 60 * 1000;
 pub const DAY: u64 = 24 * 60 * MINUTE;
@@ -20,12 +20,12 @@ pub const DAY: u64 = 24 * 60 * MINUTE;
 pub const ACCOUNTS: [u64; 2] = [111_122_223_333, 444_455_556_666];
 pub const ACCESS_KEYS: [&str; 2] = ["ACCESS0", "ACCESS1"];
 
-/// The tag of the rows of requests, which are by 64 log entries.
+/// The row tag of request chunks, each of which covers 64 log entries.
 pub const REQUEST_CHUNK: u8 = 0x19;
-/// The tag of the rows of keys that lost material.
+/// The row tag of the records of lost key material.
 pub const LOST_MATERIAL: u8 = 0x25;
 
-/// A command of the present version, authorised at no View in particular.
+/// Builds a command of version 1 that was authorised at log index 0.
 pub fn command(time_ms: u64, operation: Operation) -> Command {
     Command {
         request_id: Vec::new(),
@@ -64,7 +64,7 @@ pub fn done() -> OutcomeResult {
     OutcomeResult::Done(proto::Done {})
 }
 
-/// Key ids by number; 4 and 5 differ in nothing but the multi-Region flag.
+/// Returns the key id for a number. Keys 4 and 5 differ only in the multi-Region flag.
 pub fn key_id(number: u8) -> KeyId {
     match number {
         5 => KeyId::new([4; 16], true),
@@ -189,13 +189,13 @@ pub fn disable_rotation(key: u8) -> Operation {
     Operation::DisableKeyRotation(proto::DisableKeyRotation { key: key_ref(key) })
 }
 
-/// Rotates a key on demand, to the material of this number.
+/// Rotates a key on demand, to the key material with this number.
 pub fn rotate(key: u8, number: u8) -> Operation {
     let material = Some(material(number));
     Operation::RotateKey(proto::RotateKey { key: key_ref(key), material })
 }
 
-/// Rotates those of the keys that are due, each to the material of a number.
+/// Rotates the listed keys that are due. Each pair is a key and its new key material.
 pub fn rotate_due(keys: &[(u8, u8)]) -> Operation {
     let due = |&(key, number): &(u8, u8)| proto::DueRotation {
         key: key_ref(key),
@@ -252,7 +252,7 @@ pub fn untag(key: u8, names: &[&str]) -> Operation {
     Operation::UntagKey(proto::UntagKey { key: key_ref(key), tag_keys })
 }
 
-/// A use of a key, at a time and by the operation of this code.
+/// Builds a key use with this time and operation code.
 pub fn use_of(key: u8, at_ms: u64, operation: u32) -> proto::KeyUseRecord {
     let id = key_id(key);
     proto::KeyUseRecord {
@@ -278,7 +278,7 @@ pub fn requests_in(value: &[u8]) -> Vec<proto::RequestRecord> {
     proto::RequestChunkRecord::decode(value).unwrap().requests
 }
 
-/// What a store does with the changes of a command.
+/// Applies a command's row changes to `rows`, as a store would.
 pub fn write(rows: &mut BTreeMap<Vec<u8>, Vec<u8>>, changes: &[RowChange]) {
     for change in changes {
         assert!(change.key.first().is_some_and(|tag| ROW_KEYS.contains(tag)));
@@ -289,7 +289,7 @@ pub fn write(rows: &mut BTreeMap<Vec<u8>, Vec<u8>>, changes: &[RowChange]) {
     }
 }
 
-/// One copy of the state, and the last changes to it.
+/// One copy of the state, and the row changes of its last command.
 #[derive(Default)]
 pub struct Replica {
     pub view: View,
@@ -297,7 +297,7 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// A region with the two accounts, at START.
+    /// Returns a Region with the two accounts, at time `START`.
     pub fn initialised() -> Self {
         let mut replica = Self::default();
         assert_eq!(replica.send(&command(START, initialise())), done());
@@ -312,7 +312,7 @@ impl Replica {
         let index = self.view.applied() + 1;
         let applied = apply(&mut self.view, index, command).unwrap();
         self.changes = applied.changes;
-        // At each of the first indexes, then ever more seldom: loading takes as long as the state is large.
+        // Reloading costs time in proportion to the state, so check it less often as the log grows.
         if index < 200 || index.is_power_of_two() {
             let loaded = View::from_rows(self.view.rows(), index).unwrap();
             assert_eq!(self.view.digest(), loaded.digest(), "the digest after {command:?}");
@@ -320,7 +320,7 @@ impl Replica {
         applied.outcome.result.unwrap()
     }
 
-    /// Applies an operation that was authorised on the present View.
+    /// Applies an operation that was authorised on the current View.
     pub fn run(&mut self, operation: Operation) -> OutcomeResult {
         let authorised_at = self.view.applied();
         self.send(&Command { authorised_at, ..command(0, operation) })
@@ -341,13 +341,13 @@ impl Replica {
         self.view.rows().collect()
     }
 
-    /// The requests in the rows, in order.
+    /// Returns the stored request results, in order.
     pub fn remembered(&self) -> Vec<proto::RequestRecord> {
         let chunks = self.view.rows().filter(|(key, _)| key[0] == REQUEST_CHUNK);
         chunks.flat_map(|(_, value)| requests_in(&value)).collect()
     }
 
-    /// The same state after a restart.
+    /// Reloads the View from its rows, as a restart does.
     pub fn reload(&mut self) {
         self.view = View::from_rows(self.view.rows(), self.view.applied()).unwrap();
     }

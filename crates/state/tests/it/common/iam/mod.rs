@@ -1,4 +1,4 @@
-//! Commands of IAM, in words.
+//! Builders for IAM commands.
 
 pub mod model;
 pub mod odd;
@@ -15,14 +15,14 @@ use super::*;
 pub use random::*;
 
 pub const OWNER: u64 = ACCOUNTS[0];
-/// Names that commands use; some differ in case alone.
+/// The user names that commands use; some differ only in case.
 pub const USERS: [&str; 4] = ["alice", "Alice", "BOB", "carol"];
 pub const GROUPS: [&str; 3] = ["devs", "DEVS", "ops"];
 pub const ROLES: [&str; 3] = ["app", "App", "deploy"];
 pub const POLICIES: [&str; 4] = ["read", "Read", "write", "all"];
 /// Entities of each kind are numbered below this.
 pub const NUMBERS: u8 = 4;
-/// The roots' of the two accounts, and some that commands create.
+/// Access key ids: those of the two account roots, and some that commands create.
 pub const KEYS: [&str; 6] = [ACCESS_KEYS[0], ACCESS_KEYS[1], "AKIA0", "AKIA1", "AKIA2", "AKIA3"];
 
 pub fn user_id(number: u8) -> String {
@@ -41,7 +41,7 @@ pub fn role_id(number: u8) -> String {
     format!("AROA{number:017}")
 }
 
-/// A trust policy that names this principal under `AWS`.
+/// Returns a trust policy that names this principal under `AWS`.
 pub fn trust(principal: &str) -> String {
     format!(
         r#"{{"Statement":{{"Effect":"Allow","Principal":{{"AWS":"{principal}"}},"Action":"sts:AssumeRole"}}}}"#
@@ -92,7 +92,7 @@ pub fn create_group(number: u8, name: &str) -> Operation {
     Operation::CreateGroup(proto::CreateGroup { group_id, account: OWNER, path, name })
 }
 
-/// A role that everybody may take on.
+/// Builds a role that every principal may assume.
 pub fn new_role(number: u8, name: &str) -> proto::CreateRole {
     proto::CreateRole {
         role_id: role_id(number),
@@ -135,7 +135,7 @@ pub fn delete_role_boundary(role: &str) -> Operation {
     Operation::DeleteRoleBoundary(proto::DeleteRoleBoundary { account, role })
 }
 
-/// Ends the sessions of a user, a role, or where neither is named, of the root.
+/// Revokes the sessions of a user or a role or, if both names are empty, of the account root.
 pub fn revoke(user: &str, role: &str) -> Operation {
     let (account, user, role) = (OWNER, user.into(), role.into());
     Operation::RevokeSessions(proto::RevokeSessions { account, user, role })
@@ -303,20 +303,20 @@ pub fn key_created(id: &str) -> OutcomeResult {
     OutcomeResult::AccessKeyCreated(proto::AccessKeyCreated { access_key_id: id.into() })
 }
 
-/// Who sends a command.
+/// The author of a command.
 #[derive(Debug, Clone)]
 pub enum Author {
     System,
-    /// Somebody of an account with this access key.
+    /// The root of an account, with this access key.
     Key(u64, &'static str),
-    /// The user of this number, of an account, perhaps with an access key.
+    /// A user: the account, the user's number, and an optional access key.
     User(u64, u8, Option<&'static str>),
-    /// The role of this number, of an account, in a session that was issued at this time.
+    /// A role session: the account, the role's number, and the time of issue.
     Session(u64, u8, u64),
 }
 
 impl Author {
-    /// The command as this author sends it.
+    /// Builds a command from this author.
     pub fn sends(&self, authorised_at: u64, operation: Operation) -> Command {
         let plain = Command { authorised_at, ..command(0, operation) };
         match self {
@@ -342,7 +342,7 @@ impl Author {
     }
 }
 
-/// A document that is as long as this, not counting the spaces in it.
+/// Returns a document with `size` characters, not counting white space.
 pub fn document(size: usize) -> String {
     let padding = size - r#"{"Id":""}"#.len();
     format!("{{ \"Id\": \"{}\" }}\n", "x".repeat(padding))

@@ -1,10 +1,10 @@
-//! Commands of IAM that nobody sound would send.
+//! Generates IAM commands with arbitrary, mostly invalid fields.
 
 use std::collections::BTreeMap;
 
 use super::*;
 
-/// What the fields are filled with.
+/// The values for a command's fields.
 #[derive(Debug, Clone)]
 struct Odd {
     entity: Option<EntityRef>,

@@ -1,4 +1,4 @@
-//! Random commands of IAM and their authors, over a small world.
+//! Generates random IAM commands and authors over a few entities.
 
 use super::*;
 
@@ -40,7 +40,7 @@ fn some_document() -> BoxedStrategy<String> {
     .boxed()
 }
 
-/// Tags whose names may differ in case alone, or that are nearly too many.
+/// Generates tags whose keys may differ only in case, or whose number is close to the limit.
 fn tags() -> BoxedStrategy<BTreeMap<String, String>> {
     let many = |count: usize| (0..count).map(|n| (format!("many{n:02}"), "x".into())).collect();
     prop_oneof![
@@ -65,7 +65,7 @@ fn any_entity() -> BoxedStrategy<Option<EntityRef>> {
     .boxed()
 }
 
-/// A few of each kind, from which random commands start.
+/// Returns commands that create a few entities of each kind, to run before the random commands.
 pub fn beginning() -> Vec<Operation> {
     vec![
         create_user(0, "alice"),
@@ -104,7 +104,7 @@ fn creation() -> BoxedStrategy<Operation> {
     prop_oneof![
         (0..=NUMBERS, owner(), path(), name(&USERS), tags(), boundary).prop_map(
             |(number, account, path, name, tags, boundary)| {
-                // One number too many is no number at all.
+                // The extra number stands for a malformed id.
                 let user_id = if number == NUMBERS { "AIDA".into() } else { user_id(number) };
                 let user = proto::CreateUser { user_id, account, path, name, tags, boundary };
                 Operation::CreateUser(user)
@@ -183,7 +183,7 @@ fn on_user() -> BoxedStrategy<Operation> {
         .boxed()
 }
 
-/// Of somebody who is there, who may not be there, who never is, and none at all.
+/// Generates a trust policy whose principal exists, may exist or never exists, or an invalid one.
 fn some_trust() -> impl Strategy<Value = String> {
     let named = ["*", "arn:aws:iam::111122223333:user/alice", "111122223333", "999999999999"];
     let trust = proptest::sample::select(named.map(trust).to_vec());

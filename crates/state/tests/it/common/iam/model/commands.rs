@@ -1,4 +1,4 @@
-//! What each command of IAM does to the model.
+//! Applies IAM commands to the model.
 
 use std::collections::BTreeSet;
 
@@ -257,7 +257,7 @@ impl Model {
         };
         ensure(sound, Reason::Malformed)?;
         if let Some(new_name) = new_name {
-            // Its own name, whatever the case, is no obstacle.
+            // An entity may be renamed to its own name, in any case.
             if !same(new_name, name) {
                 self.free(account, new_name, kind)?;
             }
@@ -301,7 +301,7 @@ impl Model {
                 let role = self.role(at, account, name)?.clone();
                 no_policies(&role.permissions)?;
                 self.roles.remove(&role.id);
-                // Another role of this number is another role.
+                // A later role with this number is a different role.
                 self.valid_after.remove(&role.id);
             }
             EntityKind::ManagedPolicy => {
@@ -310,7 +310,7 @@ impl Model {
                 ensure(policy.versions.len() == 1, Reason::ManagedPolicyHasVersions)?;
                 self.policies.remove(&policy.id);
             }
-            // Random commands are about none of the last.
+            // The random commands never name an OIDC provider.
             EntityKind::Unspecified | EntityKind::OidcProvider => {
                 return Err(rejected(Reason::Malformed));
             }

@@ -1,5 +1,5 @@
-//! IAM without a single index: entities in plain maps, looked for by looking at all of them, and a
-//! journal of when what lost a right.
+//! A naive model of IAM without indices: entities are in plain maps that are scanned, and one map
+//! records when each entity last lost a right.
 
 mod commands;
 mod roles;
@@ -43,7 +43,7 @@ pub struct ModelRole {
     pub name: String,
     pub description: String,
     pub seconds: u32,
-    /// The text, and whom it is bound to.
+    /// The trust policy's text, and the unique id of the user that it is bound to.
     pub trust: (String, Option<String>),
     pub created: u64,
     pub tags: Tags,
@@ -70,7 +70,7 @@ pub struct ModelPolicy {
     pub description: String,
     pub created: u64,
     pub updated: u64,
-    /// Document and time of each.
+    /// The document and creation time of each version.
     pub versions: BTreeMap<u32, (String, u64)>,
     pub default: u32,
     pub latest: u32,
@@ -86,7 +86,7 @@ pub struct ModelKey {
     pub deactivated_at: u64,
 }
 
-/// The time that the command at an index brings.
+/// Returns the time of the command at a log index.
 pub fn time_at(index: u64) -> u64 {
     START + 1000 * index
 }
@@ -97,7 +97,7 @@ pub struct Model {
     pub users: BTreeMap<String, ModelUser>,
     pub groups: BTreeMap<String, ModelGroup>,
     pub roles: BTreeMap<String, ModelRole>,
-    /// From when on sessions count, by the id of the user or role, or by account.
+    /// The earliest valid issue time of sessions, by user id, role id or account.
     pub valid_after: BTreeMap<String, u64>,
     pub policies: BTreeMap<String, ModelPolicy>,
     pub keys: BTreeMap<String, ModelKey>,
@@ -136,7 +136,7 @@ impl Model {
         }
     }
 
-    /// The time of the present command, see [`time_at`].
+    /// Returns the time of the current command; see [`time_at`].
     fn clock(&self) -> u64 {
         time_at(self.index)
     }
@@ -145,7 +145,7 @@ impl Model {
         self.lost.get(id).copied().unwrap_or_default()
     }
 
-    /// Every document that something has.
+    /// Returns every distinct policy document in use.
     pub fn documents(&self) -> BTreeSet<(bool, &String, Option<&String>)> {
         let users = self.users.values().map(|user| &user.permissions);
         let roles = self.roles.values().map(|role| &role.permissions);
@@ -158,7 +158,7 @@ impl Model {
         plain.map(|document| (false, document, None)).chain(trust).collect()
     }
 
-    /// Who uses a managed policy: users, groups, bounded users, roles, bounded roles.
+    /// Returns a policy's uses: users, groups, user boundaries, roles and role boundaries.
     pub fn uses(&self, policy: &str) -> Vec<String> {
         let mut uses = Vec::new();
         for user in self.users.values() {
@@ -183,7 +183,7 @@ impl Model {
         uses
     }
 
-    /// Names and documents of all that says what a user may do.
+    /// Returns the names and documents of a user's identity policies.
     pub fn identity_policies(&self, user: &ModelUser) -> Vec<(String, String)> {
         let mut holders = vec![(format!("user/{}", user.name), &user.permissions)];
         for id in &user.groups {
@@ -207,7 +207,7 @@ impl Model {
         self.act(at, operation).unwrap_or_else(|refusal| refusal)
     }
 
-    /// Whether nothing that an author's rights hang on lost one since.
+    /// Returns whether the author's rights are unchanged since log index `at`.
     fn may_ask(&self, at: u64, author: &Author) -> bool {
         let (account, user, key) = match author {
             Author::System => return true,
@@ -286,7 +286,7 @@ impl Model {
         Ok(self.policies.get_mut(&id).unwrap())
     }
 
-    /// A user, a group or a role: its id, the limit of its inline policies, all its policies.
+    /// Returns the id, inline policy size limit and policies of a user, group or role.
     fn holder(
         &mut self,
         at: u64,
@@ -324,7 +324,7 @@ impl Model {
         key.ok_or(rejected(Reason::AccessKeyNotFound))
     }
 
-    /// Whether a name may be given to something new.
+    /// Checks that a name is available for a new entity.
     fn free(&self, account: u64, name: &str, kind: EntityKind) -> Answer<()> {
         found(account, name)?;
         let taken = |owner: u64, other: &str| owner == account && same(other, name);
@@ -364,7 +364,7 @@ fn parts(entity: Option<&EntityRef>) -> Answer<(EntityKind, u64, &str)> {
     Ok((entity.kind(), entity.account, entity.name.as_str()))
 }
 
-/// Names of the tests are sound but for those with a slash.
+/// In these tests, only names with a slash are invalid.
 fn good_name(name: &str) -> bool {
     !name.contains('/')
 }

@@ -1,4 +1,4 @@
-//! What the commands on roles and sessions do to the model.
+//! Applies role and session commands to the model.
 
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{self, EntityKind, Reason};
@@ -69,7 +69,7 @@ impl Model {
         Ok(())
     }
 
-    /// One of the few trust policies that the tests use.
+    /// Validates and binds a trust policy. Supports only the few that the tests use.
     fn bound_trust(&self, text: &str) -> Answer<(String, Option<String>)> {
         ensure(text != "{}", Reason::PolicyMalformed)?;
         ensure(text != trust("999999999999"), Reason::PolicyPrincipal)?;
