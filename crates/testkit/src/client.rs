@@ -1,4 +1,4 @@
-//! A client of the AWS JSON API that signs, keeps its connection, and never retries by itself.
+//! An AWS JSON client that signs requests, reuses its connection and never retries.
 
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -17,37 +17,37 @@ use tokio::net::TcpStream;
 
 use crate::tls::Tls;
 
-/// How long a reply may take, unless a client is told otherwise.
+/// The default timeout for a response.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
 const FORM: &str = "application/x-www-form-urlencoded";
-/// IAM is one for all Regions, and signed for this one; STS may be.
+/// The signing Region of IAM, which is global. STS also accepts it.
 const GLOBAL_REGION: &str = "us-east-1";
 
-/// Where and as whom to call.
+/// The address of a node and the credentials for calling it.
 #[derive(Debug, Clone)]
 pub struct Target {
-    /// The listener for clients.
+    /// The address of the node's client listener.
     pub address: SocketAddr,
     /// The Region that requests are signed for.
     pub region: String,
-    /// The access key.
+    /// The access key id.
     pub access_key_id: String,
-    /// Its secret.
+    /// The secret access key.
     pub secret_access_key: String,
     /// The session token of temporary credentials.
     pub session_token: Option<String>,
-    /// What TLS needs; none for plain HTTP.
+    /// The TLS configuration, or `None` for plain HTTP.
     pub tls: Option<Tls>,
 }
 
-/// What of a request is signed, besides its headers.
+/// The Region and the service of a SigV4 credential scope.
 struct Scope<'a> {
     region: &'a str,
     service: &'a str,
 }
 
-/// One reply.
+/// An HTTP response.
 #[derive(Debug)]
 pub struct Reply {
     /// The HTTP status.
@@ -58,20 +58,20 @@ pub struct Reply {
     pub body: Bytes,
 }
 
-/// One connection to a node, made anew when it is gone.
+/// A client with one connection to a node. It reconnects when the connection is lost.
 pub struct Client {
     target: Target,
     patience: Duration,
     sender: Option<SendRequest<Full<Bytes>>>,
 }
 
-/// A connection's bytes, encrypted or not.
+/// A byte stream, with or without TLS.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
 impl Target {
-    /// A new connection to it.
+    /// Opens a new connection to the node.
     pub(crate) async fn connect(&self) -> Result<TokioIo<Box<dyn Stream>>> {
         let stream = open(self.address).await?;
         let stream: Box<dyn Stream> = match &self.tls {
@@ -81,10 +81,10 @@ impl Target {
         Ok(TokioIo::new(stream))
     }
 
-    /// A signed request for an operation, with more headers that are signed too.
+    /// Builds a signed KMS request. The signature also covers `extra_headers`.
     ///
     /// # Errors
-    /// The target holds what no header can carry, or the clock is before 1970.
+    /// A field of the target is not a valid header value, or the clock is before 1970.
     pub fn signed(
         &self,
         operation: &str,
@@ -99,10 +99,10 @@ impl Target {
         self.sign(&Scope { region: &self.region, service: "kms" }, headers, body)
     }
 
-    /// A signed request of IAM or STS, which is a form.
+    /// Builds a signed, form-encoded request for IAM or STS.
     ///
     /// # Errors
-    /// Those of [`Target::signed`].
+    /// The errors of [`Target::signed`].
     pub(crate) fn signed_form(
         &self,
         service: &str,
@@ -147,30 +147,30 @@ impl Target {
 }
 
 impl Client {
-    /// A client that connects with its first request.
+    /// Creates a client that connects on its first request.
     pub fn new(target: Target) -> Self {
         Self { target, patience: TIMEOUT, sender: None }
     }
 
-    /// The same client, which waits so long for a reply.
+    /// Sets the timeout for each response.
     pub fn with_patience(self, patience: Duration) -> Self {
         Self { patience, ..self }
     }
 
-    /// Where it calls.
+    /// Returns the target that the client calls.
     pub fn target(&self) -> &Target {
         &self.target
     }
 
-    /// Calls with another access key from now on, over the connection that there is.
+    /// Signs later requests with `access_key`, keeping the existing connection.
     pub(crate) fn act_as(&mut self, access_key: &AccessKey) {
         access_key.clone().give_to(&mut self.target);
     }
 
-    /// Calls an operation and returns the output of its success.
+    /// Calls an operation that must succeed, and returns its output.
     ///
     /// # Errors
-    /// No reply, or one that tells of an error.
+    /// There was no response, or the response is an error.
     pub async fn ok(&mut self, operation: &str, input: &Value) -> Result<Value> {
         self.call(operation, input).await?.ok().with_context(|| operation.to_owned())
     }
@@ -178,17 +178,17 @@ impl Client {
     /// Calls an operation.
     ///
     /// # Errors
-    /// There was no whole reply; whether the operation took effect is not known.
+    /// No complete response arrived; the operation may or may not have taken effect.
     pub async fn call(&mut self, operation: &str, input: &Value) -> Result<Reply> {
         let body = Bytes::from(serde_json::to_vec(input)?);
         let request = self.target.signed(operation, body, &[])?;
         self.send(request).await
     }
 
-    /// Sends a request as it is.
+    /// Sends a request unchanged.
     ///
     /// # Errors
-    /// There was no whole reply; whether the operation took effect is not known.
+    /// No complete response arrived; the operation may or may not have taken effect.
     pub async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<Reply> {
         let patience = self.patience;
         let reply = tokio::time::timeout(patience, self.exchange(request)).await;
@@ -216,10 +216,10 @@ impl Client {
     }
 }
 
-/// An HTTP/1.1 connection without TLS.
+/// Opens an HTTP/1.1 connection without TLS.
 ///
 /// # Errors
-/// Nobody listens there.
+/// The connection cannot be established.
 pub async fn connect(address: SocketAddr) -> Result<SendRequest<Full<Bytes>>> {
     handshake(TokioIo::new(open(address).await?)).await
 }
@@ -232,16 +232,16 @@ async fn open(address: SocketAddr) -> Result<TcpStream> {
 
 async fn handshake<S: Stream + 'static>(stream: TokioIo<S>) -> Result<SendRequest<Full<Bytes>>> {
     let (sender, connection) = http1::handshake(stream).await?;
-    // Its errors come back to whoever waits for a reply.
+    // Connection errors reach the caller that waits for a response.
     tokio::spawn(connection);
     Ok(sender)
 }
 
 impl Reply {
-    /// The output of a success.
+    /// Returns the output of a successful response.
     ///
     /// # Errors
-    /// The reply tells of an error, or is no JSON.
+    /// The response is an error, or is not JSON.
     pub fn ok(&self) -> Result<Value> {
         if self.status != 200 {
             bail!("{} {}", self.status, String::from_utf8_lossy(&self.body));
@@ -252,7 +252,7 @@ impl Reply {
         serde_json::from_slice(&self.body).context("the reply is no JSON")
     }
 
-    /// The error's code, `OK`, or what else the reply is.
+    /// Returns `OK`, the AWS error code, or the HTTP status if there is no code.
     pub fn code(&self) -> String {
         if self.status == 200 {
             return "OK".into();
@@ -264,12 +264,12 @@ impl Reply {
         }
     }
 
-    /// The id that the service gave to the request.
+    /// Returns the request id that the service assigned.
     pub fn request_id(&self) -> Option<&str> {
         self.header("x-amzn-requestid")
     }
 
-    /// The log index at which the request was evaluated.
+    /// Returns the log index at which the request was evaluated.
     pub fn index(&self) -> Option<u64> {
         self.header("x-keystead-index")?.parse().ok()
     }
@@ -284,12 +284,12 @@ impl Reply {
 pub(crate) struct AccessKey {
     pub(crate) id: String,
     pub(crate) secret: String,
-    /// The session token, where it is a temporary one.
+    /// The session token, if the credentials are temporary.
     pub(crate) token: Option<String>,
 }
 
 impl AccessKey {
-    /// One that the program printed for a shell.
+    /// Parses the shell `export` lines that `keystead` prints.
     pub(crate) fn printed(text: &str) -> Result<Self> {
         let export = |name: &str| {
             let start = format!("export {name}='");
@@ -303,7 +303,7 @@ impl AccessKey {
         })
     }
 
-    /// Lets a target be called with it.
+    /// Makes `target` use this access key.
     pub(crate) fn give_to(self, target: &mut Target) {
         target.access_key_id = self.id;
         target.secret_access_key = self.secret;

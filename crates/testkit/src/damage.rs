@@ -1,4 +1,4 @@
-//! Requests damaged on the wire, sent over connections of their own.
+//! Damages the raw bytes of HTTP requests and sends each over its own connection.
 
 pub mod frames;
 
@@ -35,7 +35,7 @@ const LINES: &[&[u8]] = &[
     b"a\0b: c\r\n",
 ];
 
-/// The bytes of a request as HTTP/1.1 sends it.
+/// Encodes a request as HTTP/1.1 bytes.
 pub fn wire(request: &Request<http_body_util::Full<Bytes>>, body: &[u8]) -> Vec<u8> {
     let mut bytes = format!("{} {} HTTP/1.1\r\n", request.method(), request.uri()).into_bytes();
     for (name, value) in request.headers() {
@@ -49,7 +49,7 @@ pub fn wire(request: &Request<http_body_util::Full<Bytes>>, body: &[u8]) -> Vec<
     bytes
 }
 
-/// Damages a request in one of many ways.
+/// Damages a request in a random way.
 pub fn damage(rng: &mut Rng, request: &mut Vec<u8>) {
     let at = rng.usize(..request.len());
     let until = (at + rng.usize(1..64)).min(request.len());
@@ -87,16 +87,16 @@ pub fn damage(rng: &mut Rng, request: &mut Vec<u8>) {
     }
 }
 
-/// Sends bytes, says that there are no more, and returns all that comes back.
+/// Sends bytes, closes the sending side, and returns everything received.
 ///
 /// # Errors
-/// Nobody listens, or the connection was still open half a minute later.
+/// The connection cannot be established, or is still open after 30 seconds.
 pub async fn send(address: SocketAddr, bytes: &[u8]) -> Result<Vec<u8>> {
     within_time(async {
         let mut stream = TcpStream::connect(address).await?;
         let mut answer = Vec::new();
-        // A server that has seen enough stops reading: then neither the rest of the request nor
-        // all of the reply need get through.
+        // The server may stop reading a bad request early, so both sending the request and reading
+        // the response may fail.
         if stream.write_all(bytes).await.is_ok() && stream.shutdown().await.is_ok() {
             let _ = stream.read_to_end(&mut answer).await;
         }
@@ -105,7 +105,7 @@ pub async fn send(address: SocketAddr, bytes: &[u8]) -> Result<Vec<u8>> {
     .await
 }
 
-/// What came back, in a few words: AWS's code, `OK`, a status, or how the connection ended.
+/// Summarises a response as an AWS error code, `OK`, a status, or how the connection ended.
 pub fn kind(answer: &[u8]) -> String {
     let text = String::from_utf8_lossy(answer);
     let code = text.split("\"__type\":\"").nth(1).and_then(|rest| rest.split('"').next());

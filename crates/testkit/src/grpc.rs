@@ -1,4 +1,4 @@
-//! A gRPC client that sends what it is given and never retries by itself.
+//! A gRPC client that sends raw messages and never retries.
 
 use std::time::Duration;
 
@@ -15,15 +15,15 @@ use tonic::{Code, Status};
 use crate::client::{TIMEOUT, Target};
 use crate::mutate::proto;
 
-/// What the paths of all operations begin with.
+/// The path prefix of all KMS operations.
 pub const SERVICE: &str = "/keystead.kms.v1.KeyManagementService/";
-/// Before each message: a flag and the message's length.
+/// The length of the header before each message: a flag and the message's length.
 const FRAME_HEADER: usize = 5;
 
-/// A call whose body, frames included, is ready.
+/// Builds a gRPC request from a body that is already framed.
 ///
 /// # Errors
-/// The path is none.
+/// The path is invalid.
 pub fn request(target: &Target, path: &str, body: Vec<u8>) -> Result<Request<Full<Bytes>>> {
     let scheme = if target.tls.is_some() { "https" } else { "http" };
     let request = Request::post(format!("{scheme}://{}{path}", target.address))
@@ -32,21 +32,21 @@ pub fn request(target: &Target, path: &str, body: Vec<u8>) -> Result<Request<Ful
     Ok(request.body(Full::new(Bytes::from(body)))?)
 }
 
-/// What came back.
+/// The response to a gRPC call.
 #[derive(Debug, Default)]
 pub struct Answer {
     /// The HTTP status.
     pub http_status: u16,
-    /// The gRPC status, which may be missing from what no gRPC server sent.
+    /// The gRPC status. It may be missing if the response is not from a gRPC server.
     pub status: Option<Status>,
-    /// The headers: metadata that comes first, or all that there is.
+    /// The initial metadata, or all metadata if the response has no separate trailers.
     pub headers: HeaderMap,
-    /// The message, in its frame.
+    /// The message, including its frame header.
     pub body: Bytes,
 }
 
-/// One connection to a node, made anew when it is gone. A clone shares the connection that there
-/// is, and both may call at the same time.
+/// A client with one connection to a node. It reconnects when the connection is lost. A clone
+/// shares the existing connection, and both may call concurrently.
 #[derive(Clone)]
 pub struct Client {
     target: Target,
@@ -55,20 +55,20 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client that connects with its first call.
+    /// Creates a client that connects on its first call.
     pub fn new(target: Target) -> Self {
         Self { target, patience: TIMEOUT, sender: None }
     }
 
-    /// The same client, which waits so long for an answer.
+    /// Sets the timeout for each response.
     pub fn with_patience(self, patience: Duration) -> Self {
         Self { patience, ..self }
     }
 
-    /// Calls an operation with a message and more metadata.
+    /// Calls an operation with an encoded message and extra metadata.
     ///
     /// # Errors
-    /// There was no whole answer; whether the operation took effect is not known.
+    /// No complete response arrived; the operation may or may not have taken effect.
     pub async fn call(
         &mut self,
         operation: &str,
@@ -81,10 +81,10 @@ impl Client {
         self.send(request).await
     }
 
-    /// Makes a call as it is.
+    /// Sends a request unchanged.
     ///
     /// # Errors
-    /// There was no whole answer; whether the operation took effect is not known.
+    /// No complete response arrived; the operation may or may not have taken effect.
     pub async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<Answer> {
         let patience = self.patience;
         let answer = tokio::time::timeout(patience, self.exchange(request)).await;
@@ -113,14 +113,14 @@ impl Client {
     async fn connect(&self) -> Result<SendRequest<Full<Bytes>>> {
         let stream = self.target.connect().await?;
         let (sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
-        // Its errors come back to whoever waits for a reply.
+        // Connection errors reach the caller that waits for a response.
         tokio::spawn(connection);
         Ok(sender)
     }
 }
 
 impl Answer {
-    /// AWS's code, OK, or what else the answer is.
+    /// Returns `OK`, the AWS error code, or the gRPC or HTTP status if there is no code.
     pub fn code(&self) -> String {
         match (&self.status, self.reason()) {
             (_, Some(reason)) => reason.as_str().into(),
@@ -130,25 +130,25 @@ impl Answer {
         }
     }
 
-    /// The text of the error.
+    /// Returns the error message.
     pub fn message(&self) -> &str {
         self.status.as_ref().map(Status::message).unwrap_or_default()
     }
 
-    /// The message of a success, without its frame.
+    /// Returns the message of a successful response, without its frame header.
     pub fn payload(&self) -> Bytes {
         self.body.slice(FRAME_HEADER.min(self.body.len())..)
     }
 
-    /// Whether the service failed, or may have.
+    /// Returns whether the response shows a failure of the service, or has no gRPC status.
     pub fn is_failure(&self) -> bool {
         let failures = [Code::Internal, Code::Unknown, Code::Unavailable, Code::DataLoss];
         self.http_status >= 500
             || self.status.as_ref().is_none_or(|status| failures.contains(&status.code()))
     }
 
-    /// `google.rpc.Status` holds, in field 3, an `Any`, which holds, in field 2, an `ErrorInfo`,
-    /// which begins with the reason.
+    /// Returns the AWS error code. Field 3 of `google.rpc.Status` is an `Any`, whose field 2 is an
+    /// `ErrorInfo`, whose field 1 is the reason.
     fn reason(&self) -> Option<ErrorCode> {
         let mut bytes = self.status.as_ref()?.details();
         for number in [3, 2, 1] {

@@ -1,4 +1,4 @@
-//! What clients did and were told, operation by operation.
+//! The history of a run: each client operation and its observed result.
 
 use std::fmt;
 use std::io::{BufWriter, Write};
@@ -8,18 +8,18 @@ use std::sync::Arc;
 use anyhow::Result;
 use serde_json::{Value, json};
 
-/// The state of a key, as far as it matters here.
+/// The key states that the checkers distinguish.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum KeyState {
     /// There is no such key.
     Absent,
-    /// It may be used.
+    /// The key may be used.
     Enabled,
-    /// It may not.
+    /// The key may not be used.
     Disabled,
 }
 
-/// What was asked for.
+/// The KMS operation that a client called.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
     /// CreateKey.
@@ -36,42 +36,42 @@ pub enum Kind {
     Describe,
 }
 
-/// What the client was told.
+/// The result of an operation, as the client observed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Told {
-    /// It was done.
+    /// The operation succeeded.
     Done,
-    /// The state of the key: because that was asked for, or because nothing is done in it.
+    /// The key's state, reported by DescribeKey or by an error that the state caused.
     State(KeyState),
-    /// Nothing, or nothing that says whether it was done.
+    /// No response showed whether the operation took effect.
     Nothing,
 }
 
-/// One operation of one client, all of its attempts together.
+/// One operation of one client, including all its attempts.
 #[derive(Debug, Clone)]
 pub struct Operation {
-    /// The client; it does one operation after the other.
+    /// The number of the client. Each client runs its operations sequentially.
     pub client: usize,
-    /// The node that it asked last.
+    /// The node that received the last attempt.
     pub node: usize,
-    /// What it asked for.
+    /// The KMS operation.
     pub kind: Kind,
-    /// The key: its id, or what only its creator knows as long as it has none.
+    /// The key id or, if CreateKey returned none, the unique description of the key.
     pub key: Arc<str>,
     /// When the first attempt began: nanoseconds on a clock that all clients share.
     pub invoked: u64,
-    /// When the reply was there, or the client gave up.
+    /// When the response arrived, or the client gave up.
     pub returned: u64,
-    /// What came of it.
+    /// The result that the client observed.
     pub told: Told,
-    /// The log index that the reply names.
+    /// The log index in the response.
     pub index: Option<u64>,
-    /// How often it was sent.
+    /// The number of times the request was sent.
     pub attempts: u32,
 }
 
 impl Kind {
-    /// The state that it leaves a key in; none for what changes nothing.
+    /// Returns the state that this operation puts a key in, or `None` if it changes nothing.
     pub fn effect(self) -> Option<KeyState> {
         match self {
             Self::Create | Self::Enable => Some(KeyState::Enabled),
@@ -80,24 +80,24 @@ impl Kind {
         }
     }
 
-    /// Whether it needs the key's material.
+    /// Returns whether the operation uses the key material.
     pub fn is_use(self) -> bool {
         matches!(self, Self::Encrypt | Self::Decrypt)
     }
 }
 
 impl Operation {
-    /// The state that it may have left the key in.
+    /// Returns the state that the operation may have put the key in.
     pub fn possible_effect(&self) -> Option<KeyState> {
         self.kind.effect().filter(|_| !matches!(self.told, Told::State(_)))
     }
 
-    /// The state that it is known to have left the key in.
+    /// Returns the state that the operation is known to have put the key in.
     pub fn effect(&self) -> Option<KeyState> {
         self.kind.effect().filter(|_| self.told == Told::Done)
     }
 
-    /// The latest moment at which it can have taken effect.
+    /// Returns the latest time at which the operation can have taken effect.
     pub fn latest(&self) -> u64 {
         if self.told == Told::Nothing { u64::MAX } else { self.returned }
     }
@@ -138,7 +138,7 @@ impl fmt::Display for Operation {
     }
 }
 
-/// Writes a history, one JSON object a line.
+/// Writes a history as one JSON object per line.
 ///
 /// # Errors
 /// The file cannot be written.

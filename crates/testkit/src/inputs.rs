@@ -1,4 +1,4 @@
-//! Inputs for every operation of AWS KMS, made from AWS's own description of them.
+//! Generates inputs for every AWS KMS operation from AWS's own API description.
 
 use anyhow::{Context, Result};
 use base64::Engine;
@@ -13,7 +13,7 @@ pub struct Catalogue {
     operations: Map<String, Value>,
 }
 
-/// Things that exist at the service, so that inputs get past the first lookup.
+/// Resources that exist in the service, so that inputs get past the first lookup.
 #[derive(Debug, Clone, Default)]
 pub struct Known {
     /// Keys that stay usable.
@@ -27,23 +27,23 @@ pub struct Known {
 }
 
 impl Catalogue {
-    /// All operations.
+    /// Loads the descriptions of all operations.
     ///
     /// # Errors
-    /// Their description is no JSON object.
+    /// The description file is not a JSON object.
     pub fn new() -> Result<Self> {
         let operations = serde_json::from_str(DESCRIPTIONS).context("operations.json")?;
         Ok(Self { operations })
     }
 
-    /// The operations' names.
+    /// Returns the names of the operations.
     pub fn names(&self) -> Vec<&str> {
         self.operations.keys().map(String::as_str).collect()
     }
 
-    /// An input that keeps to the operation's description, though the service need not grant it.
+    /// Generates an input that matches the operation's description. The service may reject it.
     pub fn input(&self, rng: &mut Rng, operation: &str, known: &Known) -> Value {
-        // The description calls these members optional, and chance would never bring them together.
+        // These members are marked optional, so random choice would hardly ever include them all.
         if operation == "CreateCustomKeyStore" && rng.bool() {
             return json!({
                 "CustomKeyStoreName": text(rng, 1, 40),
@@ -104,7 +104,7 @@ impl Maker<'_> {
         if let Some(texts) = shape["enum"].as_array() {
             let mut choose = || rng.choice(texts).and_then(Value::as_str).unwrap_or_default();
             let mut text = choose();
-            // RSA keys take long to make, so they are made seldom.
+            // RSA keys are slow to generate, so draw again to make them rarer.
             if name.ends_with("Spec") && text.starts_with("RSA_") {
                 text = choose();
             }
@@ -145,7 +145,7 @@ impl Maker<'_> {
     }
 }
 
-/// The least and the greatest length that a description allows.
+/// Returns the minimum and maximum length that a description allows.
 fn bounds(shape: &Value) -> (usize, usize) {
     let bound = |name: &str| shape[name].as_u64().and_then(|bound| usize::try_from(bound).ok());
     let min = bound("min").unwrap_or(0);

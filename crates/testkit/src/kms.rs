@@ -1,4 +1,4 @@
-//! A client of one node that speaks either wire with the API's own messages.
+//! A typed KMS client for one node, over AWS JSON or gRPC.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use keystead_api::{ErrorCode, Message, Wire};
 use crate::client::{self, AccessKey, Target};
 use crate::grpc;
 
-/// What marks the attempts of one call: a header of AWS's SDKs, and metadata of gRPC.
+/// The header that all attempts of one SDK call share. `REQUEST_ID` is its gRPC equivalent.
 pub(crate) const INVOCATION_ID: HeaderName = HeaderName::from_static("amz-sdk-invocation-id");
 const REQUEST_ID: HeaderName = HeaderName::from_static("keystead-request-id");
 const INDEX: &str = "x-keystead-index";
 
-/// A client over AWS JSON or over gRPC.
+/// A KMS client that uses AWS JSON or gRPC.
 pub struct Kms(Over);
 
 enum Over {
@@ -23,27 +23,27 @@ enum Over {
     Grpc(grpc::Client),
 }
 
-/// A reply.
+/// A decoded response.
 #[derive(Debug)]
 pub struct Answer<O> {
-    /// What it says.
+    /// The output, or the error that the service returned.
     pub result: Result<O, Refusal>,
-    /// The log index at which the request was evaluated, where it is told.
+    /// The log index at which the request was evaluated, if the response reports it.
     pub index: Option<u64>,
 }
 
-/// An error that the service answered.
+/// An error that the service returned.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
-    /// AWS's code, or what else the reply is; one that cannot be read is an error, too.
+    /// The AWS error code or, for other failures such as an undecodable body, a description.
     pub code: String,
-    /// Whether it is about the service and not about the request: the same call may succeed
-    /// later, and a mutation may have taken effect.
+    /// Whether the error concerns the service rather than the request. If so, a retry may succeed,
+    /// and a mutation may have taken effect.
     pub passing: bool,
 }
 
 impl Kms {
-    /// A client that connects with its first call and waits so long for each reply.
+    /// Creates a client that connects on its first call.
     pub fn new(target: Target, wire: Wire, patience: Duration) -> Self {
         Self(match wire {
             Wire::AwsJson => Over::Json(client::Client::new(target).with_patience(patience)),
@@ -51,19 +51,19 @@ impl Kms {
         })
     }
 
-    /// Calls with another access key from now on. Over gRPC it is still the certificate that says
-    /// who calls.
+    /// Signs later requests with `access_key`. Has no effect over gRPC, where the certificate
+    /// identifies the caller.
     pub(crate) fn act_as(&mut self, access_key: &AccessKey) {
         if let Over::Json(client) = &mut self.0 {
             client.act_as(access_key);
         }
     }
 
-    /// Makes one attempt of a call: the operation is the one whose input this is. Attempts with
-    /// the same invocation are carried out once.
+    /// Makes one attempt of the operation that takes `I` as input. Attempts with the same
+    /// `invocation` id take effect only once.
     ///
     /// # Errors
-    /// There was no whole reply; whether the operation took effect is not known.
+    /// No complete response arrived; the operation may or may not have taken effect.
     pub async fn call<I: Message, O: Message>(
         &mut self,
         input: &I,
@@ -124,7 +124,7 @@ impl Refusal {
         Self { code, passing }
     }
 
-    /// Whether it is this error.
+    /// Returns whether the error has this code.
     pub fn is(&self, code: ErrorCode) -> bool {
         self.code == code.as_str()
     }

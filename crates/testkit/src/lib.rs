@@ -1,8 +1,8 @@
-//! For tests only: real nodes in processes of their own, clients that sign, clients that misbehave,
-//! and the checks that `keystead-harness` runs with them.
+//! For tests only: real nodes in separate processes, well-behaved and misbehaving clients, and the
+//! checks that `keystead-harness` runs with them.
 //!
-//! A check drives the program as its users do, over its listeners, and looks at what is left
-//! behind: replies, files, system calls, memory. Each is seeded and says what it counted.
+//! A check calls the program through its listeners, as users do, and inspects responses, files,
+//! system calls and memory. Each check is seeded and reports its figures.
 #![forbid(unsafe_code)]
 
 pub mod checkers;

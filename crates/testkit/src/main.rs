@@ -1,7 +1,7 @@
 //! `keystead-harness`: one check per subcommand.
 //!
-//! Prints one line of figures. Exit status 0: all is well; 1: a violation, told on standard error;
-//! 2: the check itself could not be carried out.
+//! Prints one line of figures. The exit status is 0 on success, 1 if there are violations, which go
+//! to standard error, and 2 if the check itself could not run.
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -127,7 +127,7 @@ async fn main() -> ExitCode {
 
 fn report(outcome: Result<Outcome>) -> ExitCode {
     let mut errors = std::io::stderr();
-    // Where an output is gone there is nobody to tell; the exit code still says it.
+    // Write errors cannot be reported anywhere; the exit code still carries the result.
     match outcome {
         Ok(outcome) => {
             let _ = writeln!(std::io::stdout(), "{}", outcome.figures);

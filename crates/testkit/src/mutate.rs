@@ -1,4 +1,4 @@
-//! Turns valid inputs into bodies that no client would send.
+//! Mutates valid inputs into request bodies that no correct client would send.
 
 pub mod proto;
 
@@ -71,7 +71,7 @@ const NUMBERS: &[&str] = &[
 
 const DEEPEST: usize = 50_000;
 
-/// A body made of an input: one to three changes to its values, at times one to its text.
+/// Builds a mutated JSON body: changes one to three values of `input`, and sometimes its text.
 pub fn mutate(rng: &mut Rng, mut input: Value) -> Vec<u8> {
     for _ in 0..rng.u8(1..=3) {
         change(rng, &mut input);
@@ -83,7 +83,7 @@ pub fn mutate(rng: &mut Rng, mut input: Value) -> Vec<u8> {
     body
 }
 
-/// Changes one value somewhere inside.
+/// Changes one value at a random depth.
 fn change(rng: &mut Rng, value: &mut Value) {
     let deeper = match value {
         Value::Object(members) if !members.is_empty() && rng.u8(..5) < 4 => {
@@ -126,7 +126,7 @@ fn other_value(rng: &mut Rng) -> Value {
         0 => Value::Null,
         1 => rng.bool().into(),
         2 => Value::String("a".repeat(length)),
-        // As base64 this has the length of a blob at its limit.
+        // Base64 for a blob of exactly `length` bytes, to test the limits of blobs.
         3 => Value::String(format!(
             "{}{}",
             "QUJD".repeat(length / 3),
@@ -147,7 +147,7 @@ fn swap_case(name: &str) -> String {
     name.chars().map(swap).collect()
 }
 
-/// Changes the text itself, mostly so that it is no JSON any more.
+/// Corrupts the body's text, usually making it invalid JSON.
 fn break_text(rng: &mut Rng, body: &mut Vec<u8>) {
     let at = rng.usize(..=body.len());
     match rng.u8(..10) {
@@ -180,7 +180,7 @@ fn break_text(rng: &mut Rng, body: &mut Vec<u8>) {
     }
 }
 
-/// The first member once more, with the same or another value.
+/// Duplicates the first member, with the same or another value.
 fn repeat_member(rng: &mut Rng, body: &mut Vec<u8>) {
     let Some(Value::Object(members)) = serde_json::from_slice(body).ok() else { return };
     let Some((name, value)) = members.into_iter().next() else { return };
@@ -189,7 +189,7 @@ fn repeat_member(rng: &mut Rng, body: &mut Vec<u8>) {
     body.splice(1..1, member.into_bytes());
 }
 
-/// Puts a text in the place of the value after the next colon.
+/// Replaces the value after the next colon with `text`.
 fn splice_value(body: &mut Vec<u8>, at: usize, text: &[u8]) {
     let colon = body[at..].iter().position(|byte| *byte == b':').map(|found| at + found);
     let Some(start) = colon.or_else(|| body.iter().position(|byte| *byte == b':')) else { return };

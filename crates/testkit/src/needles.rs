@@ -1,17 +1,17 @@
-//! Finds secrets in text, in whatever form they might have got there.
+//! Finds leaked secrets in text, in any of their common encodings.
 
 use std::collections::HashSet;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 
-/// What is compared; two secrets of 32 bytes never agree in so much by chance.
+/// The length of the prefix that is compared: too long for two secrets to match by chance.
 const LENGTH: usize = 12;
 
-/// Secrets to be searched for.
+/// A set of secrets to search for.
 ///
-/// A secret is found raw, in hexadecimal, and in either base64 at any alignment, when at least its
-/// first 14 bytes are there.
+/// A secret is found raw, in hexadecimal, or in standard or URL-safe base64 at any alignment, if at
+/// least its first 14 bytes are present.
 #[derive(Debug, Default)]
 pub struct Needles {
     forms: HashSet<[u8; LENGTH]>,
@@ -19,7 +19,7 @@ pub struct Needles {
 }
 
 impl Needles {
-    /// Adds a secret of at least 14 bytes; shorter ones cannot be told from chance.
+    /// Adds a secret of at least 14 bytes. Shorter ones could match by chance.
     pub fn add(&mut self, secret: &[u8]) {
         self.count += 1;
         self.form(secret);
@@ -32,12 +32,12 @@ impl Needles {
         }
     }
 
-    /// How many secrets were added.
+    /// Returns the number of secrets added.
     pub fn count(&self) -> usize {
         self.count
     }
 
-    /// Where in the text the first of the secrets begins.
+    /// Returns the offset of the first secret in `text`.
     pub fn find(&self, text: &[u8]) -> Option<usize> {
         text.windows(LENGTH).position(|window| {
             <&[u8; LENGTH]>::try_from(window).is_ok_and(|window| self.forms.contains(window))

@@ -1,4 +1,4 @@
-//! A node in a process of its own: started, killed without warning, started again.
+//! A single node in its own process, which a check can start, kill and restart.
 
 use std::ffi::OsString;
 use std::fs;
@@ -17,33 +17,33 @@ use crate::process::Process;
 
 const START: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(20);
-/// Ports that no outgoing connection is given, so that a killed node finds its own again, and that
-/// no test in Python takes (`tests/conformance/ports.py`).
+/// Ports that outgoing connections never get, so that a killed node can bind its ports again. The
+/// Python tests use another range (`tests/conformance/ports.py`).
 const PORTS: std::ops::Range<u16> = 12_000..20_000;
 /// The Region that nodes serve.
 pub(crate) const REGION: &str = "eu-central-1";
-/// The account that nodes have.
+/// The account that each node is initialised with.
 pub(crate) const ACCOUNT: &str = "111122223333";
 
 /// How a node is run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// `keystead dev`, everything in memory; the audit trail goes where the log goes.
+    /// `keystead dev`, with everything in memory. The audit trail is written to the log.
     Ephemeral,
     /// `keystead server` with its data on disk and the audit trail in a file.
     Server,
 }
 
-/// A node and everything it wrote, in a folder that goes with it.
+/// A node and a temporary folder with its files. Dropping the node deletes the folder.
 pub struct Node {
     mode: Mode,
-    // Before the folder, so that the process is gone when its folder goes.
+    // Declared before `folder`, so that the process is killed before the folder is deleted.
     process: Process,
     folder: TempDir,
     operations: SocketAddr,
     target: Target,
     binary: PathBuf,
-    /// What its configuration says besides.
+    /// Extra sections to append to the configuration file.
     more: String,
 }
 
@@ -51,23 +51,23 @@ impl Node {
     /// Starts a node and waits until it is ready.
     ///
     /// # Errors
-    /// It does not get ready; the text holds what it wrote.
+    /// The node does not become ready. The error includes its log.
     pub async fn start(binary: &Path, mode: Mode) -> Result<Self> {
         Self::start_by(binary, mode, |_| Vec::new()).await
     }
 
-    /// Starts a server whose configuration says more, in sections of their own.
+    /// Starts a server with extra sections appended to its configuration.
     ///
     /// # Errors
-    /// It does not get ready; the text holds what it wrote.
+    /// The node does not become ready. The error includes its log.
     pub async fn start_with(binary: &Path, more: &str) -> Result<Self> {
         Self::launch(binary, Mode::Server, |_| Vec::new(), more).await
     }
 
-    /// Creates another account on a server; what comes back calls as its root.
+    /// Creates another account on a server and returns a target that calls as its root.
     ///
     /// # Errors
-    /// The program refuses; the text says why.
+    /// `keystead account create` fails. The error includes its message.
     pub fn create_account(&self, account: &str) -> Result<Target> {
         let mut command = Command::new(&self.binary);
         command.args(["account", "create", account, "--config"]).arg(self.path("keystead.toml"));
@@ -79,10 +79,10 @@ impl Node {
         Ok(target)
     }
 
-    /// Starts a node through another program, which is given the node's folder.
+    /// Starts a node under another program. `wrapper` builds its command from the node's folder.
     ///
     /// # Errors
-    /// It does not get ready; the text holds what it wrote.
+    /// The node does not become ready. The error includes its log.
     pub async fn start_by(
         binary: &Path,
         mode: Mode,
@@ -134,12 +134,12 @@ impl Node {
         Ok(node)
     }
 
-    /// Where and as whom to call it.
+    /// Returns the node's address and the credentials for calling it.
     pub fn target(&self) -> &Target {
         &self.target
     }
 
-    /// Its audit trail, one JSON object a line; in [`Mode::Ephemeral`] between lines of the log.
+    /// Returns the path of the audit trail. In [`Mode::Ephemeral`] this is the log file.
     pub fn audit(&self) -> PathBuf {
         match self.mode {
             Mode::Ephemeral => self.log(),
@@ -147,28 +147,28 @@ impl Node {
         }
     }
 
-    /// What it wrote to standard error, over all its starts.
+    /// Returns the path of the node's standard error output, accumulated over all starts.
     pub fn log(&self) -> PathBuf {
         self.process.log()
     }
 
-    /// A file or folder of its own: `data`, `seal.key`.
+    /// Returns the path of an entry in the node's folder, such as `data` or `seal.key`.
     pub fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
-    /// Kills it without warning, as `kill -9` does, and waits until it is gone.
+    /// Kills the node with SIGKILL and waits until it has exited.
     ///
     /// # Errors
-    /// It cannot be waited for.
+    /// The process cannot be killed or waited for.
     pub fn kill(&mut self) -> Result<()> {
         self.process.kill()
     }
 
-    /// Starts it again, at the same address, and waits until it is ready.
+    /// Restarts the node at the same address and waits until it is ready.
     ///
     /// # Errors
-    /// It does not get ready; the text holds what it wrote.
+    /// The node does not become ready. The error includes its log.
     pub async fn restart(&mut self) -> Result<()> {
         self.kill()?;
         let deadline = Instant::now() + START;
@@ -182,28 +182,28 @@ impl Node {
         Ok(())
     }
 
-    /// Whether the process runs.
+    /// Returns whether the process is running.
     pub fn is_alive(&mut self) -> bool {
         self.process.is_alive()
     }
 
-    /// Resident memory in bytes.
+    /// Returns the resident memory in bytes.
     ///
     /// # Errors
-    /// The process does not run.
+    /// The process is not running.
     pub fn resident_bytes(&self) -> Result<u64> {
         self.process.resident_bytes()
     }
 
-    /// Processor time that it has used since its start, in seconds.
+    /// Returns the CPU time that the node has used since its start, in seconds.
     ///
     /// # Errors
-    /// The process does not run.
+    /// The process is not running.
     pub fn cpu_seconds(&self) -> Result<f64> {
         self.process.cpu_seconds()
     }
 
-    /// The lines of its log that tell of a panic.
+    /// Returns the log lines that report a panic.
     ///
     /// # Errors
     /// The log cannot be read.
@@ -211,7 +211,7 @@ impl Node {
         self.process.panics()
     }
 
-    /// The end of its log.
+    /// Returns the last lines of the log.
     pub fn last_lines(&self) -> String {
         self.process.last_lines()
     }
@@ -242,11 +242,11 @@ impl Node {
     }
 }
 
-/// Makes what a node with this configuration needs to start as the first of its cluster; what
-/// comes back is the key of its account.
+/// Runs `keystead cluster init`, so that a node with this configuration can start as the first of
+/// its cluster. Returns the account's access key.
 ///
 /// # Errors
-/// The program refuses; the text says why.
+/// The command fails. The error includes its message.
 pub(crate) fn initialise(binary: &Path, config: &Path) -> Result<AccessKey> {
     let mut command = Command::new(binary);
     command.args(["cluster", "init", "--account", ACCOUNT, "--config"]).arg(config);
@@ -262,12 +262,12 @@ fn operations_address(printed: &str) -> Option<SocketAddr> {
     rest.split('/').next()?.parse().ok()
 }
 
-/// Whether the node with this operations listener says that it serves.
+/// Returns whether the node whose operations listener is at `address` reports ready.
 pub(crate) async fn is_ready(address: SocketAddr) -> Result<bool> {
     Ok(get(address, "/readyz").await?.starts_with("HTTP/1.1 200"))
 }
 
-/// The value of a metric of the node with this operations listener, by its name with labels.
+/// Reads a metric from the operations listener at `address`. `name` includes the labels.
 pub(crate) async fn metric(address: SocketAddr, name: &str) -> Result<f64> {
     let answer = get(address, "/metrics").await?;
     let value = answer.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
@@ -283,9 +283,9 @@ async fn get(address: SocketAddr, path: &str) -> Result<String> {
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
-/// Ports of the loopback that nobody listens on.
+/// Returns `N` free ports on the loopback interface.
 pub(crate) fn free_ports<const N: usize>() -> Result<[u16; N]> {
-    // Held until there are enough, so that none is found twice.
+    // Hold the listeners until there are enough, so that no port is picked twice.
     let mut held = Vec::new();
     for _ in 0..1000 {
         held.extend(TcpListener::bind(("127.0.0.1", fastrand::u16(PORTS))));

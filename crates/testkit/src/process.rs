@@ -1,4 +1,4 @@
-//! A program in a process of its own: signalled, killed without warning, started again.
+//! A child process that can be signalled, killed and restarted.
 
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
@@ -8,10 +8,10 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context, Result, ensure};
 
 const LAST_LINES: usize = 20;
-/// What `/proc` counts time in, on every Linux: hundredths of a second.
+/// The unit of time in `/proc`, which is a hundredth of a second on every Linux.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// A program that is started any number of times in one folder, where its output goes.
+/// A program that can be started repeatedly in one folder, which also receives its output.
 pub struct Process {
     words: Vec<OsString>,
     folder: PathBuf,
@@ -19,16 +19,16 @@ pub struct Process {
 }
 
 impl Process {
-    /// A program with its arguments, to be run in this folder; not started yet.
+    /// Prepares to run `argv` in `folder`, without starting the program.
     pub fn new(words: Vec<OsString>, folder: &Path) -> Self {
         Self { words, folder: folder.to_owned(), child: None }
     }
 
-    /// Starts it. What it writes to standard error is added to its log; what it prints replaces
-    /// what an earlier start printed.
+    /// Starts the program. Standard error is appended to the log; standard output replaces that of
+    /// the previous start.
     ///
     /// # Errors
-    /// There is no such program, or its output cannot go to the folder.
+    /// The program does not exist, or its output files cannot be created.
     pub fn start(&mut self) -> Result<()> {
         let (program, arguments) = self.words.split_first().context("no program")?;
         let log = OpenOptions::new().create(true).append(true).open(self.log())?;
@@ -40,10 +40,10 @@ impl Process {
         Ok(())
     }
 
-    /// Kills it without warning, as `kill -9` does, and waits until it is gone.
+    /// Kills the process with SIGKILL and waits until it has exited.
     ///
     /// # Errors
-    /// It cannot be waited for.
+    /// The process cannot be killed or waited for.
     pub fn kill(&mut self) -> Result<()> {
         if let Some(mut child) = self.child.take() {
             child.kill()?;
@@ -52,32 +52,32 @@ impl Process {
         Ok(())
     }
 
-    /// Sends it a signal, by its name without `SIG`.
+    /// Sends the process a signal. `name` has no `SIG` prefix.
     ///
     /// # Errors
-    /// It does not run.
+    /// The process is not running.
     pub fn signal(&self, name: &str) -> Result<()> {
-        // The shell's own `kill`, for not every system has the program.
+        // Use the shell's built-in `kill`, because not every system has the program.
         let mut shell = Command::new("sh");
         shell.args(["-c", r#"kill -s "$1" "$2""#, "sh", name, &self.child()?.id().to_string()]);
         ensure!(shell.status()?.success(), "SIG{name} could not be sent");
         Ok(())
     }
 
-    /// Whether it was started and not killed since; it may have ended by itself.
+    /// Returns whether the process was started and not killed since. It may have exited.
     pub fn is_started(&self) -> bool {
         self.child.is_some()
     }
 
-    /// Whether it runs.
+    /// Returns whether the process is running.
     pub fn is_alive(&mut self) -> bool {
         self.child.as_mut().is_some_and(|child| matches!(child.try_wait(), Ok(None)))
     }
 
-    /// Resident memory in bytes.
+    /// Returns the resident memory in bytes.
     ///
     /// # Errors
-    /// It does not run.
+    /// The process is not running.
     pub fn resident_bytes(&self) -> Result<u64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child()?.id()))?;
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
@@ -85,25 +85,25 @@ impl Process {
         Ok(kibibytes.trim().parse::<u64>()? * 1024)
     }
 
-    /// Processor time that it has used since its start, in seconds.
+    /// Returns the CPU time that the process has used since its start, in seconds.
     ///
     /// # Errors
-    /// It does not run.
+    /// The process is not running.
     pub fn cpu_seconds(&self) -> Result<f64> {
         cpu_seconds(&self.child()?.id().to_string())
     }
 
-    /// The file with what it wrote to standard error, over all its starts.
+    /// Returns the path of the standard error output, accumulated over all starts.
     pub fn log(&self) -> PathBuf {
         self.folder.join("stderr")
     }
 
-    /// What it has printed since it was started last.
+    /// Returns the standard output since the last start.
     pub fn printed(&self) -> String {
         fs::read_to_string(self.output()).unwrap_or_default()
     }
 
-    /// The lines of its log that tell of a panic.
+    /// Returns the log lines that report a panic.
     ///
     /// # Errors
     /// The log cannot be read.
@@ -111,7 +111,7 @@ impl Process {
         self.lines_with("panicked at")
     }
 
-    /// The lines of its log that contain a text.
+    /// Returns the log lines that contain `text`.
     ///
     /// # Errors
     /// The log cannot be read.
@@ -121,7 +121,7 @@ impl Process {
         Ok(log.lines().filter(|line| line.contains(text)).map(str::to_owned).collect())
     }
 
-    /// The end of its log.
+    /// Returns the last lines of the log.
     pub fn last_lines(&self) -> String {
         let log = fs::read(self.log()).unwrap_or_default();
         let log = String::from_utf8_lossy(&log);
@@ -140,12 +140,12 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Nothing is left to be done about a process that cannot be killed.
+        // If the process cannot be killed, nothing more can be done.
         let _ = self.kill();
     }
 }
 
-/// Processor time that this very program has used, in seconds.
+/// Returns the CPU time that the current process has used, in seconds.
 ///
 /// # Errors
 /// `/proc` cannot be read.
@@ -153,25 +153,25 @@ pub fn own_cpu_seconds() -> Result<f64> {
     cpu_seconds("self")
 }
 
-/// Processor time that nobody on this machine has used, waiting for a disk included, in seconds.
+/// Returns the machine's idle CPU time, including I/O wait, in seconds.
 ///
 /// # Errors
 /// `/proc` cannot be read.
 pub fn idle_seconds() -> Result<f64> {
     let stat = fs::read_to_string("/proc/stat")?;
-    // Of all processors together: user, nice, system, idle, waiting for a disk.
+    // The totals over all CPUs: user, nice, system, idle, I/O wait.
     let total = stat.strip_prefix("cpu ").context("no processors in /proc")?;
     seconds(total, 3)
 }
 
 fn cpu_seconds(process: &str) -> Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;
-    // The second field, in brackets, may hold blanks; user and system time are the 14th and 15th.
+    // The second field, in brackets, may contain spaces; user and system time are fields 14, 15.
     let (_, rest) = stat.rsplit_once(')').context("no name in /proc")?;
     seconds(rest, 11)
 }
 
-/// The sum of two fields that count time.
+/// Skips `skipped` fields and returns the sum of the next two, converted to seconds.
 fn seconds(fields: &str, skipped: usize) -> Result<f64> {
     let ticks = fields.split_whitespace().skip(skipped).take(2).map(str::parse::<u64>);
     Ok(ticks.sum::<Result<u64, _>>()? as f64 / TICKS_PER_SECOND)

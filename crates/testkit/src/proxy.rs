@@ -1,4 +1,4 @@
-//! A proxy that loses replies: the server has answered, and the client never hears of it.
+//! A proxy that drops responses: the server has answered, but the client never finds out.
 
 use std::collections::HashSet;
 use std::io;
@@ -16,10 +16,10 @@ use tokio::net::TcpListener;
 
 use crate::client;
 
-/// Whether calls are recognised by the header that all attempts of one call share.
+/// The header that all attempts of one call share, by which the proxy recognises retries.
 const INVOCATION_ID: &str = "amz-sdk-invocation-id";
 
-/// A proxy that drops the reply to the first attempt of each call of one operation.
+/// A proxy that drops the response to the first attempt of each call of one operation.
 pub struct DropFirstReply {
     address: SocketAddr,
     shared: Arc<Shared>,
@@ -32,7 +32,7 @@ struct Shared {
 }
 
 impl DropFirstReply {
-    /// Listens on a free port of the loopback for as long as the runtime lives.
+    /// Listens on a free loopback port until the runtime shuts down.
     ///
     /// # Errors
     /// There is no free port.
@@ -45,12 +45,12 @@ impl DropFirstReply {
         Ok(Self { address, shared })
     }
 
-    /// Where it listens.
+    /// Returns the listening address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// How many replies it has dropped.
+    /// Returns the number of responses dropped.
     pub fn dropped(&self) -> usize {
         self.shared.seen.lock().unwrap_or_else(PoisonError::into_inner).len()
     }
@@ -65,13 +65,13 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) {
         });
         let connection = hyper::server::conn::http1::Builder::new()
             .serve_connection(TokioIo::new(stream), service);
-        // It ends with an error whenever a reply is dropped.
+        // The connection ends with an error whenever a response is dropped.
         tokio::spawn(connection);
     }
 }
 
 impl Shared {
-    /// An error makes hyper close the connection without a word.
+    /// Forwards a request. Returning an error makes hyper close the connection without a response.
     async fn forward(&self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>> {
         let (parts, body) = request.into_parts();
         let drop_reply = self.is_first_attempt(&parts.headers);

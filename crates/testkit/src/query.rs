@@ -10,7 +10,7 @@ use http::HeaderValue;
 use crate::client::{AccessKey, Client, Reply, Target};
 use crate::kms::{Answer, INVOCATION_ID, Refusal};
 
-/// A service that speaks it.
+/// A service that uses the query protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Service {
     Iam,
@@ -18,7 +18,7 @@ pub(crate) enum Service {
 }
 
 impl Service {
-    /// The name that requests are signed for.
+    /// Returns the service name that requests are signed for.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Iam => "iam",
@@ -34,28 +34,28 @@ impl Service {
     }
 }
 
-/// A client of a service that connects with its first call.
+/// An IAM or STS client that connects on its first call.
 pub(crate) struct Query {
     client: Client,
     service: Service,
 }
 
 impl Query {
-    /// One that waits so long for each reply.
+    /// Creates a client that waits `request_timeout` for each response.
     pub(crate) fn new(target: Target, service: Service, patience: Duration) -> Self {
         Self { client: Client::new(target).with_patience(patience), service }
     }
 
-    /// Calls with another access key from now on.
+    /// Signs later requests with `access_key`.
     pub(crate) fn act_as(&mut self, access_key: &AccessKey) {
         self.client.act_as(access_key);
     }
 
-    /// Makes one attempt of a call; what comes back is XML. Attempts with the same invocation are
-    /// carried out once.
+    /// Makes one attempt of a call and returns the XML response. Attempts with the same
+    /// `invocation` id take effect only once.
     ///
     /// # Errors
-    /// There was no whole reply; whether the action took effect is not known.
+    /// No complete response arrived; the action may or may not have taken effect.
     pub(crate) async fn call(
         &mut self,
         action: &str,
@@ -70,7 +70,7 @@ impl Query {
     }
 }
 
-/// The text of an element that has no other of its name around it.
+/// Returns the text of the first element called `name`. Such elements must not be nested.
 pub(crate) fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
     let (_, rest) = xml.split_once(&format!("<{name}>"))?;
     rest.split_once(&format!("</{name}>")).map(|(text, _)| text)

@@ -1,4 +1,4 @@
-//! Certificates made for a test, and TLS as a client speaks it.
+//! Test certificates and the TLS configuration of clients.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,28 +15,28 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// An authority of its own.
+/// A self-signed certificate authority.
 pub struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 /// A certificate and its key.
 pub struct Identity {
     certificate: CertificateDer<'static>,
-    /// The same, for a file.
+    /// The certificate in PEM.
     pub certificate_pem: String,
     key: PrivatePkcs8KeyDer<'static>,
-    /// The same, for a file.
+    /// The private key in PEM.
     pub key_pem: String,
 }
 
-/// How a client speaks TLS: whom it believes, and who it is.
+/// A client's TLS configuration: the trusted authority and an optional client certificate.
 #[derive(Debug, Clone)]
 pub struct Tls(Arc<ClientConfig>);
 
 impl Authority {
-    /// A new authority with this name.
+    /// Creates an authority with this common name.
     ///
     /// # Errors
-    /// The key or the certificate cannot be made.
+    /// The key or the certificate cannot be generated.
     pub fn new(name: &str) -> Result<Self> {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
@@ -45,33 +45,33 @@ impl Authority {
         Ok(Self(CertifiedIssuer::self_signed(params, KeyPair::generate()?)?))
     }
 
-    /// Its own certificate, for a file.
+    /// Returns the authority's certificate in PEM.
     pub fn pem(&self) -> String {
         self.0.pem()
     }
 
-    /// A certificate for a server with these addresses.
+    /// Issues a server certificate for these addresses.
     ///
     /// # Errors
-    /// The key or the certificate cannot be made.
+    /// The key or the certificate cannot be generated.
     pub fn server(&self, addresses: impl IntoIterator<Item = IpAddr>) -> Result<Identity> {
         let names = addresses.into_iter().map(SanType::IpAddress).collect();
         self.issue(names, &[ExtendedKeyUsagePurpose::ServerAuth])
     }
 
-    /// A certificate for one that is a server at this address and a client of others like it.
+    /// Issues a certificate for a peer at this address, valid as a server and as a client.
     ///
     /// # Errors
-    /// The key or the certificate cannot be made.
+    /// The key or the certificate cannot be generated.
     pub fn peer(&self, address: IpAddr) -> Result<Identity> {
         let usages = [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         self.issue(vec![SanType::IpAddress(address)], &usages)
     }
 
-    /// A certificate for a client that is this principal.
+    /// Issues a client certificate for this principal.
     ///
     /// # Errors
-    /// The key or the certificate cannot be made.
+    /// The key or the certificate cannot be generated.
     pub fn client(&self, principal: &str) -> Result<Identity> {
         let name = SanType::URI(principal.try_into()?);
         self.issue(vec![name], &[ExtendedKeyUsagePurpose::ClientAuth])
@@ -95,11 +95,11 @@ impl Authority {
 }
 
 impl Tls {
-    /// A client that believes this authority alone, speaks this protocol within TLS, and is
-    /// nobody or the owner of a certificate.
+    /// Creates a configuration that trusts only `authority`, offers `protocol` by ALPN, and
+    /// presents `identity` if there is one.
     ///
     /// # Errors
-    /// rustls takes none of them.
+    /// rustls rejects a certificate or the key.
     pub fn new(authority: &Authority, protocol: &str, identity: Option<&Identity>) -> Result<Self> {
         let mut roots = RootCertStore::empty();
         roots.add(authority.0.der().clone())?;

@@ -1,25 +1,25 @@
-//! Reads what `strace -f -y -x` wrote about calls that write and sync.
+//! Parses the output of `strace -f -y -x` for system calls that write and sync.
 
 use std::collections::HashMap;
 
 /// One system call on a file descriptor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Call {
-    /// Such as `fdatasync`.
+    /// The name of the system call, such as `fdatasync`.
     pub name: String,
-    /// What the descriptor stood for: a path, or `socket:[…]`.
+    /// The target of the file descriptor: a path, or `socket:[…]`.
     pub file: String,
-    /// The bytes it was given, as far as the trace shows them.
+    /// The bytes passed to the call, as far as the trace shows them.
     pub data: Vec<u8>,
-    /// What it returned; none when the process ended before that.
+    /// The return value, or `None` if the process ended first.
     pub result: Option<i64>,
-    /// The line of the trace at which it began.
+    /// The line of the trace at which the call began.
     pub began: usize,
-    /// The line at which it returned.
+    /// The line of the trace at which the call returned.
     pub ended: usize,
 }
 
-/// All calls of a trace, in the order in which they began.
+/// Returns all calls of a trace, in the order in which they began.
 pub fn parse(trace: &str) -> Vec<Call> {
     let mut calls: Vec<Call> = Vec::new();
     let mut pending: HashMap<&str, usize> = HashMap::new();
@@ -45,7 +45,7 @@ pub fn parse(trace: &str) -> Vec<Call> {
     calls
 }
 
-/// `name(fd<file>, …`
+/// Parses the start of a call, which has the form `name(fd<file>, …`.
 fn begin(line: &str) -> Option<Call> {
     let (name, rest) = line.split_once('(')?;
     if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') {
@@ -63,7 +63,7 @@ fn result(line: &str) -> Option<i64> {
     result.split(' ').next()?.parse().ok()
 }
 
-/// The contents of all quoted strings, one after the other.
+/// Returns the concatenated, unescaped contents of all quoted strings.
 fn strings(text: &str) -> Vec<u8> {
     let mut data = Vec::new();
     let mut bytes = text.bytes().peekable();
@@ -89,7 +89,7 @@ fn strings(text: &str) -> Vec<u8> {
     data
 }
 
-/// At most `digits` more digits of a number that begins with `value`.
+/// Reads up to `digits` more digits of a number whose leading digits give `value`.
 fn number(
     bytes: &mut std::iter::Peekable<std::str::Bytes<'_>>,
     value: u8,

@@ -1,29 +1,29 @@
-//! Short histories, written down for tests.
+//! Builders of short histories for the checkers' tests.
 
 use crate::history::{KeyState, Kind, Operation, Told};
 
-/// An operation on the one key that the example is about.
+/// Returns an operation on the example's only key.
 pub(crate) fn operation(kind: Kind, invoked: u64, returned: u64, told: Told) -> Operation {
     let (client, node, index, attempts) = (0, 0, None, 1);
     Operation { client, node, kind, key: "key".into(), invoked, returned, told, index, attempts }
 }
 
-/// One that was done.
+/// Returns an operation that succeeded.
 pub(crate) fn done(kind: Kind, invoked: u64, returned: u64) -> Operation {
     operation(kind, invoked, returned, Told::Done)
 }
 
-/// One of which nothing is known but its beginning.
+/// Returns an operation whose outcome is unknown.
 pub(crate) fn lost(kind: Kind, invoked: u64) -> Operation {
     operation(kind, invoked, invoked + 1, Told::Nothing)
 }
 
-/// One that told the key's state.
+/// Returns an operation whose response reported the key's state.
 pub(crate) fn saw(kind: Kind, invoked: u64, returned: u64, state: KeyState) -> Operation {
     operation(kind, invoked, returned, Told::State(state))
 }
 
-/// A key that exists from the moment 1 on, and what happens to it.
+/// Returns a history that creates the key by time 1 and then runs `operations`.
 pub(crate) fn history(operations: &[Operation]) -> Vec<Operation> {
     [&[done(Kind::Create, 0, 1)], operations].concat()
 }

@@ -1,13 +1,13 @@
-//! Whether every reply was evaluated against a state that includes all that had been acknowledged
-//! before, by the log indices that replies name.
+//! Uses the log index in each response to check that the request was evaluated against a state that
+//! includes every earlier acknowledged mutation.
 
 use std::collections::BTreeMap;
 
 use super::{GreatestBefore, Verdict};
 use crate::history::Operation;
 
-/// Compares each reply's index with those acknowledged before it was asked for, and with those
-/// that its own client was told before.
+/// Checks that each response's index is not below that of any mutation acknowledged before the
+/// request began, or of any earlier response to the same client.
 pub fn check(history: &[Operation]) -> Verdict {
     let mut verdict = Verdict::default();
     let mutations = history.iter().filter(|operation| operation.effect().is_some());

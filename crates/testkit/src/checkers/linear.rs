@@ -1,14 +1,14 @@
-//! Whether some order of each key's operations explains everything that was told about the key.
+//! Checks that the history of each key is linearisable.
 //!
-//! This is the search of Wing and Gong with Lowe's memo. Each key is a register of its own, so a
-//! history is linearizable if it is for every key. The search follows the invocations and returns
-//! in the order of time. Instead of one order after the other it keeps all *configurations* that
-//! any order leads to: the key's state, and which of the operations under way are in the order
-//! already. Equal ones are kept once.
+//! This is the search of Wing and Gong with Lowe's memoisation. Each key is an independent
+//! register, so a history is linearisable if each key's history is. The search visits invocations
+//! and returns in time order. Instead of trying one order at a time, it keeps the set of all
+//! reachable *configurations*: the key's state, and which in-flight operations are already
+//! linearised.
 //!
-//! - An operation enters the order no sooner than something's return asks for it.
-//! - A reading enters as soon as it fits: it changes nothing, so that nothing is lost by it.
-//! - An operation of which nothing was told never returns: it may enter at any later time, or
+//! - A mutation is linearised only when the return of some operation requires it.
+//! - A read is linearised as soon as it fits: it changes nothing, so no order is ruled out.
+//! - An operation with an unknown outcome never returns: it may be linearised at any later time, or
 //!   never.
 
 #[cfg(test)]
@@ -19,18 +19,18 @@ use std::collections::{BTreeMap, HashSet};
 use super::Verdict;
 use crate::history::{KeyState, Kind, Operation, Told};
 
-/// Configurations beyond which the search gives up.
+/// The number of configurations above which the search gives up.
 const MOST: usize = 1 << 20;
-/// Operations under way at a time at most: the bits of [`Configuration::placed`].
+/// The limit on operations in flight: the number of bits in [`Configuration::linearised`].
 const SLOTS: usize = 128;
-/// Completed operations that are shown with a violation.
+/// The number of completed operations that are shown with a violation.
 const SHOWN: usize = 8;
 
-/// Searches an order for each key.
+/// Searches for a valid order of each key's operations.
 pub fn check(history: &[Operation]) -> Verdict {
     let mut keys = BTreeMap::<&str, Vec<&Operation>>::new();
     for operation in history {
-        // What changes nothing and tells nothing can be anywhere.
+        // A read with an unknown outcome fits anywhere, so it is left out.
         if operation.kind.effect().is_some() || operation.told != Told::Nothing {
             keys.entry(&operation.key).or_default().push(operation);
         }
@@ -44,7 +44,7 @@ pub fn check(history: &[Operation]) -> Verdict {
     verdict
 }
 
-/// The state that an operation with what it told leaves a key in; none if it does not fit.
+/// Returns the key's state after `operation`, or `None` if its response contradicts `state`.
 fn step(state: KeyState, operation: &Operation) -> Option<KeyState> {
     match (operation.told, operation.kind) {
         (Told::State(told), _) => (told == state).then_some(state),
@@ -56,7 +56,7 @@ fn step(state: KeyState, operation: &Operation) -> Option<KeyState> {
     }
 }
 
-/// Searches an order for the operations of one key.
+/// Searches for a valid order of the operations on one key.
 fn explain(operations: &[&Operation]) -> Result<(), String> {
     let mut events = Vec::new();
     for (number, operation) in operations.iter().enumerate() {
@@ -65,7 +65,7 @@ fn explain(operations: &[&Operation]) -> Result<(), String> {
             events.push((operation.returned, true, number));
         }
     }
-    // At one moment, invocations come first: then the operations overlap, and more is allowed.
+    // On a tie, invocations sort first, so the operations overlap and more orders are allowed.
     events.sort_unstable();
     let mut search = Search::new();
     let mut slots = vec![0; operations.len()];
@@ -79,11 +79,11 @@ fn explain(operations: &[&Operation]) -> Result<(), String> {
     Ok(())
 }
 
-/// Where an order of the operations so far can have led to.
+/// A state that some valid order of the operations so far leads to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct Configuration {
     state: KeyState,
-    /// A bit for each operation under way that is in the order.
+    /// One bit for each in-flight operation, set if the operation is already linearised.
     placed: u128,
 }
 
@@ -106,7 +106,7 @@ fn bit(slot: usize) -> u128 {
 }
 
 struct Search<'a> {
-    /// The operations under way.
+    /// The operations in flight, indexed by slot.
     open: Vec<Option<&'a Operation>>,
     configurations: HashSet<Configuration>,
     last: Vec<&'a Operation>,
@@ -118,7 +118,7 @@ impl<'a> Search<'a> {
         Self { open: Vec::new(), configurations: HashSet::from([start]), last: Vec::new() }
     }
 
-    /// An operation is under way; what comes back is its slot.
+    /// Records the invocation of an operation and returns its slot.
     fn begin(&mut self, operation: &'a Operation) -> Result<usize, String> {
         let free = self.open.iter().position(Option::is_none).unwrap_or(self.open.len());
         if free == SLOTS {
@@ -134,7 +134,7 @@ impl<'a> Search<'a> {
         Ok(free)
     }
 
-    /// An operation has returned: only configurations that have it in their order remain.
+    /// Records the return of an operation and keeps only the configurations that linearise it.
     fn complete(&mut self, slot: usize) -> Result<(), String> {
         let mut todo: Vec<_> = self.configurations.drain().collect();
         let (mut seen, mut remaining) = (HashSet::new(), HashSet::new());
@@ -159,8 +159,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Adds every configuration in which one more mutation is in the order. Of those that do the
-    /// same each may stand for the other, so that only the one that is due first is tried.
+    /// Adds every configuration that linearises one more mutation. Mutations with the same effect
+    /// are interchangeable, so only the one that returns first is tried.
     fn extend(&self, configuration: Configuration, to: &mut Vec<Configuration>) {
         let does = |operation: &Operation| (operation.kind, operation.possible_effect());
         let mut next = Vec::<(usize, &Operation)>::new();
@@ -181,7 +181,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// The same configuration with every reading in the order that fits.
+    /// Returns `configuration` after linearising every in-flight read that fits it.
     fn with_readings(&self, configuration: Configuration) -> Configuration {
         let fitting = self.under_way().filter(|(_, operation)| {
             operation.kind.effect().is_none() && step(configuration.state, operation).is_some()

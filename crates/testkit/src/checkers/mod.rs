@@ -1,7 +1,7 @@
-//! Whether a history is one that a correct service can have.
+//! Checkers that decide whether a correct service could have produced a history.
 //!
-//! Each checker is told what happened and nothing about the service. They overlap on purpose: the
-//! simple ones find what they look for in any history, and [`linear`] trusts nothing but replies.
+//! A checker sees only the history and knows nothing of the service. They overlap on purpose: the
+//! simple ones can decide any history, and [`linear`] trusts nothing but the responses.
 
 pub mod index;
 pub mod linear;
@@ -12,12 +12,12 @@ pub mod survival;
 #[cfg(test)]
 pub(crate) mod example;
 
-/// What a checker found.
+/// The result of a checker.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Verdict {
-    /// How much there was to judge; none makes the verdict worthless.
+    /// The number of cases checked. If it is zero, the verdict proves nothing.
     pub judged: usize,
-    /// What a correct service would not have done.
+    /// Descriptions of the incorrect behaviour that was found.
     pub violations: Vec<String>,
 }
 
@@ -30,11 +30,11 @@ impl Verdict {
     }
 }
 
-/// The greatest value among those with an earlier time.
+/// A lookup table for the greatest value recorded before a given time.
 struct GreatestBefore(Vec<(u64, u64)>);
 
 impl GreatestBefore {
-    /// Of pairs of a time and a value.
+    /// Builds the table from `(time, value)` pairs.
     fn new(pairs: impl Iterator<Item = (u64, u64)>) -> Self {
         let mut pairs: Vec<_> = pairs.collect();
         pairs.sort_unstable();

@@ -1,5 +1,5 @@
-//! Whether a right outlived its revocation: uses of a key that race with the loss of the right to
-//! it. The right was there before, and nobody gives it back.
+//! Checks that uses of a key which race with the revocation of a right do not outlive it. The
+//! checker assumes that the right existed before the race and is never given back.
 
 use std::fmt;
 use std::ops::AddAssign;
@@ -7,96 +7,96 @@ use std::ops::AddAssign;
 /// One revocation and the uses around it. All times are nanoseconds on one clock.
 #[derive(Debug)]
 pub struct Race {
-    /// How the right was lost.
+    /// The name of the way in which the right was revoked.
     pub kind: &'static str,
     /// When the first attempt to revoke began.
     pub invoked: u64,
-    /// When the acknowledgement was there.
+    /// When the revocation was acknowledged.
     pub acknowledged: u64,
-    /// The log index that the acknowledgement names.
+    /// The log index in the acknowledgement.
     pub index: Option<u64>,
-    /// What was tried meanwhile.
+    /// The uses of the key that were attempted during the race.
     pub uses: Vec<Use>,
 }
 
-/// One use, sent once.
+/// One request that uses the key, sent without retries.
 #[derive(Debug)]
 pub struct Use {
-    /// The operation.
+    /// The name of the KMS operation.
     pub operation: &'static str,
-    /// Whether it changes the state.
+    /// Whether the operation changes the state.
     pub mutation: bool,
-    /// The node that was asked.
+    /// The node that received the request.
     pub node: usize,
-    /// When it began.
+    /// When the request began.
     pub invoked: u64,
-    /// When the reply was there, or was given up.
+    /// When the response arrived, or the client gave up.
     pub returned: u64,
-    /// What came of it.
+    /// The outcome that the client observed.
     pub told: Told,
-    /// The log index that the reply names.
+    /// The log index in the response.
     pub index: Option<u64>,
 }
 
-/// What the user of a key was told.
+/// The outcome of a use, as the client observed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Told {
-    /// It was done.
+    /// The request succeeded.
     Done,
-    /// There is no right to it.
+    /// The request was rejected because the caller has no right to use the key.
     Refused,
-    /// Nothing that says so: no reply, or the service failed.
+    /// There was no response, or the service failed.
     Nothing,
 }
 
-/// What races showed.
+/// The results of one or more races.
 #[derive(Debug, Default)]
 pub struct Found {
-    /// What should not have been.
+    /// Descriptions of definite violations.
     pub violations: Vec<String>,
-    /// What should not have been unless a leader was lost meanwhile.
+    /// Mutations that are violations unless a leader was lost while they ran.
     pub suspects: Vec<Suspect>,
-    /// How much there was to judge.
+    /// The numbers of uses that were checked.
     pub counts: Counts,
 }
 
-/// An acknowledged mutation whose reply names an index after the revocation's. A mutation that is
-/// sent to a second leader is answered by the result of the first time and the index of the second.
+/// An acknowledged mutation whose response has an index after the revocation's. This can be
+/// correct: a mutation resent to a second leader gets the first result with the second index.
 #[derive(Debug)]
 pub struct Suspect {
-    /// When it began.
+    /// When the request began.
     pub invoked: u64,
-    /// When the reply was there.
+    /// When the response arrived.
     pub returned: u64,
-    /// What it is a violation of.
+    /// The violation to report if nothing explains the index.
     pub text: String,
 }
 
-/// Uses, counted.
+/// Numbers of uses, by timing and outcome.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Counts {
-    /// Those invoked before the acknowledgement of the revocation.
+    /// Uses invoked before the revocation was acknowledged.
     pub before: usize,
-    /// Those among them that had no reply yet when the revocation began: each may go either way.
+    /// Uses in `before` that had not returned when the revocation began; either outcome is valid.
     pub overlapping: usize,
-    /// Those among the overlapping that were refused.
+    /// Uses in `overlapping` that were rejected.
     pub overlapping_refused: usize,
-    /// Those invoked after the acknowledgement.
+    /// Uses invoked after the revocation was acknowledged.
     pub after: usize,
-    /// Those among them that were refused.
+    /// Uses in `after` that were rejected.
     pub after_refused: usize,
-    /// Those among them that succeeded.
+    /// Uses in `after` that succeeded.
     pub after_done: usize,
     /// Mutations that were acknowledged.
     pub mutations_done: usize,
-    /// Mutations that were refused.
+    /// Mutations that were rejected.
     pub mutations_refused: usize,
 }
 
-/// Judges a race.
+/// Checks one race for violations.
 pub fn check(race: &Race) -> Found {
     let mut found = Found::default();
-    // A state in which somebody was refused has the revocation in it, as every later one has.
+    // A state that rejected a use includes the revocation, and so does every later state.
     let refused = race.uses.iter().filter(|one| one.told == Told::Refused && !race.is_early(one));
     let revoked_at = refused.filter_map(|one| one.index).chain(race.index).min();
     for one in &race.uses {
@@ -125,14 +125,14 @@ pub fn check(race: &Race) -> Found {
 }
 
 impl Found {
-    /// Adds what another race showed.
+    /// Merges in the findings of another race.
     pub fn add(&mut self, other: Self) {
         self.violations.extend(other.violations);
         self.suspects.extend(other.suspects);
         self.counts += other.counts;
     }
 
-    /// Makes violations of the suspects that nothing explains, and says how many are left.
+    /// Turns unexplained suspects into violations and returns the number of explained ones.
     pub fn resolve(&mut self, explained: impl Fn(&Suspect) -> bool) -> usize {
         let (open, guilty): (Vec<_>, Vec<_>) = self.suspects.drain(..).partition(explained);
         self.violations.extend(guilty.into_iter().map(|suspect| suspect.text));
@@ -141,7 +141,6 @@ impl Found {
 }
 
 impl Race {
-    /// Whether it was over before the revocation began.
     fn is_early(&self, one: &Use) -> bool {
         one.returned < self.invoked
     }

@@ -1,12 +1,12 @@
-//! Whether a disabled key was used: a success invoked after an acknowledged DisableKey and returned
-//! before the invocation of the next EnableKey.
+//! Checks that no disabled key was used: no use may succeed if it was invoked after an acknowledged
+//! DisableKey and returned before the next EnableKey was invoked.
 
 use std::collections::BTreeMap;
 
 use super::{GreatestBefore, Verdict};
 use crate::history::{KeyState, Kind, Operation, Told};
 
-/// Judges every successful use that an acknowledged DisableKey precedes.
+/// Checks every successful use that follows an acknowledged DisableKey.
 pub fn check(history: &[Operation]) -> Verdict {
     let mut keys = BTreeMap::<&str, Vec<&Operation>>::new();
     for operation in history {
@@ -40,7 +40,7 @@ fn check_key(operations: &[&Operation], verdict: &mut Verdict) {
             continue;
         }
         let Some(disabling) = disabled.at(operation.invoked) else { continue };
-        // One that overlaps the DisableKey may come after it.
+        // An EnableKey that overlaps the DisableKey may take effect after it.
         let enabled_since = enabled.at(operation.returned).is_some_and(|latest| latest > disabling);
         verdict.judge(enabled_since, || {
             format!("{operation}, though the key was disabled and not enabled again")

@@ -1,12 +1,12 @@
-//! Whether every acknowledged mutation is there in the end, on every node.
+//! Checks that every acknowledged mutation survives to the end of the run, on every node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Verdict;
 use crate::history::{KeyState, Operation, Told};
 
-/// Compares what each node tells at the end with what was acknowledged before. The last readings
-/// must have been invoked after everything in the history had returned.
+/// Compares the final state that each node reports with the acknowledged mutations. The reads in
+/// `last` must have been invoked after every operation in `history` had returned.
 pub fn check(history: &[Operation], last: &[Operation], nodes: usize) -> Verdict {
     let mut keys = BTreeMap::<&str, Life>::new();
     for operation in history {
@@ -37,7 +37,7 @@ pub fn check(history: &[Operation], last: &[Operation], nodes: usize) -> Verdict
     verdict
 }
 
-/// What is known about the last mutations of a key.
+/// The known facts about the last mutations of a key.
 #[derive(Default)]
 struct Life {
     acknowledged: bool,
@@ -45,12 +45,12 @@ struct Life {
     disabling: Last,
 }
 
-/// The last mutations of one kind.
+/// The times of the last mutations of one kind.
 #[derive(Default)]
 struct Last {
-    /// The latest moment at which one of them can have taken effect.
+    /// The latest time at which a mutation of this kind can have taken effect.
     possible: Option<u64>,
-    /// The latest invocation among those that were acknowledged.
+    /// The latest invocation time of an acknowledged mutation of this kind.
     certain: Option<u64>,
 }
 
@@ -68,14 +68,14 @@ impl Life {
         }
     }
 
-    /// What was acknowledged and cannot be true if the key ended in this state.
+    /// Returns the acknowledged mutation that must have been lost if the key ended in `state`.
     fn contradicts(&self, state: KeyState) -> Option<&'static str> {
         let (this, other, what) = match state {
             KeyState::Absent => return Some("the creation"),
             KeyState::Enabled => (&self.enabling, &self.disabling, "a DisableKey"),
             KeyState::Disabled => (&self.disabling, &self.enabling, "an EnableKey"),
         };
-        // Nothing that leads to this state can have come after the other.
+        // No mutation that leads to `state` can have followed the acknowledged opposite one.
         (this.possible < other.certain).then_some(what)
     }
 }
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
     use crate::history::Kind::{Create, Describe, Disable, Enable};
 
-    /// The violations if both nodes tell the same.
+    /// Returns the violations when both nodes report the final state `end`.
     fn violations(operations: &[Operation], end: KeyState) -> Vec<String> {
         check(&history(operations), &[told(0, end), told(1, end)], 2).violations
     }

@@ -1,4 +1,4 @@
-//! Nodes killed at random: every reply has its audit line, and no line holds a secret.
+//! Kills a node at random, and checks that each response is audited and no secret is logged.
 
 use std::collections::{HashMap, HashSet};
 use std::io::{BufRead, BufReader};
@@ -21,7 +21,7 @@ use crate::node::{Mode, Node};
 
 const CONNECTIONS: usize = 16;
 const ALIASES_PER_KEY: usize = 50;
-/// How long a client waits for a node that was killed.
+/// How long a client waits for a killed node to restart.
 const PATIENCE: Duration = Duration::from_secs(120);
 const SHOWN: usize = 10;
 
@@ -38,10 +38,10 @@ pub struct Options {
     kill_every: u64,
 }
 
-/// Calls operations of all kinds while the node is killed again and again, then reads its trail.
+/// Sends mixed requests while the node is killed repeatedly, then checks the audit trail.
 ///
 /// # Errors
-/// The node did not come back, or a call failed in a way that no kill explains.
+/// The node did not restart, or a call failed in a way that no kill explains.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let mut node = Node::start(&options.common.binary, Mode::Server).await?;
     let progress = Arc::new(Progress::default());
@@ -80,11 +80,11 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// What the workers share.
+/// Counters that the workers share.
 #[derive(Default)]
 struct Progress {
     replies: AtomicUsize,
-    /// Counts the node's lives: a call may fail only when it changed, or is about to.
+    /// The number of times the node has been killed.
     kills: AtomicU64,
     finished: AtomicUsize,
 }
@@ -109,7 +109,7 @@ async fn kill_at_random(node: &mut Node, options: &Options, progress: &Progress)
     Ok(progress.kills.load(Ordering::Relaxed))
 }
 
-/// What one or all workers saw.
+/// The responses and secrets that one or more workers collected.
 #[derive(Default)]
 struct Seen {
     replies: Vec<String>,
@@ -117,7 +117,7 @@ struct Seen {
     secrets: Vec<Vec<u8>>,
     data_keys: usize,
     aliases: Vec<String>,
-    /// Ciphertexts and what they must open to, both in base64.
+    /// Pairs of a ciphertext and its expected plaintext, both in base64.
     ciphertexts: Vec<(String, String)>,
 }
 
@@ -150,7 +150,7 @@ impl Worker {
 
     async fn run(mut self, requests: usize) -> Result<Seen> {
         let outcome = self.work(requests).await;
-        // One that failed is finished, too: nobody may wait for it.
+        // A failed worker also counts as finished, so that the kill loop does not wait for it.
         self.progress.finished.fetch_add(1, Ordering::Relaxed);
         outcome.map(|()| self.seen)
     }
@@ -190,7 +190,7 @@ impl Worker {
         }
     }
 
-    /// Half of the plaintexts are text, which JSON would carry as it is.
+    /// Encrypts a random plaintext. Half of them are text, which JSON would carry unescaped.
     async fn encrypt(&mut self) -> Result<()> {
         let mut plaintext: Vec<u8> = (0..32).map(|_| self.rng.u8(..)).collect();
         if self.rng.bool() {
@@ -245,7 +245,7 @@ impl Worker {
         Ok(())
     }
 
-    /// One request; none when a kill cut it off.
+    /// Sends one request. Returns `None` if a kill interrupted it.
     async fn call(&mut self, operation: &str, input: Value) -> Result<Option<Reply>> {
         let deadline = Instant::now() + PATIENCE;
         match self.client.call(operation, &input).await {
@@ -274,7 +274,7 @@ fn context() -> Value {
     json!({ "purpose": "audit" })
 }
 
-/// What was acknowledged is there, and a sample of the ciphertexts opens.
+/// Checks that all acknowledged aliases exist and that a sample of the ciphertexts decrypts.
 async fn ledger(node: &Node, seen: &Seen, outcome: &mut Outcome) -> Result<()> {
     let mut client = Client::new(node.target().clone());
     let (mut there, mut marker) = (HashSet::new(), Value::Null);
@@ -299,7 +299,7 @@ async fn ledger(node: &Node, seen: &Seen, outcome: &mut Outcome) -> Result<()> {
     Ok(())
 }
 
-/// Everything that no audit line may hold.
+/// Returns a scanner for all the secrets that no audit line may contain.
 fn needles(node: &Node, seen: &Seen) -> Result<Needles> {
     let mut needles = Needles::default();
     for secret in &seen.secrets {
@@ -310,7 +310,7 @@ fn needles(node: &Node, seen: &Seen) -> Result<Needles> {
     Ok(needles)
 }
 
-/// What the audit trail holds.
+/// A summary of the audit trail.
 struct Trail {
     lines: usize,
     broken: usize,

@@ -1,4 +1,4 @@
-//! Encrypt per second, beside a bare hyper server whose fixed reply is as long.
+//! Compares Encrypt throughput with a bare hyper server that returns a response of equal size.
 
 use std::convert::Infallible;
 use std::io::Write;
@@ -96,8 +96,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// What a key policy of ten statements with conditions costs, beside the one that a key has by
-/// default.
+/// Measures the cost of a key policy of ten conditional statements against the default policy.
 async fn authorisation(node: &Node, plain: &Encrypt, options: &Options) -> Result<String> {
     let guarded = Encrypt::prepare(node.target()).await?;
     let account = guarded.key.split(':').nth(4).context("a key without an account")?;
@@ -119,7 +118,7 @@ async fn authorisation(node: &Node, plain: &Encrypt, options: &Options) -> Resul
     ))
 }
 
-/// Microseconds of the node's processors for one Encrypt.
+/// Returns the node's CPU time per Encrypt, in microseconds.
 async fn processor_time(node: &Node, encrypt: &Encrypt, options: &Options) -> Result<f64> {
     let before = node.cpu_seconds()?;
     let rate = http(node.target().address, &encrypt.request()?, options).await?;
@@ -127,7 +126,7 @@ async fn processor_time(node: &Node, encrypt: &Encrypt, options: &Options) -> Re
     Ok(used * 1e6 / (rate * options.seconds as f64))
 }
 
-/// Serves a fixed reply for ever, on an address that is printed first.
+/// Prints the listening address, then serves a fixed response for ever.
 ///
 /// # Errors
 /// There is no free port.
@@ -144,7 +143,7 @@ pub async fn serve_bare(options: &BareOptions) -> Result<()> {
         let service = service_fn(move |request: Request<Incoming>| {
             let response = response.clone();
             async move {
-                // A client that breaks off does not want the reply either.
+                // A read error means that the client has gone and needs no response.
                 let _ = request.into_body().collect().await;
                 Ok::<_, Infallible>(response)
             }
@@ -153,14 +152,14 @@ pub async fn serve_bare(options: &BareOptions) -> Result<()> {
     }
 }
 
-/// Requests per second.
+/// The requests per second that one round measured.
 struct Round {
     bare: f64,
     json: f64,
     grpc: f64,
 }
 
-/// The call that is measured.
+/// The Encrypt call that is measured.
 struct Encrypt {
     target: Target,
     key: String,
@@ -179,7 +178,7 @@ impl Encrypt {
         Ok(Self { target, key, reply })
     }
 
-    /// Signed once per round: the client's own work is the same for both servers.
+    /// Signs the request, once per round, so that the client does equal work for both servers.
     fn request(&self) -> Result<Request<Full<Bytes>>> {
         let input = json!({ "KeyId": self.key, "Plaintext": base64_plaintext() });
         self.target.signed("Encrypt", Bytes::from(serde_json::to_vec(&input)?), &[])
@@ -191,7 +190,7 @@ fn base64_plaintext() -> String {
     base64::engine::general_purpose::STANDARD.encode([7; PLAINTEXT])
 }
 
-/// The bare server, in a process of its own as the node is.
+/// The bare server. Like the node, it runs in a separate process.
 struct Bare {
     child: Child,
     address: SocketAddr,
@@ -222,7 +221,7 @@ impl Bare {
 
 impl Drop for Bare {
     fn drop(&mut self) {
-        // Nothing is left to be done about a process that cannot be killed.
+        // If the process cannot be killed, nothing more can be done.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -296,7 +295,7 @@ async fn total(workers: Vec<tokio::task::JoinHandle<Result<u32>>>, start: Instan
     Ok(f64::from(count) / start.elapsed().as_secs_f64())
 }
 
-/// The middle one of some values; 0 of none.
+/// Returns the median of `values`, or 0 if there are none.
 pub(super) fn median(values: impl Iterator<Item = f64>) -> f64 {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);

@@ -1,7 +1,7 @@
-//! Mutations per second of three Keystead nodes beside three of etcd, and how long Encrypt takes.
+//! Compares the write throughput of Keystead and etcd clusters, and measures Encrypt latency.
 //!
-//! Both are called by the same client under the same mutual TLS, keep their data in the same
-//! folder, and are measured in turn.
+//! Both clusters have three nodes, are called by the same client over the same mutual TLS, keep
+//! their data in the same folder, and are measured in turn.
 
 mod disk;
 mod etcd;
@@ -33,10 +33,10 @@ use crate::tls::{Authority, Identity, Tls};
 /// How long the barrier is measured.
 const BARRIER: Duration = Duration::from_secs(5);
 const NODES: usize = 3;
-/// How long a cluster may take to get ready, and how often it is looked at.
+/// How long a cluster may take to become ready.
 const START: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(100);
-/// Characters of each value that is written: the most that a tag can have.
+/// The length of each written value, in characters: the maximum for a tag value.
 const VALUE: usize = 256;
 
 /// Arguments of `bench-cluster`.
@@ -80,7 +80,7 @@ enum Side {
     Etcd,
 }
 
-/// Which nodes the writers write to.
+/// The nodes that the writers send their requests to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Way {
     Leader,
@@ -88,23 +88,23 @@ enum Way {
     All,
 }
 
-/// A cluster that can be written to.
+/// A cluster whose write throughput is measured.
 trait Cluster {
-    /// Its nodes.
+    /// Returns the processes of the nodes.
     fn processes(&self) -> &[Process];
 
-    /// The node that leads.
+    /// Returns the number of the leader.
     ///
     /// # Errors
-    /// None does, or none can be asked.
+    /// There is no leader, or the nodes cannot be reached.
     async fn leader(&self) -> Result<usize>;
 
-    /// A writer to one of the nodes.
+    /// Returns a client that writes to `node`.
     fn writer(&self, number: usize, node: usize, rng: Rng) -> Caller;
 }
 
-/// What the clusters share: a folder with `tls.crt` and `tls.key` of every node and the
-/// authority of clients, and who calls them.
+/// The setup that both clusters share: a folder with the nodes' `tls.crt` and `tls.key` and the
+/// client CA, and the client's identity.
 struct Ground {
     root: TempDir,
     servers: Authority,
@@ -221,7 +221,7 @@ impl Bench<'_> {
         (0..self.options.writers).map(writer).collect()
     }
 
-    /// Figures of a cluster that failed or elected meanwhile are not what they are said to be.
+    /// Adds a violation if calls failed or the leader changed: either invalidates the figures.
     async fn judge(
         &mut self,
         what: &str,
@@ -258,7 +258,7 @@ impl Way {
         }
     }
 
-    /// Where one of the writers writes to.
+    /// Returns the node that `writer` sends its requests to.
     fn node(self, leader: usize, writer: usize) -> usize {
         match self {
             Self::Leader => leader,
@@ -281,7 +281,7 @@ impl Ground {
         Ok(ground)
     }
 
-    /// Makes a folder for one of the clusters.
+    /// Creates a folder for one of the clusters.
     fn folder(&self, name: &str) -> Result<PathBuf> {
         let folder = self.file(name);
         fs::create_dir(&folder)?;
@@ -292,9 +292,9 @@ impl Ground {
         self.root.path().join(name)
     }
 
-    /// How to call a node that listens there.
+    /// Returns the target for calling the node at `address`.
     fn target(&self, address: SocketAddr) -> Result<Target> {
-        // One for each: sessions are remembered by IP address, and no node can resume another's.
+        // One config per node: TLS sessions are cached by IP, and no node can resume another's.
         let tls = Tls::new(&self.servers, "h2", Some(&self.client))?;
         Ok(Target {
             address,
@@ -307,13 +307,13 @@ impl Ground {
     }
 }
 
-/// Writes a certificate and its key beside each other.
+/// Writes the certificate and the key to `file` with the extensions `crt` and `key`.
 fn write(identity: &Identity, file: &Path) -> Result<()> {
     fs::write(file.with_extension("crt"), &identity.certificate_pem)?;
     Ok(fs::write(file.with_extension("key"), &identity.key_pem)?)
 }
 
-/// Seconds of processor time: the nodes', the client's own, and what nobody used.
+/// CPU seconds: used by the nodes, used by the client, and idle.
 struct Used([f64; 3]);
 
 fn used(nodes: &[Process]) -> Result<Used> {
@@ -332,13 +332,13 @@ impl Used {
     }
 }
 
-/// What is written: as long as a tag's value may be.
+/// Returns a random value of the maximum length for a tag value.
 fn value(rng: &mut Rng) -> String {
     std::iter::repeat_with(|| rng.alphanumeric()).take(VALUE).collect()
 }
 
-/// Tells how far it is: a whole run takes many minutes.
+/// Prints progress to standard error, because a whole run takes many minutes.
 fn say(text: &str) {
-    // Where standard error is gone there is nobody to tell.
+    // If standard error is closed, the failure cannot be reported.
     let _ = writeln!(std::io::stderr(), "{text}");
 }

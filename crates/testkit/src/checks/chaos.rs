@@ -1,5 +1,5 @@
-//! Clients use a cluster while its nodes are killed, paused and cut off; in the end nothing that
-//! was acknowledged may be missing, and nothing may have been told that was not true.
+//! Runs clients against a cluster while its nodes are killed, paused and partitioned. No
+//! acknowledged mutation may be lost, and no response may be wrong.
 
 mod caller;
 mod nemesis;
@@ -23,9 +23,9 @@ use crate::checkers::{Verdict, index, linear, revocation, survival};
 use crate::cluster::{Cluster, NODES};
 use crate::history::{self, Told};
 
-/// How long three nodes that were killed together may take to serve again.
+/// How long the cluster may take to serve again after all three nodes were killed at once.
 const RETURN: Duration = Duration::from_secs(30);
-/// Violations of one kind that are shown.
+/// The number of violations of each kind that are shown.
 const SHOWN: usize = 10;
 
 /// Arguments of `chaos`.
@@ -50,10 +50,10 @@ pub struct Options {
     keep: bool,
 }
 
-/// Forms a cluster, torments it under load, and judges the history and what is left.
+/// Forms a cluster, injects faults under load, and checks the history and the final state.
 ///
 /// # Errors
-/// The cluster did not form, or a client of the harness failed by itself.
+/// The cluster did not form, or a client of the harness itself failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let folder = tempfile::Builder::new().prefix("keystead-chaos-").tempdir()?;
     let mut cluster = Cluster::form(&options.common.binary, folder.path()).await?;
@@ -79,7 +79,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(told_where(outcome, folder, options.keep))
 }
 
-/// Kills all nodes at once and starts them again; what comes back is how long that took them.
+/// Kills all nodes at once, restarts them, and returns how long they took to serve again.
 async fn kill_all(cluster: &mut Cluster) -> Result<Duration> {
     for node in 0..NODES {
         cluster.kill(node)?;
@@ -92,7 +92,7 @@ async fn kill_all(cluster: &mut Cluster) -> Result<Duration> {
     Ok(since.elapsed())
 }
 
-/// Leaves the folder where it is if somebody will want to look at it.
+/// Keeps the folder, and reports its path, if there are violations or `keep` is set.
 fn told_where(mut outcome: Outcome, folder: TempDir, keep: bool) -> Outcome {
     let clean = outcome.violations.is_empty();
     if clean && !keep {
@@ -107,15 +107,15 @@ fn told_where(mut outcome: Outcome, folder: TempDir, keep: bool) -> Outcome {
     outcome
 }
 
-/// All that there is to judge.
+/// Everything that a chaos run recorded.
 struct End {
     seen: Seen,
     report: Report,
-    /// How long the nodes took to return after the last kill.
+    /// How long the nodes took to serve again after the last kill.
     back: Result<Duration>,
     reckoning: Reckoning,
     panics: Vec<String>,
-    /// What nodes logged about differing states.
+    /// The nodes' log lines that report diverging states.
     alarms: Vec<String>,
 }
 
@@ -151,7 +151,7 @@ impl End {
         outcome
     }
 
-    /// What was promised and not kept, by who found it.
+    /// Returns the safety violations, grouped by the check that found them.
     fn broken_promises(&self, verdicts: &[(&'static str, Verdict)]) -> Vec<(&str, Vec<String>)> {
         let mut unexpected = BTreeMap::<&str, usize>::new();
         for (what, times) in self.seen.unexpected.iter().chain(&self.reckoning.seen.unexpected) {
@@ -167,7 +167,7 @@ impl End {
         checkers.chain(others).filter(|(_, what)| !what.is_empty()).collect()
     }
 
-    /// Whether the cluster stayed alive, and whether the run was one that proves something.
+    /// Checks that the cluster stayed alive and that the run had enough coverage.
     fn judge_run(&self, options: &Options, verdicts: &[(&str, Verdict)], outcome: &mut Outcome) {
         for panic in &self.panics {
             outcome.violation(format!("a panic: {panic}"));

@@ -1,4 +1,4 @@
-//! Changes of one key per second, by several callers at a time beside one alone.
+//! Compares the mutation rate on one key for several concurrent callers and for a single one.
 
 use std::time::{Duration, Instant};
 
@@ -30,7 +30,7 @@ pub struct Options {
     least: f64,
 }
 
-/// Tags one key, by one caller and by several in turn.
+/// Tags one key, alternating between one caller and several.
 ///
 /// # Errors
 /// A call failed.
@@ -58,7 +58,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// How many changes per second so many callers make, each waiting for the one before.
+/// Returns the total mutations per second of `callers` clients that each call sequentially.
 async fn changes(target: &Target, key: &str, callers: usize, lasts: Duration) -> Result<f64> {
     let until = Instant::now() + lasts;
     let callers: Vec<_> = (0..callers)

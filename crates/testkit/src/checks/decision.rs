@@ -1,4 +1,4 @@
-//! What deciding costs: a policy of ten statements, each with conditions, of which the last allows.
+//! Measures the cost of one authorisation decision on a policy of ten conditional statements.
 
 use std::hint::black_box;
 use std::time::Instant;
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 const DECISIONS: u32 = 200_000;
 
-/// Nine statements that look like the one that allows and are about something else, then that one.
+/// Returns a policy of ten similar statements, of which only the last matches the request.
 pub(super) fn ten_statements(account: &str) -> Value {
     let root = format!("arn:aws:iam::{account}:root");
     let statement = |number: usize, sources: &str| {
@@ -30,10 +30,10 @@ pub(super) fn ten_statements(account: &str) -> Value {
     json!({ "Version": "2012-10-17", "Statement": statements })
 }
 
-/// Nanoseconds that one decision takes, its context given.
+/// Returns the nanoseconds per decision, not counting the construction of its context.
 ///
 /// # Errors
-/// The policy is refused, or does not allow.
+/// The policy is invalid or does not allow the request.
 pub(super) fn nanoseconds(account: &str) -> Result<f64> {
     let document = Document::parse(Kind::Key, &ten_statements(account).to_string())?;
     let owner = account.parse().ok().context("no account")?;

@@ -1,4 +1,4 @@
-//! How long Encrypt takes for one account while another asks for many times what it may.
+//! Measures one account's Encrypt latency while another account far exceeds its request quota.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,10 +15,10 @@ use super::{Common, Outcome};
 use crate::client::{Client, Target};
 use crate::node::Node;
 
-/// Connections of each account, which share its rate.
+/// The number of connections per account. They share the account's request rate.
 const CONNECTIONS: u32 = 16;
 const ROUNDS: usize = 3;
-/// The account that asks for too much.
+/// The account that exceeds its quota.
 const GREEDY: &str = "444455556666";
 
 /// Arguments of `fairness`.
@@ -43,7 +43,7 @@ pub struct Options {
     most: f64,
 }
 
-/// Measures Encrypt alone and beside the greedy account, in turn.
+/// Measures Encrypt with and without the greedy account's load, in turn.
 ///
 /// # Errors
 /// A call failed.
@@ -77,14 +77,14 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     );
     let mut outcome = Outcome { figures, violations: Vec::new() };
     let rounds = u64::try_from(ROUNDS)?;
-    // A second's worth at first, then what flows in; a busy machine takes longer than it should.
+    // Allow a burst of one second's quota, then the refill, plus slack for a busy machine.
     let allowed = rounds * u64::from(quota) * u64::from(options.seconds + 3);
     outcome.require(done <= allowed && refused > 0, || "the quota did not hold".into());
     outcome.require(ratio <= options.most, || format!("the ratio is above {}", options.most));
     Ok(outcome)
 }
 
-/// Calls at a fixed rate, on connections that each have a part of it.
+/// Encrypt calls at a fixed rate, spread evenly over several connections.
 pub(super) struct Load {
     target: Target,
     input: Value,
@@ -92,7 +92,7 @@ pub(super) struct Load {
     seconds: u32,
 }
 
-/// What came of the calls.
+/// The latency and the counts of one run of the load.
 pub(super) struct Measured {
     pub(super) p99: f64,
     done: u64,
@@ -116,14 +116,14 @@ impl Load {
             let (refused, calls) = (refused.clone(), self.rate * self.seconds / CONNECTIONS);
             let offset = period * number / CONNECTIONS;
             workers.spawn(async move {
-                // It opens the connection.
+                // The first call opens the connection.
                 client.call("Encrypt", &input).await?;
                 tokio::time::sleep(offset).await;
                 let mut due = interval(period);
                 due.set_missed_tick_behavior(MissedTickBehavior::Burst);
                 let mut times = Vec::new();
                 for _ in 0..calls {
-                    // From when it was due, so that waiting for the call before counts.
+                    // Measure from the scheduled time, to count waiting for the last call.
                     let due = due.tick().await;
                     match client.call("Encrypt", &input).await?.code().as_str() {
                         "OK" => times.push(due.elapsed().as_secs_f64() * 1000.0),

@@ -1,4 +1,4 @@
-//! Listings of many keys, with aliases, tags and grants, have each once while others come and go.
+//! Checks that long listings return each key, alias and grant once despite concurrent changes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::client::{Client, Target};
 use crate::node::{ACCOUNT, Node};
 
 const CONNECTIONS: usize = 32;
-/// What is told of, besides what was measured.
+/// The number of keys to which the measurements are extrapolated.
 const MANY: f64 = 1_000_000.0;
 
 /// Arguments of `listings`.
@@ -28,7 +28,7 @@ pub struct Options {
     keys: usize,
 }
 
-/// Makes the keys, walks the lists while others come and go, and starts the node again.
+/// Creates the keys, pages through the listings during concurrent changes, and restarts the node.
 ///
 /// # Errors
 /// The node or a call failed.
@@ -57,7 +57,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
             seen.iter().map(|id| id.rsplit('/').next().unwrap_or(id)).collect();
         let missing = made.iter().filter(|id| !once.contains(id.as_str())).count();
         outcome.require(missing == 0, || format!("{missing} {list} were not listed"));
-        // Each key has one of each, those that come and go too.
+        // Every key, even a temporary one, has one alias and one grant, so a repeat is an error.
         let twice = seen.len() - once.len();
         outcome.require(twice == 0, || format!("{twice} {list} were listed twice"));
     }
@@ -85,7 +85,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Makes keys with an alias, a tag and a grant each.
+/// Creates keys with an alias, a tag and a grant each.
 async fn seed(target: &Target, count: usize) -> Result<BTreeSet<String>> {
     let left = Arc::new(AtomicUsize::new(count));
     let mut workers = JoinSet::new();
@@ -117,7 +117,7 @@ async fn make(client: &mut Client, alias: &str) -> Result<String> {
     Ok(key)
 }
 
-/// Makes keys whose aliases and grants go again; a key itself goes after days only.
+/// Creates keys and deletes their aliases and grants. Deleting a key itself would take days.
 async fn come_and_go(target: Target, over: Arc<AtomicBool>) -> Result<usize> {
     let (mut client, mut came) = (Client::new(target), 0);
     while !over.load(Ordering::Relaxed) {
@@ -132,7 +132,7 @@ async fn come_and_go(target: Target, over: Arc<AtomicBool>) -> Result<usize> {
     Ok(came)
 }
 
-/// All that is listed, page by page.
+/// Returns `member` of every listed item, following the pagination markers.
 async fn walk(
     target: &Target,
     operation: &str,

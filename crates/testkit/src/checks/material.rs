@@ -1,7 +1,7 @@
-//! Key material at the word of another program, so that tests in other languages can compare what
-//! this crate's makers of MACs and signatures do with what theirs do, also with keys made outside.
+//! Runs MAC and signature operations on behalf of another program, so that tests in other languages
+//! can compare Keystead's results with their own, also with externally generated keys.
 //!
-//! One JSON object per line comes in and one goes out. All bytes are in hex.
+//! Each input line and each output line is one JSON object. All bytes are in hex.
 //!
 //! | member | what it is |
 //! |---|---|
@@ -11,7 +11,7 @@
 //! | `algorithm`, `message`, `message_type` | as in the API |
 //! | `proof` | the MAC or the signature that is verified |
 //!
-//! The answer has `made` with bytes, `valid` with a truth value, or `refused` with a reason.
+//! The response has `made` with bytes, `valid` with a boolean, or `refused` with a reason.
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead, Write};
@@ -26,10 +26,10 @@ use serde_json::{Value, json};
 
 const KEPT_KEYS: usize = 8;
 
-/// Answers what comes in until nothing does any more.
+/// Answers requests from standard input until it ends.
 ///
 /// # Errors
-/// A line is not of this form; a refusal by the crate is an answer.
+/// A line is malformed. An error from the crypto crate is returned as a `refused` response.
 pub fn run() -> Result<()> {
     let mut output = io::stdout().lock();
     let mut keys = Keys::default();
@@ -45,7 +45,7 @@ pub fn run() -> Result<()> {
     Ok(())
 }
 
-/// The last few keys, because to parse one takes longer than to use it.
+/// A cache of the last few keys, because parsing a key takes longer than using it.
 #[derive(Default)]
 struct Keys(VecDeque<(String, Key)>);
 
@@ -132,7 +132,7 @@ fn made(bytes: &[u8]) -> Value {
     json!({ "made": hex::encode(bytes) })
 }
 
-/// Only what is said of the MAC or the signature itself is a verdict.
+/// Maps an invalid MAC or signature to `valid: false`. Other errors remain errors.
 fn valid(verdict: Result<(), OperationError>) -> Result<Value, OperationError> {
     match verdict {
         Ok(()) => Ok(json!({ "valid": true })),

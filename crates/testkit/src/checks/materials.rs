@@ -1,5 +1,4 @@
-//! All key material of a node that is stopped, as it is encoded: what tests look for where it must not
-//! be.
+//! Prints the encoded key material of a stopped node, so that tests can search for leaks of it.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -27,10 +26,10 @@ pub struct Options {
     region: Region,
 }
 
-/// Prints a line for each: the key id, and the material in hex.
+/// Prints one line per key material: the key id, and the material in hex.
 ///
 /// # Errors
-/// The folder, the seal or a wrap cannot be opened.
+/// The folder or the seal cannot be opened, or a key cannot be unwrapped.
 pub async fn run(options: &Options) -> Result<()> {
     let (seals, place) = ([seal::file::open(&options.seal)?], Place::Folder(options.data.clone()));
     let server = Setup::alone(&options.region, &place, &seals).open().await?;
@@ -42,7 +41,7 @@ pub async fn run(options: &Options) -> Result<()> {
             writeln!(output, "{} {}", key.id, hex::encode(bytes))?;
         }
     }
-    // The store must not go while the node works with it.
+    // Stop the node first: the store must not be dropped while the node uses it.
     server.node().shutdown().await?;
     Ok(())
 }

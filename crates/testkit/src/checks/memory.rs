@@ -1,4 +1,4 @@
-//! Memory per key: the slope of resident memory between few keys and many.
+//! Measures memory per key as the growth of resident memory from few keys to many.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,9 +13,9 @@ use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
 
 const CONNECTIONS: usize = 32;
-/// Requests before a measurement, so that caches and buffers are what they will be.
+/// The number of requests before a measurement, to bring caches and buffers to a steady state.
 const WARMING: usize = 2000;
-/// How many old results a command clears away.
+/// The number of expired retry results that one command removes.
 const FORGOTTEN_AT_ONCE: usize = 64;
 
 /// Arguments of `memory`.
@@ -37,7 +37,7 @@ pub struct Options {
     settle: u64,
 }
 
-/// Creates keys and measures twice: as the node is, and after it was started again.
+/// Creates keys and measures memory before and after a restart of the node.
 ///
 /// # Errors
 /// The node or a call failed.
@@ -105,7 +105,7 @@ async fn create(target: &Target, count: usize) -> Result<()> {
     Ok(())
 }
 
-/// Mutations enough to clear away the results of those that created the keys.
+/// Sends enough mutations to remove the retry results of the CreateKey calls.
 async fn forget(target: &Target, keys: usize) -> Result<()> {
     let mut client = Client::new(target.clone());
     let key = any_key(&mut client).await?;

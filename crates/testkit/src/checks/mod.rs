@@ -1,4 +1,4 @@
-//! The checks, each of which runs nodes of its own and says what it counted.
+//! The checks of `keystead-harness`. Each runs its own nodes and reports its figures.
 
 pub mod audit;
 pub mod bench;
@@ -41,12 +41,12 @@ pub struct Common {
     pub seed: u64,
 }
 
-/// What a check found.
+/// The result of a check.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// One line of what was counted and measured.
+    /// A one-line summary of the counts and measurements.
     pub figures: String,
-    /// What should not have been.
+    /// Descriptions of the incorrect behaviour that was found.
     pub violations: Vec<String>,
 }
 
@@ -62,7 +62,7 @@ impl Outcome {
     }
 }
 
-/// The generator of one of several workers.
+/// Derives a separate random generator for `worker` from `seed`.
 fn worker_rng(seed: u64, worker: usize) -> fastrand::Rng {
     let mut rng = fastrand::Rng::with_seed(seed);
     (0..=worker).map(|_| rng.fork()).last().unwrap_or(rng)

@@ -1,5 +1,5 @@
-//! Mutated and damaged requests, over AWS JSON and over gRPC: none may stop the node, make it fail
-//! or make it grow.
+//! Sends mutated and damaged requests over AWS JSON and gRPC. None may crash the node, cause an
+//! internal error or make its memory grow.
 
 mod calls;
 mod counts;
@@ -44,12 +44,12 @@ pub struct Options {
     growth: u64,
 }
 
-/// Sends mutated and damaged requests and looks at the node, its log and its memory.
+/// Sends mutated and damaged requests, then checks the node, its log and its memory.
 ///
 /// # Errors
-/// The node did not start, or did not work any more at the end.
+/// The node did not start, or no longer worked at the end.
 pub async fn run(options: &Options) -> Result<Outcome> {
-    // Tokens for gRPC that need no certificate exist in this mode only.
+    // Only this mode accepts gRPC tokens without a client certificate.
     let mut node = Node::start(&options.common.binary, Mode::Ephemeral).await?;
     let known = known(node.target()).await?;
     let catalogue = Catalogue::new()?;
@@ -64,7 +64,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     }
     let (counts, before) = match flooded {
         Ok(flooded) => flooded,
-        // A panic looks like this from outside; what the node wrote stands before it.
+        // A panic shows up as a missing response. The node's log was added to the outcome above.
         Err(error) => {
             outcome.violation(format!("a request had no reply: {error:#}"));
             outcome.figures = "cut short".into();
@@ -124,7 +124,7 @@ async fn known(target: &Target) -> Result<Known> {
     Ok(known)
 }
 
-/// Keys that are not symmetric: one for each way of using one.
+/// The specs and usages of the keys that are not symmetric, to cover each kind of use.
 const OTHER_KINDS: [(&str, &str); 8] = [
     ("RSA_2048", "ENCRYPT_DECRYPT"),
     ("RSA_2048", "SIGN_VERIFY"),
@@ -136,7 +136,7 @@ const OTHER_KINDS: [(&str, &str); 8] = [
     ("ML_KEM_512", "ENCAPSULATE_DECAPSULATE"),
 ];
 
-/// Sends all requests; what came back, and the node's memory after the first tenth.
+/// Sends all requests. Returns the counts, and the node's memory after the first tenth.
 async fn flood_all(node: &Node, job: &Arc<Job>, requests: usize) -> Result<(Counts, u64)> {
     let tenth = requests / 10;
     let mut counts = flood(job, 0..tenth).await?;
@@ -170,10 +170,10 @@ impl Job {
             if number >= end {
                 return Ok(counts);
             }
-            // In turn, so that the kinds are equally many and every operation has its share.
+            // Round-robin, so that all four kinds of request and all operations get equal shares.
             let operations = keystead_api::operations();
             let operation = &operations[number / 4 % operations.len()];
-            // Each request follows from the seed and its number alone, whoever sends it.
+            // A request depends only on the seed and its number, not on the worker that sends it.
             let mut rng = Rng::with_seed(self.seed ^ (number as u64).rotate_left(32));
             match number % 4 {
                 0 => self.mutated(&mut json, &mut rng, operation, &mut counts).await?,
@@ -202,7 +202,7 @@ impl Job {
         let mut reply = self.signed(client, operation.name, &body, &headers).await;
         for _ in 1..ATTEMPTS {
             if reply.is_err() {
-                // A connection that was idle for long may close under the request.
+                // The server may close a long-idle connection just as the request is sent.
                 reply = self.signed(client, operation.name, &body, &headers).await;
             }
         }

@@ -1,5 +1,5 @@
-//! How long Encrypt takes for one account while another does its worst: with default quotas, as fast as
-//! its connections go, in five ways.
+//! Measures one account's Encrypt latency while a noisy neighbour, an account with default quotas,
+//! sends each of five heavy loads as fast as its connections allow.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::{Common, Outcome};
 use crate::client::{Client, Target};
 use crate::node::Node;
 
-/// The account that does its worst.
+/// The account that sends the heavy loads.
 const GREEDY: &str = "444455556666";
 
 /// Arguments of `neighbour`.
@@ -38,7 +38,7 @@ pub struct Options {
     most: f64,
 }
 
-/// A kind of load.
+/// One kind of heavy load.
 struct Worst {
     name: &'static str,
     connections: usize,
@@ -46,7 +46,7 @@ struct Worst {
     input: Value,
 }
 
-/// What an account can ask for that costs a node most.
+/// Returns the loads that are most expensive for a node.
 fn worst(key: &str) -> [Worst; 5] {
     let tags: Vec<Value> = (0..20_000)
         .map(|number| json!({ "TagKey": format!("tag-{number}"), "TagValue": "value" }))
@@ -63,7 +63,7 @@ fn worst(key: &str) -> [Worst; 5] {
     .map(|(name, connections, operation, input)| Worst { name, connections, operation, input })
 }
 
-/// Measures Encrypt alone and beside each kind of load, in turn.
+/// Measures Encrypt with and without each heavy load, in turn.
 ///
 /// # Errors
 /// A call failed.
@@ -84,8 +84,8 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Of one kind of load: its name, p99 alone and beside it, and how many of its requests were answered in
-/// a second.
+/// Measures one heavy load. Returns its name, Encrypt's p99 without and with it, and the number of
+/// its requests that were answered per second.
 async fn measure(
     binary: &Path,
     options: &Options,
@@ -116,9 +116,9 @@ async fn measure(
     Ok((worst.name, middle(&alone), middle(&beside), rate))
 }
 
-/// Asks again and again, on all connections, until it is over: on threads that leave the processors to
-/// all others, as they would from another machine. So the other account's calls wait for the node and not
-/// for these.
+/// Sends the load on all its connections until `over` is set. The threads run at the lowest
+/// priority, as if on another machine, so that the measured calls wait for the node and not for
+/// these threads.
 fn press(
     target: &Target,
     worst: &Worst,
@@ -140,7 +140,7 @@ fn press(
         .collect();
     thread::spawn(|| {
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
-        // Where it is refused, the ratio is only greater.
+        // If lowering the priority fails, the measured ratio can only be higher.
         runtime.on_thread_start(|| _ = rustix::process::setpriority_process(None, 19));
         let runtime = runtime.enable_all().build()?;
         let workers: Vec<_> = workers.into_iter().map(|worker| runtime.spawn(worker)).collect();

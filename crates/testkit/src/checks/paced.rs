@@ -1,4 +1,4 @@
-//! Encrypt at a fixed rate, however long the calls take, and how long that is.
+//! Calls Encrypt at a fixed rate, however slow the responses are, and measures the latency.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +13,10 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::client::{Client, Target};
 
-/// Connections for the calls that are measured: as many as are ever under way.
+/// The number of connections, which limits the number of calls in flight.
 const CONNECTIONS: usize = 64;
 
-/// Calls of Encrypt, so many per second.
+/// Encrypt calls at a fixed rate per second.
 pub(super) struct Load {
     clients: Arc<Mutex<mpsc::Receiver<Client>>>,
     free: mpsc::Sender<Client>,
@@ -25,7 +25,7 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// Connections to these nodes in turn.
+    /// Creates a key and spreads the connections evenly over `targets`.
     pub(super) async fn prepare(targets: &[Target], rate: u32) -> Result<Self> {
         let first = targets.first().context("no node to call")?;
         let output = Client::new(first.clone()).ok("CreateKey", &json!({})).await?;
@@ -38,7 +38,7 @@ impl Load {
         Ok(Self { clients: Arc::new(Mutex::new(clients)), free, input, rate })
     }
 
-    /// How long the calls took, each from the moment when it was due.
+    /// Runs the load and returns the latencies, measured from each call's scheduled time.
     pub(super) async fn measure(&self, seconds: u64) -> Result<Times> {
         let mut due = interval(Duration::from_secs(1) / self.rate);
         due.set_missed_tick_behavior(MissedTickBehavior::Burst);
@@ -61,7 +61,7 @@ impl Load {
     }
 }
 
-/// Percentiles, in milliseconds.
+/// Latency percentiles, in milliseconds.
 pub(super) struct Times {
     pub(super) p50: f64,
     pub(super) p99: f64,

@@ -1,4 +1,4 @@
-//! Calls whose first replies get lost: each is carried out once, however often it is sent.
+//! Checks that a call whose first response is lost takes effect once, however often it is retried.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,10 +30,10 @@ pub struct Options {
     calls: usize,
 }
 
-/// Creates keys through a proxy that loses the first reply of each call, and counts the keys.
+/// Creates keys through a proxy that drops each call's first response, and counts the keys.
 ///
 /// # Errors
-/// The node failed, or a call failed more often than the proxy makes it.
+/// The node failed, or a call failed more often than the proxy explains.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let node = Node::start(&options.common.binary, Mode::Server).await?;
     let proxy = DropFirstReply::start(node.target().address, "CreateKey").await?;
@@ -83,7 +83,7 @@ async fn create_keys(
     Ok((ids, attempts))
 }
 
-/// One call, retried as an SDK does: the same invocation and body, signed anew.
+/// Creates a key, retrying as an SDK does: the same invocation id and body, signed again.
 async fn create_key(client: &mut Client, rng: &mut Rng) -> Result<(String, usize)> {
     let invocation = HeaderValue::from_str(&format!("{:032x}", rng.u128(..)))?;
     let body = Bytes::from_static(br#"{"Description":"made once"}"#);

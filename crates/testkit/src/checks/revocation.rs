@@ -1,6 +1,6 @@
-//! Races between uses of a key and the revocation of the right to use it, through all nodes of a
-//! cluster whose leader changes again and again: no use that is invoked after the acknowledgement
-//! may succeed, and no mutation may be applied after the revocation.
+//! Races uses of a key against the revocation of the right to use it, through all nodes of a
+//! cluster whose leader keeps changing. No use invoked after the revocation is acknowledged may
+//! succeed, and no mutation may be applied after the revocation.
 
 mod clock;
 mod giving;
@@ -33,11 +33,11 @@ use crate::checkers::race::{Counts, Suspect};
 use crate::checks::revocation::keys::TENANT;
 use crate::cluster::Cluster;
 
-/// Violations of one sort that are shown.
+/// The number of violations of each kind that are shown.
 const SHOWN: usize = 10;
-/// The leadership changes at least once in so many seconds, or the run proves little.
+/// The longest average time between leader changes. With fewer changes, a run proves little.
 const SECONDS_PER_CHANGE: f64 = 15.0;
-/// How long a node waits for a leader's answer to a command before it sends it again.
+/// How long a node waits for the leader's response before it resends a command, in nanoseconds.
 const SENT_AGAIN: u64 = 2_000_000_000;
 
 /// Arguments of `revocation`.
@@ -59,7 +59,7 @@ pub struct Options {
     keep: bool,
 }
 
-/// Forms a cluster, runs the races while the leadership changes, and judges them.
+/// Forms a cluster, runs the races while the leader changes, and checks the results.
 ///
 /// # Errors
 /// The cluster did not form, or a client of the harness panicked.
@@ -84,7 +84,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(told_where(outcome, folder, options.keep))
 }
 
-/// Waits for the races and tells when they are over.
+/// Waits for all lanes, then signals `over`.
 async fn finish(lanes: Vec<JoinHandle<Results>>, over: watch::Sender<bool>) -> Result<Results> {
     let mut results = Results::default();
     let mut failure = None;
@@ -98,7 +98,7 @@ async fn finish(lanes: Vec<JoinHandle<Results>>, over: watch::Sender<bool>) -> R
     failure.map_or(Ok(results), |error| Err(error.into()))
 }
 
-/// Leaves the folder where it is if somebody will want to look at it.
+/// Keeps the folder, and reports its path, if there are violations or `keep` is set.
 fn told_where(mut outcome: Outcome, folder: TempDir, keep: bool) -> Outcome {
     if keep || !outcome.violations.is_empty() {
         let text = format!("the nodes' folders are in {}", folder.keep().display());
@@ -111,7 +111,7 @@ fn told_where(mut outcome: Outcome, folder: TempDir, keep: bool) -> Outcome {
     outcome
 }
 
-/// All that there is to judge.
+/// Everything that a revocation run recorded.
 struct End {
     results: Results,
     changes: Changes,
@@ -155,7 +155,7 @@ impl End {
         outcome
     }
 
-    /// Whether the run was one that proves something.
+    /// Checks that the run had enough races, overlaps and leader changes to prove something.
     fn judge_coverage(&self, races: usize, outcome: &mut Outcome) {
         let Counts { overlapping, after_refused, mutations_done, mutations_refused, .. } =
             self.results.found.counts;

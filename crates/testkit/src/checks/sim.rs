@@ -1,4 +1,4 @@
-//! Simulated regions, one per seed, that must keep their promises whatever goes wrong.
+//! Runs one simulated Region per seed, and checks that its guarantees hold under faults.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -12,7 +12,7 @@ use clap::Args;
 use super::Outcome;
 use crate::sim::{self, Report};
 
-/// What a run of many seeds must have seen. Else it has shown nothing.
+/// The events that a run of many seeds must include; otherwise it proves nothing.
 const REQUIRED: [&str; 18] = [
     "clocks attacked",
     "commands acknowledged",
@@ -34,7 +34,7 @@ const REQUIRED: [&str; 18] = [
     "storms",
 ];
 
-/// From so many seeds on all of that has to be there.
+/// The number of seeds from which all the `REQUIRED` events must occur.
 const MANY: u64 = 20;
 
 /// Arguments of `sim`.
@@ -57,7 +57,7 @@ pub struct Options {
 /// Runs the seeds, as many at a time as there are processors.
 ///
 /// # Errors
-/// A simulation could not be carried out.
+/// A simulation could not be run.
 pub fn run(options: &Options) -> Result<Outcome> {
     let began = Instant::now();
     let reports = all(options)?;

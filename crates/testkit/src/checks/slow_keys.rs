@@ -1,4 +1,4 @@
-//! How long Encrypt takes while keys that take long are made without a pause.
+//! Measures Encrypt latency while keys that are slow to generate are created continuously.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,7 +14,7 @@ use super::{Common, Outcome};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
 
-/// So many callers create keys, so that one always waits.
+/// The number of callers that create keys: enough that one request is always waiting.
 const CREATORS: usize = 2;
 
 /// Arguments of `slow-keys`.
@@ -39,7 +39,7 @@ pub struct Options {
     most: f64,
 }
 
-/// Measures Encrypt alone and beside the creation of keys, in turn.
+/// Measures Encrypt with and without concurrent key creation, in turn.
 ///
 /// # Errors
 /// A call failed.
@@ -75,7 +75,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Callers that create keys, each the next one as soon as it has one.
+/// Callers that create keys back to back.
 struct Creators {
     tasks: JoinSet<Result<u64>>,
     over: Arc<AtomicBool>,
@@ -100,7 +100,7 @@ impl Creators {
         Self { tasks, over }
     }
 
-    /// How many keys were created.
+    /// Stops the callers and returns the number of keys created.
     async fn end(self) -> Result<u64> {
         self.over.store(true, Ordering::Relaxed);
         let created: Result<Vec<u64>> = self.tasks.join_all().await.into_iter().collect();

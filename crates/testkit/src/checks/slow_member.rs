@@ -1,4 +1,4 @@
-//! How long Encrypt takes through two nodes of a cluster while the third does not answer.
+//! Measures Encrypt latency through two nodes of a cluster while the third is paused.
 
 use anyhow::Result;
 use clap::Args;
@@ -39,7 +39,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let others = (0..NODES).filter(|number| *number != stopped);
     let targets: Vec<_> = others.map(|number| cluster.target(number, Wire::AwsJson)).collect();
     let load = Load::prepare(&targets, options.rate).await?;
-    // Connections are made, and caches filled.
+    // Warm up: open the connections and fill the caches.
     load.measure(5).await?;
     let before = load.measure(options.healthy).await?;
     cluster.pause(stopped)?;

@@ -1,4 +1,4 @@
-//! Memory of three nodes under a long mixed load that leaves nothing behind: it must level off.
+//! Checks that three nodes' memory levels off under a long mixed load that adds no lasting state.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::node::ACCOUNT;
 const CALLERS: u32 = 12;
 /// Memory rises and falls with each flush and snapshot, so the peaks of periods are compared.
 const PERIODS: usize = 6;
-/// Rounds of a caller on one connection.
+/// The number of rounds after which a caller opens a new connection.
 const ROUNDS: usize = 10;
 
 /// Arguments of `soak`.
@@ -103,7 +103,7 @@ struct Caller {
 }
 
 impl Caller {
-    /// Names and contexts never repeat, so that a cache without a limit would show.
+    /// Runs one round. Names and contexts never repeat, so that an unbounded cache would show.
     async fn round(&mut self, key: &str) -> Result<()> {
         let name = format!("{key}-{}", self.calls);
         let (alias, context) = (format!("alias/{name}"), json!({ "round": name }));

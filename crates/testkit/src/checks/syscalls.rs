@@ -1,4 +1,4 @@
-//! What the kernel saw: for every mutation the log on disk, then the sync, then the reply.
+//! Uses `strace` to check that each mutation is written to the log and synced before its response.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -15,7 +15,7 @@ use crate::trace::{self, Call};
 
 const TRACE: &str = "trace";
 const TRACED: &str = "trace=write,writev,pwrite64,fsync,fdatasync,sendto,sendmsg";
-/// Bytes of each call that are written to the trace: all of a log record, and a reply's headers.
+/// The bytes traced per system call: enough for a whole log record, or a response's headers.
 const SHOWN: &str = "8192";
 
 /// Arguments of `syscalls`.
@@ -31,13 +31,13 @@ pub struct Options {
     expect_unsynced: bool,
 }
 
-/// A mutation as its client saw it.
+/// The request id and the log index of an acknowledged mutation.
 struct Acknowledged {
     request_id: String,
     index: u64,
 }
 
-/// Runs mutations under `strace` and looks for each one's write, sync and reply.
+/// Runs mutations under `strace` and checks the order of each one's write, sync and response.
 ///
 /// # Errors
 /// The node, `strace` or a call failed.
@@ -76,7 +76,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// `strace` as a grandchild, so that the node is the process that is started and killed.
+/// Returns the `strace` command. `-D` makes it a grandchild, so the node stays the direct child.
 fn tracer(folder: &Path) -> Vec<OsString> {
     let words = ["strace", "-D", "-f", "-y", "-x", "-s", SHOWN, "-e", TRACED, "-o"];
     let mut words: Vec<OsString> = words.map(OsString::from).into();
@@ -127,7 +127,7 @@ fn acknowledgement(reply: &Reply) -> Result<Acknowledged> {
     })
 }
 
-/// Waits for the tracer to write its last line.
+/// Waits for the tracer to write its last line, and returns the trace.
 async fn finished_trace(path: &Path) -> Result<String> {
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {
@@ -145,7 +145,7 @@ async fn finished_trace(path: &Path) -> Result<String> {
     }
 }
 
-/// What is wrong with one mutation.
+/// The fault found in the system calls of one mutation.
 enum Wrong {
     Unsynced,
     Other(&'static str),
@@ -162,7 +162,7 @@ fn check(calls: &[Call], mutation: &Acknowledged, audit: &str) -> Result<(), Wro
     if recorded.is_none_or(|call| call.ended >= reply.began) {
         return Err(Wrong::Other("its audit line was not written before its reply"));
     }
-    // The key of a log entry's row: its length, and the index in eight bytes.
+    // The key of a log entry's row: one length byte, then the index in eight bytes.
     let row = [&[8][..], &mutation.index.to_be_bytes()].concat();
     let written = calls
         .iter()

@@ -1,4 +1,4 @@
-//! Changes a key policy on the disk of one stopped member, as a fault of `apply` would.
+//! Changes a key policy on the disk of one stopped member, as a bug in `apply` would.
 
 use std::path::PathBuf;
 use std::sync::Arc;

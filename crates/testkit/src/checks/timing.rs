@@ -1,8 +1,8 @@
-//! Whether the time that a refusal takes tells what was wrong with a ciphertext.
+//! Checks that the time taken to reject a ciphertext does not reveal which part was wrong.
 //!
-//! Welch's t-test on interleaved samples, as in Reparaz, Balasch and Verbauwhede, "Dude, is my code
-//! constant time?" (2017): of each class the slowest tenth is left out, which is where the machine
-//! speaks and not the code.
+//! Uses Welch's t-test on interleaved samples, as in Reparaz, Balasch and Verbauwhede, "Dude, is my
+//! code constant time?" (2017). The slowest tenth of each class is dropped, because it reflects
+//! noise from the machine rather than the code.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
@@ -20,7 +20,7 @@ use keystead_types::{KeyId, KeySpec};
 use super::Outcome;
 
 const PLAINTEXT: usize = 64;
-/// Where a ciphertext has its commitment.
+/// The offset of the commitment in a ciphertext.
 const COMMITMENT: usize = 60;
 const COMMITMENT_LEN: usize = 32;
 const TAG_LEN: usize = 16;
@@ -39,7 +39,7 @@ pub struct Options {
     most: f64,
 }
 
-/// What is wrong with a ciphertext.
+/// The part of a decryption's input that is wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Wrong {
     Commitment,
@@ -49,10 +49,10 @@ enum Wrong {
 
 const CLASSES: [Wrong; 3] = [Wrong::Commitment, Wrong::Tag, Wrong::Context];
 
-/// Times refusals of the three kinds, in random order.
+/// Times rejections of the three kinds, in random order.
 ///
 /// # Errors
-/// A ciphertext could not be made, or was not refused.
+/// A ciphertext could not be created, or was not rejected.
 pub fn run(options: &Options) -> Result<Outcome> {
     let mut rng = Rng::with_seed(options.seed);
     let subject = Subject::new()?;
@@ -84,7 +84,7 @@ pub fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// A ciphertext and what opens it.
+/// A ciphertext, its key material, and a right and a wrong encryption context.
 struct Subject {
     material: KeyMaterial,
     blob: Vec<u8>,
@@ -105,8 +105,8 @@ impl Subject {
         Ok(Self { material, blob, right, wrong })
     }
 
-    /// How long the refusal of a ciphertext took that is wrong in this way, in nanoseconds. All of
-    /// them are made in the same way, so that caches and branches know as much of each.
+    /// Returns the nanoseconds taken to reject a ciphertext with this corruption. All kinds are
+    /// prepared by the same code, so that caches and branch predictors treat them alike.
     fn refuse(&self, wrong: Wrong, rng: &mut Rng) -> Result<f64> {
         let mut bytes = self.blob.clone();
         let commitment = COMMITMENT + rng.usize(..COMMITMENT_LEN);
@@ -124,7 +124,7 @@ impl Subject {
     }
 }
 
-/// What is left of a class's times.
+/// The statistics of one class's times, without the slowest tenth.
 struct Sample {
     mean: f64,
     variance: f64,

@@ -1,4 +1,4 @@
-//! Which key exchange a node that runs agrees on with a TLS client as Rust programs have it.
+//! Checks which key exchange a running node negotiates with a default rustls client.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -15,7 +15,7 @@ use tokio_rustls::TlsConnector;
 
 use super::Outcome;
 
-/// The hybrid that is safe as long as either of its halves is.
+/// The hybrid key exchange, which is secure as long as either of its two parts is.
 const WANTED: NamedGroup = NamedGroup::X25519MLKEM768;
 
 /// Arguments of `tls-group`.
@@ -32,10 +32,10 @@ pub struct Options {
     authority: PathBuf,
 }
 
-/// Connects with everything that rustls offers and looks at what was chosen.
+/// Connects with rustls's default groups and checks the negotiated one.
 ///
 /// # Errors
-/// There is no handshake.
+/// The TLS handshake fails.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let connector = TlsConnector::from(Arc::new(client(options)?));
     let name = ServerName::try_from(options.name.clone())?;

@@ -1,5 +1,5 @@
-//! Project Wycheproof's vectors for what can be imported, over the wire: each key is wrapped and
-//! imported as by anybody, and each vector asked with the operations that everybody has.
+//! Runs Project Wycheproof's vectors through the public API: each key is wrapped and imported as
+//! any client would, and each vector is tested with the ordinary KMS operations.
 
 mod der;
 mod vectors;
@@ -24,13 +24,13 @@ use super::{Common, Outcome};
 use crate::client::{Client, Reply, Target};
 use crate::node::{Mode, Node};
 
-/// Two keep a node busy while it makes wrapping keys for two more.
+/// Two callers keep the node busy while it generates wrapping keys for the other two.
 const CALLERS: usize = 4;
-/// A key with fewer vectors is one of the many that `--keys` chooses from.
+/// `--keys` samples from the keys that have fewer vectors than this.
 const FEW: usize = 5;
 const WRAPPING: KeySpec = KeySpec::Rsa2048;
 
-/// How the operations refuse what is asked of them here.
+/// The error codes with which an operation may reject a vector.
 const REFUSALS: [&str; 3] =
     ["ValidationException", "InvalidCiphertextException", "KMSInvalidMacException"];
 
@@ -45,10 +45,10 @@ pub struct Options {
     keys: Option<usize>,
 }
 
-/// Imports the keys and asks all about them.
+/// Imports the keys and runs their vectors.
 ///
 /// # Errors
-/// A call had no reply, or the vectors cannot be read.
+/// A call had no response, or the vectors cannot be read.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let started = Instant::now();
     let mut plan = Plan::new()?;
@@ -83,7 +83,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Does one job after the other, until none is left.
+/// Runs jobs from the shared queue until it is empty.
 async fn work(target: Target, jobs: Arc<Mutex<std::vec::IntoIter<Job>>>) -> Result<Tally> {
     let (mut client, mut tally) = (Client::new(target), Tally::default());
     loop {
@@ -135,7 +135,7 @@ async fn import(client: &mut Client, key: &str, material: &[u8]) -> Result<Reply
     client.call("ImportKeyMaterial", &input).await
 }
 
-/// Whether the calls about a vector accept it; they must agree.
+/// Runs a vector's calls and returns whether they accept it. The calls must agree.
 async fn ask(client: &mut Client, key: &str, vector: &Vector, tally: &mut Tally) -> Result<bool> {
     let mut accepted = Vec::new();
     for call in &vector.calls {
@@ -154,7 +154,7 @@ async fn ask(client: &mut Client, key: &str, vector: &Vector, tally: &mut Tally)
     Ok(all)
 }
 
-/// Whether a reply accepts the vector; or what a reply must never say.
+/// Returns whether a response accepts the vector, or an error if it is never a valid response.
 fn verdict(call: &Call, reply: &Reply) -> Result<bool, String> {
     let code = reply.code();
     if code != "OK" {
@@ -175,7 +175,7 @@ fn says(answer: &Value, member: &str, bytes: &[u8]) -> bool {
     answer[member].as_str() == Some(STANDARD.encode(bytes).as_str())
 }
 
-/// What became of how many vectors, by suite.
+/// The numbers of vectors by suite and result, and the violations.
 #[derive(Default)]
 struct Tally {
     counts: BTreeMap<(&'static str, String), usize>,
@@ -212,7 +212,7 @@ impl Tally {
         self.violations.extend(other.violations);
     }
 
-    /// Nothing was lost on the way, and of every suite something was accepted and refused.
+    /// Checks that all vectors ran, and that each suite had accepted and rejected ones.
     fn judge(&self, expected: usize, outcome: &mut Outcome) {
         outcome.violations.clone_from(&self.violations);
         let counted = self.counts.values().sum::<usize>();

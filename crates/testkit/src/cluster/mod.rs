@@ -1,4 +1,4 @@
-//! Three nodes in processes and networks of their own, which are one cluster.
+//! A three-node cluster in which each node has its own process and network namespace.
 
 mod network;
 
@@ -24,7 +24,7 @@ use crate::tls::{Authority, Identity, Tls};
 
 pub use self::network::Network;
 
-/// How many nodes there are.
+/// The number of nodes.
 pub const NODES: usize = 3;
 const CLIENTS: u16 = 9470;
 const PEERS: u16 = 9471;
@@ -32,10 +32,10 @@ const OPERATIONS: u16 = 9472;
 const POLL: Duration = Duration::from_millis(50);
 /// How long a cluster may take to form, the first start of each node included.
 const FORMATION: Duration = Duration::from_secs(120);
-/// How long a node that runs may take to say how it is.
+/// How long a running node may take to report its readiness or status.
 const ANSWER: Duration = Duration::from_secs(2);
 
-/// The cluster. Its processes end with it; its folder stays.
+/// A running cluster. Dropping it kills its processes but keeps its folder.
 pub struct Cluster {
     binary: PathBuf,
     network: Network,
@@ -49,27 +49,27 @@ struct Node {
     paused: bool,
 }
 
-/// What the cluster is called by: over AWS JSON with an access key, over gRPC with a certificate.
+/// The client credentials: an access key for AWS JSON, a certificate for gRPC.
 struct Clients {
     target: Target,
     json: Tls,
     grpc: Tls,
 }
 
-/// Who leads, and since which term, as all nodes see it.
+/// The leader and the term that all nodes agree on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Standing {
-    /// The leader.
+    /// The number of the leader.
     pub leader: usize,
-    /// Raft's term: the number of elections so far, lost ones included.
+    /// The Raft term: the number of elections so far, including failed ones.
     pub term: u64,
 }
 
 impl Cluster {
-    /// Forms a cluster in an empty folder: the first node makes it, the others join.
+    /// Forms a cluster in an empty folder: the first node creates it, and the others join.
     ///
     /// # Errors
-    /// It does not come about; the text holds what a node wrote.
+    /// The cluster does not form. The error includes the nodes' logs.
     pub async fn form(binary: &Path, folder: &Path) -> Result<Self> {
         ensure!(binary.is_file(), "{} is not there; build it first", binary.display());
         let network = Network::new(NODES)?;
@@ -100,7 +100,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Where and as whom to call a node over one of the wires.
+    /// Returns the target for calling a node over `wire`.
     pub fn target(&self, number: usize, wire: Wire) -> Target {
         let tls = match wire {
             Wire::AwsJson => &self.clients.json,
@@ -110,17 +110,17 @@ impl Cluster {
         Target { address, tls: Some(tls.clone()), ..self.clients.target.clone() }
     }
 
-    /// Resident memory of a node, in bytes.
+    /// Returns a node's resident memory, in bytes.
     pub(crate) fn resident_bytes(&self, number: usize) -> Result<u64> {
         self.nodes[number].process.resident_bytes()
     }
 
-    /// The network between the nodes.
+    /// Returns the network between the nodes.
     pub fn network(&mut self) -> &mut Network {
         &mut self.network
     }
 
-    /// Starts a node, or starts it again; it gets ready in its own time.
+    /// Starts or restarts a node without waiting until it is ready.
     ///
     /// # Errors
     /// The program cannot be started.
@@ -131,16 +131,16 @@ impl Cluster {
     /// Kills a node without warning.
     ///
     /// # Errors
-    /// It cannot be waited for.
+    /// The process cannot be killed or waited for.
     pub fn kill(&mut self, number: usize) -> Result<()> {
         self.nodes[number].paused = false;
         self.nodes[number].process.kill()
     }
 
-    /// Starts a node whose files were damaged; one that refuses them gets an empty disk.
+    /// Starts a node whose files were damaged. If it exits, restarts it with an empty disk.
     ///
     /// # Errors
-    /// It neither serves nor ends within the limit.
+    /// The node neither becomes ready nor exits within `limit`.
     pub async fn revive(&mut self, number: usize, limit: Duration) -> Result<()> {
         let (deadline, operations) = (Instant::now() + limit, operations(number));
         self.start(number)?;
@@ -157,10 +157,10 @@ impl Cluster {
         Ok(())
     }
 
-    /// Flips a bit of one of a node's files, or cuts the end off. The node does not run.
+    /// Flips a bit in, or truncates, a random database file of a stopped node.
     ///
     /// # Errors
-    /// It has none, or they cannot be written.
+    /// The node has no files, or the file cannot be written.
     pub fn damage(&self, number: usize, rng: &mut Rng) -> Result<()> {
         let folder = self.nodes[number].data.join("db");
         let files = fs::read_dir(&folder)?.map(|entry| Ok(entry?.path()));
@@ -178,19 +178,19 @@ impl Cluster {
         Ok(fs::write(file, bytes)?)
     }
 
-    /// Stops a node's clock, so to speak: it does nothing until it is resumed, and does not know.
+    /// Pauses a node with SIGSTOP, which the node cannot detect, until [`Cluster::heal`].
     ///
     /// # Errors
-    /// It does not run.
+    /// The node is not running.
     pub fn pause(&mut self, number: usize) -> Result<()> {
         self.nodes[number].paused = true;
         self.nodes[number].process.signal("STOP")
     }
 
-    /// Ends everything that was done to the nodes and to the network: all run and reach each other.
+    /// Undoes all faults: repairs the network, resumes paused nodes and restarts killed ones.
     ///
     /// # Errors
-    /// A node that was not killed has ended, or cannot be started.
+    /// The network cannot be repaired, or a node cannot be resumed or started.
     pub fn heal(&mut self) -> Result<()> {
         self.network.heal()?;
         for node in &mut self.nodes {
@@ -207,7 +207,7 @@ impl Cluster {
     /// Waits until all nodes serve and agree on a leader.
     ///
     /// # Errors
-    /// They do not within the limit, or one of them has ended; the text holds what it wrote.
+    /// `limit` passes, or a node has exited. The error includes the nodes' logs.
     pub async fn settled(&mut self, limit: Duration) -> Result<Standing> {
         let deadline = Instant::now() + limit;
         loop {
@@ -224,10 +224,10 @@ impl Cluster {
         }
     }
 
-    /// Makes an account; what comes back is its access key.
+    /// Creates an account and returns its access key.
     ///
     /// # Errors
-    /// The first node refuses.
+    /// The first node rejects the request.
     pub(crate) async fn add_account(&self, account: &str) -> Result<AccessKey> {
         let request =
             proto::CreateAccountRequest { region: REGION.into(), account: account.into() };
@@ -236,15 +236,15 @@ impl Cluster {
         Ok(AccessKey { id: made.access_key_id, secret: made.secret_access_key, token: None })
     }
 
-    /// Where the operators of each node are listened to.
+    /// Returns the paths of the nodes' admin sockets.
     pub(crate) fn admin_sockets(&self) -> Vec<PathBuf> {
         self.nodes.iter().map(Node::admin_socket).collect()
     }
 
-    /// Has the leader hand over to whichever member it likes.
+    /// Asks the leader to transfer leadership to a member of its choice.
     ///
     /// # Errors
-    /// It refuses, or does not lead.
+    /// The node rejects the request, or is not the leader.
     pub async fn transfer_leadership(&self, leader: usize) -> Result<()> {
         let request =
             proto::TransferLeadershipRequest { region: REGION.into(), node: String::new() };
@@ -253,7 +253,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// The lines of all logs that tell of a panic.
+    /// Returns the lines of the nodes' logs that report a panic.
     ///
     /// # Errors
     /// A log cannot be read.
@@ -262,7 +262,7 @@ impl Cluster {
         Ok(panics.collect::<Result<Vec<_>>>()?.concat())
     }
 
-    /// The lines of the nodes' logs that report differing states.
+    /// Returns the lines of the nodes' logs that report diverging states.
     ///
     /// # Errors
     /// A log cannot be read.
@@ -289,7 +289,7 @@ impl Cluster {
         views.iter().all(|view| *view == views[0]).then_some(Standing { leader, term })
     }
 
-    /// How many members have a vote, as the program tells it.
+    /// Returns the number of voters that `keystead cluster status` reports.
     async fn voters(&self) -> Result<usize> {
         let mut command = Command::new(&self.binary);
         command.args(["cluster", "status", "--output", "json", "--data-dir"]);
@@ -301,7 +301,7 @@ impl Cluster {
         Ok(members.iter().filter(|member| member["Voter"] == true).count())
     }
 
-    /// The last words of all nodes.
+    /// Returns the last log lines of all nodes.
     fn words(&self) -> String {
         let nodes = self.nodes.iter().enumerate();
         nodes
@@ -325,7 +325,7 @@ impl Node {
 }
 
 impl Clients {
-    /// Makes the certificates of servers and clients and puts what nodes need into the folder.
+    /// Creates the server and client certificates, and writes the nodes' files to `folder`.
     fn prepare(folder: &Path) -> Result<Self> {
         let servers = Authority::new("chaos servers")?;
         let callers = Authority::new("chaos clients")?;

@@ -1,5 +1,4 @@
-//! A network in which each node has an address and a network namespace of its own, and from which
-//! it can be cut off.
+//! A network that gives each node its own address and namespace, and can be partitioned.
 //!
 //! ```text
 //! the harness's namespace                      kms-1's namespace
@@ -15,24 +14,24 @@ use anyhow::{Context, Result, ensure};
 const BRIDGE: &str = "keystead0";
 const PORT: &str = "eth0";
 const OWN_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 99, 0, 254);
-/// The hardware address of nobody. A neighbour that is said to have it is sent packets that do not
-/// arrive, in this direction only and without any error, as if the cable were cut.
+/// An unused MAC address. Packets to a neighbour that is mapped to it are dropped silently, in that
+/// direction only.
 const NOWHERE: &str = "02:00:00:00:00:00";
 
 /// The networks of all nodes.
 pub struct Network {
     nodes: usize,
-    /// From whom to whom nothing gets through.
+    /// The blocked directions, as `(from, to)` pairs.
     cuts: Vec<(usize, usize)>,
     unplugged: Vec<usize>,
 }
 
 impl Network {
-    /// Connects so many nodes. The harness must have a network namespace of its own, which takes
-    /// everything with it when it ends.
+    /// Connects `nodes` nodes. The harness must run in its own network namespace, so that
+    /// everything it creates disappears when it exits.
     ///
     /// # Errors
-    /// The harness sees the machine's networks, or may not make any.
+    /// The harness can see the machine's network interfaces, or may not create any.
     pub fn new(nodes: usize) -> Result<Self> {
         ensure!(
             ip(&["-oneline", "link"])?.lines().count() == 1,
@@ -56,20 +55,20 @@ impl Network {
         Ok(Self { nodes, cuts: Vec::new(), unplugged: Vec::new() })
     }
 
-    /// The address of a node.
+    /// Returns the address of a node.
     pub fn address(node: usize) -> IpAddr {
         Ipv4Addr::new(10, 99, 0, node as u8 + 1).into()
     }
 
-    /// What a program is started by that is to run in a node's network.
+    /// Returns the command prefix that runs a program in a node's network namespace.
     pub fn wrapper(node: usize) -> Vec<OsString> {
         ["ip", "netns", "exec", &name(node)].map(OsString::from).into()
     }
 
-    /// From now on nothing that one node sends to another arrives.
+    /// Drops all packets from node `from` to node `to`.
     ///
     /// # Errors
-    /// The system refuses.
+    /// The `ip` command fails.
     pub fn cut(&mut self, from: usize, to: usize) -> Result<()> {
         self.cuts.push((from, to));
         let address = Self::address(to).to_string();
@@ -79,24 +78,24 @@ impl Network {
         Ok(())
     }
 
-    /// The other nodes.
+    /// Returns all nodes except `node`.
     pub fn others(&self, node: usize) -> impl Iterator<Item = usize> + use<> {
         (0..self.nodes).filter(move |other| *other != node)
     }
 
-    /// From now on a node reaches nobody and nobody reaches it, not even clients.
+    /// Disconnects a node from all other nodes and from clients.
     ///
     /// # Errors
-    /// The system refuses.
+    /// The `ip` command fails.
     pub fn unplug(&mut self, node: usize) -> Result<()> {
         self.unplugged.push(node);
         ip(&["link", "set", &name(node), "down"]).map(|_| ())
     }
 
-    /// Undoes all that was cut.
+    /// Undoes all cuts and reconnects unplugged nodes.
     ///
     /// # Errors
-    /// The system refuses.
+    /// The `ip` command fails.
     pub fn heal(&mut self) -> Result<()> {
         for node in self.unplugged.drain(..) {
             ip(&["link", "set", &name(node), "up"])?;
@@ -109,12 +108,12 @@ impl Network {
     }
 }
 
-/// The name of a node, of its namespace, and of its port of the bridge.
+/// Returns the name of a node, which also names its namespace and its port on the bridge.
 pub(super) fn name(node: usize) -> String {
     format!("kms-{}", node + 1)
 }
 
-/// Runs `ip`, the one program for all of this.
+/// Runs `ip` and returns its output.
 fn ip(arguments: &[&str]) -> Result<String> {
     let output = Command::new("ip").args(arguments).output().context("run `ip` (iproute2)")?;
     let said = String::from_utf8_lossy(&output.stderr);

@@ -1,4 +1,4 @@
-//! gRPC calls as HTTP/2 sends them, damaged.
+//! Builds and sends gRPC calls with damaged HTTP/2 frames.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 
 use super::HTTP2_PREFACE;
 
-/// How long a server may be silent before it is told that nothing more comes.
+/// How long the server may be silent before the client closes its sending side.
 const QUIET: Duration = Duration::from_millis(20);
 const HEADER: usize = 9;
 const LARGEST: usize = 16_384;
@@ -25,7 +25,7 @@ const GOAWAY: u8 = 7;
 const CONTINUATION: u8 = 9;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
-/// `:status` as the static table has it, from index 8 on.
+/// The `:status` values of the HPACK static table, from index 8.
 const STATUSES: &[&str] = &["200", "204", "206", "304", "400", "404", "500"];
 
 /// The error codes of RFC 9113, section 7.
@@ -44,11 +44,11 @@ const ERRORS: &[&str] = &[
     "ENHANCE_YOUR_CALM",
 ];
 
-/// The bytes of a connection that makes one call, damaged in one of many ways.
+/// Returns the bytes of a connection that makes one call, damaged in a random way.
 pub fn damaged(rng: &mut Rng, request: &Request<Full<Bytes>>, body: &[u8]) -> Vec<u8> {
     let mut frames = wire(request, body);
     match rng.u8(..8) {
-        // The frames as they are not.
+        // Cases 0 to 5 damage whole frames.
         0 | 1 => break_frame(rng, &mut frames),
         2 => {
             let at = rng.usize(..=frames.len());
@@ -64,7 +64,7 @@ pub fn damaged(rng: &mut Rng, request: &Request<Full<Bytes>>, body: &[u8]) -> Ve
             frames.swap(one, other);
         }
         5 => frames[2] = frame(HEADERS, END_HEADERS, 1, &garbage(rng, 1..300)),
-        // Their bytes as they are not.
+        // The remaining cases damage the raw bytes.
         6 => {
             let mut bytes = frames.concat();
             for _ in 0..rng.u8(1..8) {
@@ -82,11 +82,11 @@ pub fn damaged(rng: &mut Rng, request: &Request<Full<Bytes>>, body: &[u8]) -> Ve
     frames.concat()
 }
 
-/// Sends bytes and returns all that comes back until the call is answered, the connection closed,
-/// or nothing more to be expected.
+/// Sends bytes and returns everything received until the call is answered or the connection is
+/// closed.
 ///
 /// # Errors
-/// Nobody listens, or the connection was still open half a minute later.
+/// The connection cannot be established, or is still open after 30 seconds.
 pub async fn send(address: SocketAddr, bytes: &[u8]) -> Result<Vec<u8>> {
     super::within_time(async {
         let mut stream = TcpStream::connect(address).await?;
@@ -110,7 +110,7 @@ pub async fn send(address: SocketAddr, bytes: &[u8]) -> Result<Vec<u8>> {
     .await
 }
 
-/// What a server's frames say: the status of a reply, else the error that it ends with.
+/// Summarises a server's frames as the response status or, failing that, the final error.
 pub fn kind(answer: &[u8]) -> Option<String> {
     let mut said = None;
     for (kind, _, payload) in split(answer) {
@@ -133,7 +133,7 @@ fn error(code: u8) -> &'static str {
     ERRORS.get(usize::from(code)).copied().unwrap_or("?")
 }
 
-/// The preface and the frames of a call.
+/// Returns the connection preface and the frames of a call.
 fn wire(request: &Request<Full<Bytes>>, body: &[u8]) -> Vec<Vec<u8>> {
     let uri = request.uri();
     let mut block = Vec::new();
@@ -152,11 +152,11 @@ fn wire(request: &Request<Full<Bytes>>, body: &[u8]) -> Vec<Vec<u8>> {
     frames
 }
 
-/// A literal header, neither indexed nor compressed.
+/// Appends a literal HPACK header, neither indexed nor compressed.
 fn put_header(block: &mut Vec<u8>, name: &str, value: &[u8]) {
     block.push(0);
     for text in [name.as_bytes(), value] {
-        // Lengths of 127 and more go on in groups of seven bits.
+        // Lengths of 127 and more continue in groups of seven bits.
         match u8::try_from(text.len()).ok().filter(|length| *length < 127) {
             Some(length) => block.push(length),
             None => {
@@ -179,7 +179,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&start[..], &stream.to_be_bytes(), payload].concat()
 }
 
-/// Changes the header of a frame.
+/// Corrupts the header of a random frame.
 fn break_frame(rng: &mut Rng, frames: &mut [Vec<u8>]) {
     let at = rng.usize(1..frames.len());
     let Some(header) = frames[at].get_mut(..HEADER) else { return };
@@ -192,7 +192,7 @@ fn break_frame(rng: &mut Rng, frames: &mut [Vec<u8>]) {
     }
 }
 
-/// A frame that has no place there: of any type, or one with extreme contents.
+/// Returns an unexpected frame: one of a random type, or with extreme contents.
 fn odd_frame(rng: &mut Rng) -> Vec<u8> {
     let setting = |rng: &mut Rng| {
         let value = *rng.choice(&[0, 1, 0x7fff_ffff, u32::MAX]).unwrap_or(&0);
@@ -215,14 +215,14 @@ fn garbage(rng: &mut Rng, length: std::ops::Range<usize>) -> Vec<u8> {
     (0..rng.usize(length)).map(|_| rng.u8(..)).collect()
 }
 
-/// Whether the only stream was ended.
+/// Returns whether the server has ended or reset the connection's only stream.
 fn is_answered(answer: &[u8]) -> bool {
     split(answer).any(|(kind, flags, _)| {
         kind == RST_STREAM || (matches!(kind, DATA | HEADERS) && flags & END_STREAM != 0)
     })
 }
 
-/// The whole frames among bytes: type, flags and payload.
+/// Returns the type, flags and payload of each complete frame in `bytes`.
 fn split(mut bytes: &[u8]) -> impl Iterator<Item = (u8, u8, &[u8])> {
     std::iter::from_fn(move || {
         let header = bytes.get(..HEADER)?;

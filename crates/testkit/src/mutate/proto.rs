@@ -1,4 +1,4 @@
-//! The same for gRPC: inputs as protobuf messages in frames, and ways to break either.
+//! Encodes inputs as framed protobuf messages for gRPC, and corrupts the messages or the frames.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -11,19 +11,19 @@ const VARINT: u8 = 0;
 const FIXED64: u8 = 1;
 const BYTES: u8 = 2;
 const START_GROUP: u8 = 3;
-/// What no enumeration and no message of the API has.
+/// Numbers that no enum value and no field of the API uses.
 const UNKNOWN_NUMBERS: &[u64] = &[0, 99, 18_999, 19_500, 536_870_911, 536_870_912, u64::MAX >> 3];
 
 /// Lengths that no field can have.
 const HUGE: &[u64] =
     &[1 << 20, 0x7fff_ffff, 0x8000_0000, u32::MAX as u64, i64::MAX as u64, u64::MAX];
 
-/// A message larger than the service takes.
+/// A message size above the service's limit, in bytes.
 const TOO_LARGE: usize = 1_200_000;
 const DEEPEST: usize = 50_000;
 
-/// The body of a gRPC call, made of an input: one to three changes to its values, at times some to
-/// the bytes of its message, seldom one to its frame. `other` is another message to take parts of.
+/// Builds a mutated gRPC body: changes one to three values of `input`, sometimes the message's
+/// bytes, and rarely the frame. `other` is a second message to splice parts from.
 pub fn body(rng: &mut Rng, shape: &MessageShape, mut input: Value, other: &[u8]) -> Vec<u8> {
     for _ in 0..rng.u8(1..=3) {
         super::change(rng, &mut input);
@@ -41,14 +41,14 @@ pub fn body(rng: &mut Rng, shape: &MessageShape, mut input: Value, other: &[u8])
     body
 }
 
-/// A message as gRPC sends it: not compressed, its length, itself.
+/// Prefixes a message with the gRPC frame header: the flag for no compression, and the length.
 pub fn frame(message: &[u8]) -> Vec<u8> {
     let length = u32::try_from(message.len()).unwrap_or(u32::MAX);
     [&[0][..], &length.to_be_bytes(), message].concat()
 }
 
-/// An input's JSON form as a message. A value of another type than its member's takes the wire
-/// type that suits the value; a member that the message does not have is left out.
+/// Encodes a JSON input as protobuf. A value whose type does not match its member gets the wire
+/// type that suits the value. Unknown members are left out.
 pub fn encode(shape: &MessageShape, input: &Value) -> Vec<u8> {
     let mut message = Vec::new();
     for member in shape.members {
@@ -62,17 +62,17 @@ pub fn encode(shape: &MessageShape, input: &Value) -> Vec<u8> {
 /// A field of a message.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Field<'a> {
-    /// Its number.
+    /// The field number.
     pub number: u64,
-    /// Its value's bytes, without their length.
+    /// The bytes of the value, without the length prefix.
     pub value: &'a [u8],
-    /// Where in the message its tag begins.
+    /// The offset of the field's tag in the message.
     pub start: usize,
-    /// Where it ends.
+    /// The offset just after the field.
     pub end: usize,
 }
 
-/// The fields of a message, up to the first that is malformed.
+/// Returns the fields of a message, up to the first malformed one.
 pub fn fields(message: &[u8]) -> Vec<Field<'_>> {
     let mut found = Vec::new();
     let mut at = 0;
@@ -180,7 +180,7 @@ fn put_varint(message: &mut Vec<u8>, mut value: u64) {
     message.push(value.to_le_bytes()[0]);
 }
 
-/// Changes the message's bytes, mostly so that it is no message any more.
+/// Corrupts the message's bytes, usually making it invalid protobuf.
 fn break_message(rng: &mut Rng, message: &mut Vec<u8>, other: &[u8]) {
     let at = rng.usize(..=message.len());
     let until = (at + rng.usize(1..40)).min(message.len());
@@ -223,7 +223,7 @@ fn break_message(rng: &mut Rng, message: &mut Vec<u8>, other: &[u8]) {
     }
 }
 
-/// The first fields of one message and the last ones of another.
+/// Joins the first fields of `message` to the last fields of `other`.
 fn splice_fields(rng: &mut Rng, message: &mut Vec<u8>, other: &[u8]) {
     let cut = rng.choice(fields(message)).map_or(0, |field| field.end);
     let from = rng.choice(fields(other)).map_or(0, |field| field.start);
@@ -248,12 +248,12 @@ fn put_unknown(rng: &mut Rng, message: &mut Vec<u8>) {
         0 => put_number(message, number, rng.u64(..)),
         1 => put_fixed(message, number, rng.f64()),
         2 => put_bytes(message, number, &vec![rng.u8(..); rng.usize(..3000)]),
-        // Groups that nobody closes, and wire types that do not exist.
+        // Unterminated groups, and wire types that do not exist.
         _ => put_tag(message, number, rng.u8(START_GROUP..8)),
     }
 }
 
-/// Gives a field another wire type; its value stays.
+/// Changes the wire type of a random field and keeps its value.
 fn retype_field(rng: &mut Rng, message: &mut [u8]) {
     let start = rng.choice(fields(message)).map(|field| field.start);
     if let Some(tag) = start.and_then(|start| message.get_mut(start)) {
@@ -261,7 +261,7 @@ fn retype_field(rng: &mut Rng, message: &mut [u8]) {
     }
 }
 
-/// Groups or messages in one another, deeper than any reader should follow.
+/// Returns groups or messages nested more deeply than any decoder should accept.
 fn nested(rng: &mut Rng) -> Vec<u8> {
     let depth = rng.usize(50..=DEEPEST);
     let number = rng.u64(1..12);
@@ -277,7 +277,7 @@ fn nested(rng: &mut Rng) -> Vec<u8> {
     message
 }
 
-/// Changes what stands around the message.
+/// Corrupts the gRPC framing around the message.
 fn break_frame(rng: &mut Rng, body: &mut Vec<u8>) {
     match rng.u8(..7) {
         0 => body[0] = rng.u8(1..),
@@ -336,7 +336,7 @@ mod tests {
             let whole = fields(&message).last().map_or(0, |field| field.end);
             assert_eq!(whole, message.len(), "{name}");
             let numbers: HashSet<_> = fields(&message).iter().map(|field| field.number).collect();
-            // On this wire an empty map is the same as none; an empty structure is not.
+            // In protobuf an empty map is the same as an absent one; an empty structure is not.
             let sent = |member: &&keystead_api::MemberShape| match input.get(member.name) {
                 Some(value) => !matches!(member.value.kind, Kind::Map) || *value != json!({}),
                 None => false,

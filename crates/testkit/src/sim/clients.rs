@@ -1,4 +1,4 @@
-//! Clients: some propose commands and repeat them until they are acknowledged, some read.
+//! Simulated clients: writers that retry commands until they are acknowledged, and readers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,13 +15,13 @@ use super::world::World;
 
 const WRITERS: u64 = 5;
 const READERS: u64 = 8;
-/// How often a command is proposed before a writer leaves its fate open.
+/// The number of attempts after which a writer gives up and leaves the outcome unknown.
 const ATTEMPTS: u32 = 6;
 const READ_LIMIT: Duration = Duration::from_secs(2);
-/// The accounts of each writer have numbers of their own.
+/// The size of each writer's own range of account numbers.
 const NUMBERS: u64 = 1_000_000;
 
-/// Starts the clients. They end with the simulation.
+/// Starts the clients. They stop when the simulation ends.
 pub(super) fn start(world: &Arc<World>) -> Vec<JoinHandle<()>> {
     let rng = |client| Rng::with_seed(mix(world.seed, &[2, client]));
     let writers = (1..=WRITERS)
@@ -43,7 +43,7 @@ async fn write(world: Arc<World>, first: u64, mut rng: Rng) {
     }
 }
 
-/// Proposes one command until it is acknowledged, each time through any node. Whether it was.
+/// Proposes a command through random nodes, with retries. Returns whether it was acknowledged.
 async fn create(world: &World, number: u64, rng: &mut Rng) -> bool {
     for attempt in 0..ATTEMPTS {
         if attempt > 0 {
@@ -59,7 +59,7 @@ async fn create(world: &World, number: u64, rng: &mut Rng) -> bool {
     false
 }
 
-/// Proposes one command through this node.
+/// Proposes a command once through this node. Returns whether it was acknowledged.
 pub(super) async fn propose(world: &World, number: u64, running: &Running) -> bool {
     let fresh = world.is_calm().then(|| world.now());
     let proposed = running.call(running.node.propose(create_account(number))).await;

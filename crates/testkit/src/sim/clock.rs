@@ -1,4 +1,4 @@
-//! The wall clocks: one that is true, and those of the hosts, which may be attacked.
+//! Wall clocks: the true time, and each host's clock, which a fault may skew.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -7,10 +7,10 @@ use keystead_raft::seams::Clock;
 use keystead_types::UnixMillis;
 use tokio::time::Instant;
 
-/// What a true clock says when the simulation begins.
+/// The true time at the start of the simulation.
 const BEGINNING: UnixMillis = UnixMillis(1_800_000_000_000);
 
-/// What a true clock says.
+/// Returns the true time.
 pub(super) fn true_time(began: Instant) -> UnixMillis {
     let passed = began.elapsed().as_millis();
     BEGINNING.plus(u64::try_from(passed).unwrap_or(u64::MAX))
@@ -24,12 +24,12 @@ pub(super) struct HostClock {
 }
 
 impl HostClock {
-    /// A clock that is right.
+    /// Creates a clock that shows the true time.
     pub(super) fn new(began: Instant) -> Self {
         Self { began, off_ms: Arc::default() }
     }
 
-    /// Sets it wrong by so much.
+    /// Sets the clock's offset from the true time, in milliseconds.
     pub(super) fn set_off(&self, by_ms: i64) {
         self.off_ms.store(by_ms, Ordering::Relaxed);
     }

@@ -1,4 +1,4 @@
-//! The region that is simulated, and commands whose place in the log its state tells.
+//! The simulated Region, and commands whose log index can be read back from the state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use keystead_state::proto::{CreateAccount, DomainKeyRecord, Initialise, SealedRo
 use keystead_state::{Command, View};
 use keystead_types::{AccessKeyId, AccountId, ClusterId, Region};
 
-/// Production's, except that snapshots are small and frequent.
+/// Returns the production timings, except that snapshots are small and frequent.
 pub(super) fn timings() -> Timings {
     Timings {
         snapshot_every: 40,
@@ -21,10 +21,10 @@ pub(super) fn timings() -> Timings {
     }
 }
 
-/// How long a node goes on with a proposal.
+/// How long a node retries a proposal.
 pub(super) const PROPOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What all nodes of the region share.
+/// The identity and the keys that all nodes of the Region share.
 pub(super) struct Cluster {
     pub(super) cluster_id: ClusterId,
     pub(super) region: Region,
@@ -41,7 +41,7 @@ impl Cluster {
         Ok(Self { cluster_id: ClusterId::new([7; 16]), region, keyring, wrapped_domain_key })
     }
 
-    /// The region's first command.
+    /// Returns the Region's first command.
     pub(super) fn initialise(&self) -> Command {
         let domain_key = DomainKeyRecord {
             epoch: 1,
@@ -58,8 +58,8 @@ impl Cluster {
     }
 }
 
-/// Creates an account. The request id follows from the account, so that it is created once
-/// however often this is proposed.
+/// Returns a command that creates an account. The request id derives from the account number, so
+/// the account is created once however often the command is proposed.
 pub(super) fn create_account(number: u64) -> Command {
     let operation = Operation::CreateAccount(CreateAccount {
         account: number,
@@ -70,7 +70,7 @@ pub(super) fn create_account(number: u64) -> Command {
     command(number, operation)
 }
 
-/// The log index at which an account was created, if it was.
+/// Returns the log index at which an account was created, if it exists.
 pub(super) fn created_at(view: &View, number: u64) -> Option<u64> {
     view.account(AccountId::from_number(number)?)?;
     let id: AccessKeyId = access_key_of(number).parse().ok()?;

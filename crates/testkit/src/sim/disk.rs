@@ -1,4 +1,4 @@
-//! The disk of a host: keeps what was synced, and takes its time to sync.
+//! A host's simulated disk: synced data survives a crash, and syncs take time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,18 +10,18 @@ use keystead_raft::seams::{Batch, Column, KeyRange, Order, Row, Store, Synced};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-/// How many batches a damaged disk loses at most.
+/// The upper bound on the number of batches that a damaged disk loses.
 const MOST_LOST: usize = 32;
 const SLOWEST_SYNC: Duration = Duration::from_millis(8);
 
-/// A [`SimStore`] whose syncs take simulated time. What waits when one begins shares it.
+/// A [`SimStore`] whose syncs take simulated time. Waiting requests share the next sync.
 pub(super) struct Disk {
     store: Arc<SimStore>,
     waiting: mpsc::UnboundedSender<Synced>,
 }
 
 impl Disk {
-    /// A disk with this on it.
+    /// Creates a disk with the contents of `store`.
     pub(super) fn new(store: SimStore, rng: Rng) -> Self {
         let store = Arc::new(store);
         let (waiting, arrivals) = mpsc::unbounded_channel();
@@ -29,17 +29,17 @@ impl Disk {
         Self { store, waiting }
     }
 
-    /// What is on it after a power failure: of what was not synced some first part.
+    /// Returns the contents after a power failure, which keeps a random prefix of unsynced writes.
     pub(super) fn crash(&self, rng: &mut Rng) -> SimStore {
         self.store.crash(rng.usize(0..=self.store.unsynced()))
     }
 
-    /// What is on it after it lost some of what it had synced last.
+    /// Returns the contents after the disk has lost some of its most recently synced writes.
     pub(super) fn damage(&self, rng: &mut Rng) -> SimStore {
         self.store.damage(rng.usize(1..MOST_LOST))
     }
 
-    /// Lets the next sync fail.
+    /// Makes the next sync fail.
     pub(super) fn fail(&self) {
         self.store.fail_sync(1);
     }
@@ -79,7 +79,7 @@ impl Store for Disk {
     }
 
     fn sync_then(&self, done: Synced) {
-        // Refused only at the end of the simulation, when nobody waits for the answer.
+        // Sending fails only at the end of the simulation, when no task waits for the result.
         let _ = self.waiting.send(done);
     }
 

@@ -1,4 +1,4 @@
-//! Carries the plan out.
+//! Injects the faults of a plan.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,13 +12,13 @@ use super::network::HostId;
 use super::plan::{Fault, GUEST, Step, Target};
 use super::world::World;
 
-/// How long a voter's wrong clock is remembered by others, and a little more.
+/// Slightly longer than the other nodes remember a voter's wrong clock.
 const REMEMBERED: Duration = Duration::from_secs(4);
-/// How long a change of the membership is tried.
+/// How long a membership change is retried.
 const PATIENCE: Duration = Duration::from_secs(20);
 const TRY_AGAIN: Duration = Duration::from_millis(300);
 
-/// Lets everything go wrong that is planned, and gives what is still going on at the end.
+/// Injects the planned faults and returns their tasks, some of which may still be running.
 pub(super) async fn carry_out(world: &Arc<World>, plan: Vec<Step>) -> Vec<JoinHandle<()>> {
     let mut tasks = Vec::new();
     for step in plan {
@@ -59,7 +59,7 @@ async fn crash(world: &World, target: Target, lasts: Duration) {
     world.start(host).await;
 }
 
-/// All at once. They come back one by one.
+/// Crashes all hosts at once and restarts them one by one.
 pub(super) async fn power_failure(world: &World, lasts: Duration) {
     world.count("power failures");
     let runs = |host: &HostId| world.hosts[*host].running().is_some();
@@ -79,24 +79,24 @@ async fn fail_disk(world: &World, target: Target, lasts: Duration) {
         return;
     }
     sleep(lasts).await;
-    // A disk that nobody used did not fail.
+    // Crash the node explicitly: if it never synced, the disk did not fail.
     world.crash(host);
     world.start(host).await;
 }
 
-/// The new node replaces the old one, which is dead, under the same name.
+/// Erases a host's disk. A new node with the same name replaces the dead one.
 async fn lose_disk(world: &World, target: Target, lasts: Duration) {
     let Ok(_turn) = world.replacing.try_lock() else { return };
     let Some(host) = replaceable(world, target) else { return };
     replace(world, host, lasts).await;
 }
 
-/// The host that a fault hits, unless it is the guest, which is never replaced.
+/// Returns the host that a fault hits, unless it is the guest, which is never replaced.
 fn replaceable(world: &World, target: Target) -> Option<HostId> {
     world.resolve(target).filter(|host| *host != GUEST)
 }
 
-/// Whether it was replaced.
+/// Replaces a host's node by a new one with an empty disk. Returns whether that happened.
 async fn replace(world: &World, host: HostId, after: Duration) -> bool {
     if !world.hosts[host].lose_disk() {
         return false;
@@ -110,7 +110,7 @@ async fn replace(world: &World, host: HostId, after: Duration) -> bool {
     true
 }
 
-/// What was lost may not have been promised to anybody: the node goes on then.
+/// Drops synced writes. The node may carry on if it had acknowledged none of them.
 async fn damage_disk(world: &World, target: Target, lasts: Duration) {
     let Ok(_turn) = world.replacing.try_lock() else { return };
     let Some(host) = replaceable(world, target) else { return };
@@ -119,7 +119,7 @@ async fn damage_disk(world: &World, target: Target, lasts: Duration) {
     sleep(lasts).await;
     world.start(host).await;
     while world.hosts[host].is_damaged() {
-        // Another task may be starting it.
+        // Retry, because another task may be starting the node.
         if replace(world, host, Duration::ZERO).await {
             return world.count("damaged disks found out");
         }
@@ -157,7 +157,7 @@ async fn storm(world: &World, lasts: Duration) {
     world.network.end_storm();
 }
 
-/// Sets one clock wrong, then wronger in the other direction, then right.
+/// Skews one clock by `by` milliseconds, then by `-by`, then resets it.
 pub(super) async fn set_clock(world: &World, target: Target, by: i64, lasts: Duration) {
     let Ok(_turn) = world.attacking.try_lock() else { return };
     let Some(host) = world.resolve(target) else { return };
@@ -181,13 +181,13 @@ async fn transfer_leader(world: &World, to: Option<HostId>) {
 async fn snapshot(world: &World, target: Target) {
     let Some(host) = world.resolve(target) else { return };
     if let Some(running) = world.hosts[host].running() {
-        // A node that stops makes none.
+        // A node that is stopping takes no snapshot, so errors are ignored.
         let _ = running.call(running.node.trigger_snapshot()).await;
     }
 }
 
-/// A fourth node comes and goes. It is gone only once a leader has said so: a node that may still
-/// have a vote must not lose its disk.
+/// Adds a fourth node, promotes it and removes it. Its disk is erased only after a leader confirms
+/// the removal, because a node that may still be a voter must not lose its disk.
 async fn guest(world: &World, lasts: Duration) {
     let Ok(_turn) = world.hosting.try_lock() else { return };
     if world.hosts[GUEST].running().is_some() {
@@ -209,7 +209,7 @@ async fn guest(world: &World, lasts: Duration) {
     }
 }
 
-/// Makes a change through any member, for some time. Whether it was made.
+/// Retries a membership change through random members. Returns whether it succeeded in time.
 async fn change(world: &World, change: Change, becomes: Standing) -> bool {
     let mut rng = Rng::with_seed(world.seed);
     let trying = async {

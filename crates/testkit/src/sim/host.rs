@@ -1,4 +1,4 @@
-//! A host: a disk, a clock, an address, and the node that runs there now and then.
+//! A simulated host: a disk, a clock, an address, and the node that runs on it between crashes.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -34,25 +34,25 @@ struct State {
     disk: Arc<Disk>,
     snapshots: Option<SnapshotStore>,
     running: Option<(Running, oneshot::Sender<()>)>,
-    // A node is being started; nobody else starts one.
+    // A task is starting the node, so no other task may start it.
     starting: bool,
-    // The disk was told to fail.
+    // The disk's next sync was set to fail.
     failing: bool,
-    // The disk lost what it had synced, and no node has started with it since.
+    // The disk has lost synced writes, and no node has started on it since.
     damaged: bool,
 }
 
-/// A node in one of its lives.
+/// A node between one start and the next crash.
 #[derive(Clone)]
 pub(super) struct Running {
     pub(super) node: Arc<Node>,
     pub(super) life: Life,
-    // Resolves when the other side, which the host has, is dropped.
+    // Resolves when the host drops the sender, which it does when the node crashes.
     over: Shared<oneshot::Receiver<()>>,
 }
 
 impl Running {
-    /// What a call gives, if the node lives so long. A call ends with its node.
+    /// Awaits `call`. Returns `None` if the node crashes first.
     pub(super) async fn call<T>(&self, call: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
@@ -92,15 +92,15 @@ impl Host {
         self.lock().node_id
     }
 
-    /// The node, if it runs.
+    /// Returns the node, if it is running.
     pub(super) fn running(&self) -> Option<Running> {
         self.lock().running.as_ref().map(|(running, _)| running.clone())
     }
 
-    /// Starts the node with what is on the disk, unless it runs.
+    /// Starts the node from the disk's contents, unless it is already running or starting.
     ///
     /// # Errors
-    /// It cannot be started: a node always starts with what a crash left behind.
+    /// The node cannot start. That is a bug if the disk has suffered only a crash.
     pub(super) async fn start(&self) -> Result<Option<Running>, StartError> {
         let life = self.lives.fetch_add(1, Ordering::Relaxed);
         let options = {
@@ -124,12 +124,12 @@ impl Host {
         Ok(Some(running))
     }
 
-    /// Power failure. Gives the life that it ended, if there was one.
+    /// Simulates a power failure. Returns the node that was running, if any.
     pub(super) fn crash(&self) -> Option<Running> {
         self.end(false)
     }
 
-    /// The process is killed, and the disk loses some of what it had synced last.
+    /// Kills the node and drops some of the disk's most recently synced writes.
     pub(super) fn damage_disk(&self) -> Option<Running> {
         self.end(true)
     }
@@ -145,14 +145,14 @@ impl Host {
         state.disk = Arc::new(Disk::new(survived, state.rng.fork()));
         state.failing = false;
         self.network.end(self.id);
-        // What goes on in the process reaches nobody any more; this only ends it.
+        // The node is already cut off from the disk and the network; this only ends its tasks.
         let node = Arc::clone(&ended.node);
         tokio::spawn(async move { node.shutdown().await });
         Some(ended)
     }
 
-    /// Power failure, after which the disk is empty: who starts next is another node. Nothing
-    /// happens, and the answer is no, while a node is being started.
+    /// Crashes the node and erases the disk, so that the next node has a new id. Returns `false`,
+    /// and erases nothing, while a node is starting.
     pub(super) fn lose_disk(&self) -> bool {
         self.crash();
         let mut state = self.lock();
@@ -166,8 +166,8 @@ impl Host {
         true
     }
 
-    /// Lets the next sync of the disk fail. The node must stop then. Nothing happens, and the
-    /// answer is no, where none runs: the one that is started next would fail much later.
+    /// Makes the disk's next sync fail, which must stop the node. Returns `false` and does nothing
+    /// if no node is running, because the next node would fail much later.
     pub(super) fn fail_disk(&self) -> bool {
         let mut state = self.lock();
         if state.running.is_none() {
@@ -178,12 +178,12 @@ impl Host {
         true
     }
 
-    /// Whether the node may have stopped because its disk was told to fail.
+    /// Returns whether the node may have stopped because of an injected sync failure.
     pub(super) fn is_failing(&self) -> bool {
         self.lock().failing
     }
 
-    /// Whether a node may refuse to start because its disk lost what it had synced.
+    /// Returns whether a node may refuse to start because its disk has lost synced writes.
     pub(super) fn is_damaged(&self) -> bool {
         self.lock().damaged
     }
@@ -224,7 +224,7 @@ fn empty_disk(rng: &mut Rng) -> Arc<Disk> {
     Arc::new(Disk::new(SimStore::new(), rng.fork()))
 }
 
-/// Why a node has stopped by itself, if it has.
+/// Returns the reason why a node has stopped itself, if it has.
 pub(super) fn failure(running: &Running) -> Option<String> {
     running.node.stopped().now_or_never()
 }

@@ -1,4 +1,4 @@
-//! What was promised and what was seen, and whether they agree.
+//! Records acknowledgements and observed states, and checks that they are consistent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -10,21 +10,21 @@ use keystead_types::{NodeId, UnixMillis};
 use super::commands::created_at;
 use super::network::{HostId, Life};
 
-/// The digests of the state are compared at every so many indexes: often enough to meet.
+/// The interval, in log indexes, between state digests: short enough that hosts share some.
 const COMPARED_EVERY: u64 = 32;
-/// How many of the last acknowledgements each read is compared with. All of them are, now and then, by
-/// [`Ledger::check_all`].
+/// The number of recent acknowledgements that each read is checked against. [`Ledger::check_all`]
+/// periodically checks all of them.
 const RECENT: usize = 20;
-/// How far the replicated clock may be from the true one.
+/// How far the replicated clock may differ from the true time.
 const CLOCK_BOUND_MS: u64 = 2000;
 
-/// All that is known about one run.
+/// Everything that was observed during one run.
 #[derive(Default)]
 pub(super) struct Ledger {
     acknowledged: Vec<Acknowledged>,
-    // The highest index that anybody was told of, by an acknowledgement or by a read.
+    // The highest index that any client has seen, in an acknowledgement or in a read.
     told: u64,
-    // Where each account was created, by whichever View showed it first.
+    // The index at which each account was created, according to the first View that showed it.
     created: BTreeMap<u64, u64>,
     digests: BTreeMap<u64, Digest>,
     snapshots: BTreeMap<u64, [u8; 32]>,
@@ -51,14 +51,14 @@ struct Digest {
     value: u64,
 }
 
-/// How a node looked last.
+/// The state of a node when it was last observed.
 struct Sight {
     life: Life,
     applied: u64,
     clock: UnixMillis,
 }
 
-/// What a read that begins now must include.
+/// The acknowledgements and the index that a read must include, fixed when the read begins.
 #[derive(Clone, Copy)]
 pub(super) struct Before {
     acknowledged: usize,
@@ -66,7 +66,7 @@ pub(super) struct Before {
 }
 
 impl Ledger {
-    /// What should not have been.
+    /// Returns the violations found so far.
     pub(super) fn violations(&self) -> &[String] {
         &self.violations
     }
@@ -75,23 +75,23 @@ impl Ledger {
         self.violations.push(text.into());
     }
 
-    /// How many terms had a leader.
+    /// Returns the number of terms that had a leader.
     pub(super) fn terms(&self) -> usize {
         self.terms.len()
     }
 
-    /// How often members compared their states.
+    /// Returns how often members compared their states.
     pub(super) fn comparisons(&self) -> usize {
         self.compared.len()
     }
 
-    /// How many commands were acknowledged.
+    /// Returns the number of acknowledged commands.
     pub(super) fn acknowledged(&self) -> usize {
         self.acknowledged.len()
     }
 
-    /// A command was acknowledged by a node, whose View this is. `fresh`: the clocks that are
-    /// true were at least here when it was proposed, and the replicated clock has to follow.
+    /// Records that a node with this View acknowledged a command. `fresh` is the true time of the
+    /// proposal, if the replicated clock must have caught up with it.
     pub(super) fn acknowledge(
         &mut self,
         number: u64,
@@ -111,12 +111,12 @@ impl Ledger {
         }
     }
 
-    /// A read begins.
+    /// Returns the floor for a read that begins now.
     pub(super) fn before(&self) -> Before {
         Before { acknowledged: self.acknowledged.len(), told: self.told }
     }
 
-    /// A read ends: the View must include all that anybody was told of before it began.
+    /// Checks that a read's View includes everything that any client saw before the read began.
     pub(super) fn read(&mut self, host: HostId, before: Before, view: &View) {
         if view.applied() < before.told {
             let (applied, told) = (view.applied(), before.told);
@@ -130,7 +130,7 @@ impl Ledger {
         self.told = self.told.max(view.applied());
     }
 
-    /// A look at a node, which may come at any time. `now`: what true clocks say.
+    /// Checks a node's status and View. May be called at any time; `now` is the true time.
     pub(super) fn look(
         &mut self,
         host: HostId,
@@ -170,7 +170,7 @@ impl Ledger {
         }
     }
 
-    /// Everything that was acknowledged at or below the View's index is in it.
+    /// Checks that the View includes every command acknowledged at or below its index.
     pub(super) fn check_all(&mut self, view: &View, whose: &str) {
         for at in 0..self.acknowledged.len() {
             let acknowledged = self.acknowledged[at];
@@ -180,7 +180,7 @@ impl Ledger {
         }
     }
 
-    /// Compares the state with that of others at the same index.
+    /// Compares a host's state with that of other hosts at the same index.
     pub(super) fn compare(&mut self, host: HostId, view: &View) {
         let (index, value) = (view.applied(), digest(view));
         let first = self.digests.entry(index).or_insert(Digest { host, value });
@@ -190,8 +190,8 @@ impl Ledger {
         }
     }
 
-    /// The command is in the View, and took effect where every View shows it, at or before the
-    /// index of its acknowledgement: at, unless that was of a repetition.
+    /// Checks that the command is in the View, at the same index as in every other View. That index
+    /// must equal the acknowledged one, or be lower if a retry was acknowledged.
     fn check_one(&mut self, acknowledged: Acknowledged, view: &View, whose: &str) {
         let Acknowledged { number, index } = acknowledged;
         let Some(at) = created_at(view, number) else {
@@ -210,7 +210,7 @@ impl Ledger {
         }
     }
 
-    /// A node that follows one vote never follows a lesser one again, not while it lives.
+    /// Checks that a node never follows a lower vote than before, unless it has restarted.
     fn check_leader(&mut self, host: HostId, life: Life, status: &Status) {
         let Some(leader) = status.leader else { return };
         let vote = (status.term, leader);
@@ -238,7 +238,7 @@ impl Ledger {
     }
 }
 
-/// A digest of all rows of the state.
+/// Returns a digest of all rows of the state.
 fn digest(view: &View) -> u64 {
     let mut hasher = DefaultHasher::new();
     for row in view.rows() {

@@ -1,5 +1,5 @@
-//! A whole region in one thread: real nodes of `keystead-raft` on a simulated network, disk and
-//! clock, with clients, and with faults that follow from a seed.
+//! Simulates a whole Region in one thread: real `keystead-raft` nodes with a simulated network,
+//! disks and clocks, plus clients and faults that derive from a seed.
 //!
 //! ```text
 //! plan (seed) ─► faults ─► hosts (disk, clock, node) ◄─► network ◄─► clients
@@ -7,11 +7,10 @@
 //!                                     └──────────► ledger ◄─────────────┘
 //! ```
 //!
-//! Time is tokio's, paused: it passes only when nobody has anything to do. What happens follows
-//! from the seed, except for the order in which tasks run that wait for the same
-//! `tokio::sync::watch`: tokio shuffles them, and can be told the seed only by a compiler flag for
-//! everything. So no decision of the simulation depends on that order, and nearly every seed gives
-//! the same trace each time.
+//! The simulation uses tokio's paused clock, so time passes only when all tasks are idle. The seed
+//! determines everything except the order in which tasks that wait on the same `tokio::sync::watch`
+//! run: tokio shuffles them, and seeding that needs a global compiler flag. So no decision of the
+//! simulation depends on that order, and nearly every seed gives the same trace each time.
 
 mod clients;
 mod clock;
@@ -30,7 +29,7 @@ mod world;
 
 pub use run::{Report, run};
 
-/// A seed of its own for something that is named by numbers.
+/// Derives a separate seed for the purpose that the numbers in `name` identify.
 fn mix(seed: u64, name: &[u64]) -> u64 {
     name.iter().fold(seed, |mixed, number| {
         // SplitMix64.

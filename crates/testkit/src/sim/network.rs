@@ -1,4 +1,4 @@
-//! The simulated network: who reaches whom, how long it takes, what gets lost.
+//! The simulated network: reachability, delays and message loss.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,13 +12,13 @@ use keystead_types::NodeId;
 
 use super::mix;
 
-/// A place for a node. It stays when the node crashes, and even when its disk is lost.
+/// Identifies a host. It stays the same when the node crashes, and even when the disk is lost.
 pub(super) type HostId = usize;
 
-/// One life of a node, from a start to a crash. Every life has another number.
+/// Identifies one run of a node, from a start to a crash. Every start gets a new id.
 pub(super) type Life = u64;
 
-/// Between any two hosts, in each direction for itself.
+/// The links between all hosts. Each direction is independent.
 pub(super) struct Network {
     seed: u64,
     state: Mutex<State>,
@@ -28,25 +28,25 @@ pub(super) struct Network {
 struct State {
     lives: BTreeMap<HostId, Life>,
     inboxes: BTreeMap<HostId, Inbox>,
-    // How many faults cut this direction at the moment.
+    // The number of active faults that cut each direction.
     cuts: BTreeMap<(HostId, HostId), u32>,
     storms: u32,
     sent: BTreeMap<(HostId, HostId, Link), u64>,
     snapshots: u64,
 }
 
-/// What becomes of one message.
+/// The delay of one message, and whether it is lost.
 pub(super) struct Fate {
     pub(super) delay: Duration,
     pub(super) lost: bool,
 }
 
-/// A message that did not arrive.
+/// The reason why a message did not arrive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lost {
-    /// Nobody listens there; the sender learns it at once.
+    /// The node is not listening. The sender finds out at once.
     Refused,
-    /// The sender learns it by waiting.
+    /// The message was dropped. The sender finds out by a timeout.
     Silently,
 }
 
@@ -58,7 +58,7 @@ struct Weather {
 const CALM: Weather = Weather { slowest: Duration::from_millis(8), loss: 0.002 };
 const STORM: Weather = Weather { slowest: Duration::from_millis(120), loss: 0.1 };
 const QUICKEST: Duration = Duration::from_micros(200);
-/// A snapshot is large.
+/// Snapshots are large, so their delay is multiplied by this factor.
 const SNAPSHOT_FACTOR: u32 = 30;
 
 impl Network {
@@ -66,17 +66,17 @@ impl Network {
         Self { seed, state: Mutex::default() }
     }
 
-    /// A host begins a life; it can send.
+    /// Registers a new boot of a host, which can then send.
     pub(super) fn begin(&self, host: HostId, life: Life) {
         self.lock().lives.insert(host, life);
     }
 
-    /// A host can be reached.
+    /// Makes a host reachable.
     pub(super) fn listen(&self, host: HostId, inbox: Inbox) {
         self.lock().inboxes.insert(host, inbox);
     }
 
-    /// The life of a host is over: what it has sent does not arrive any more.
+    /// Ends a host's current boot. Its messages in flight no longer arrive.
     pub(super) fn end(&self, host: HostId) {
         let mut state = self.lock();
         state.lives.remove(&host);
@@ -87,7 +87,7 @@ impl Network {
         self.lock().lives.get(&host) == Some(&life)
     }
 
-    /// Nothing gets from one host to the other until [`Network::join`].
+    /// Drops all messages from one host to the other until [`Network::uncut`].
     pub(super) fn cut(&self, from: HostId, to: HostId) {
         *self.lock().cuts.entry((from, to)).or_default() += 1;
     }
@@ -99,7 +99,7 @@ impl Network {
         }
     }
 
-    /// Messages are slow and get lost until [`Network::end_storm`].
+    /// Makes messages slow and lossy until [`Network::end_storm`].
     pub(super) fn begin_storm(&self) {
         self.lock().storms += 1;
     }
@@ -110,10 +110,10 @@ impl Network {
         state.storms = state.storms.saturating_sub(1);
     }
 
-    /// The fate of the next message on a link.
+    /// Decides the delay and the loss of the next message on a link.
     ///
-    /// It follows from the message's number on its link and from nothing else, so that the order
-    /// in which tasks of one moment run does not change what happens to others.
+    /// The random choice depends only on the message's number on its link, so that the order of
+    /// tasks that run at the same instant does not affect other links.
     pub(super) fn fate(&self, from: HostId, to: HostId, link: Link) -> Fate {
         let mut state = self.lock();
         let weather = if state.storms > 0 { STORM } else { CALM };
@@ -121,30 +121,30 @@ impl Network {
         *number += 1;
         let way = [from as u64, to as u64, link as u64, *number];
         let mut rng = Rng::with_seed(mix(self.seed, &way));
-        // Most are quick, some are slow.
+        // Squaring makes most messages quick and a few slow.
         let slow = weather.slowest.mul_f64(rng.f64().powi(2));
         let factor = if link == Link::Snapshot { SNAPSHOT_FACTOR } else { 1 };
         Fate { delay: (QUICKEST + slow) * factor, lost: rng.f64() < weather.loss }
     }
 
-    /// A snapshot was sent and installed.
+    /// Counts a snapshot that was sent and installed.
     pub(super) fn count_snapshot(&self) {
         self.lock().snapshots += 1;
     }
 
-    /// How many snapshots were sent and installed.
+    /// Returns the number of snapshots that were sent and installed.
     pub(super) fn snapshots(&self) -> u64 {
         self.lock().snapshots
     }
 
-    /// Whether a message of this life of a host arrives at another host now.
+    /// Returns whether a message from this boot of a host can reach host `to` now.
     pub(super) fn passes(&self, from: (HostId, Life), to: HostId) -> bool {
         let state = self.lock();
         let cut = state.cuts.get(&(from.0, to)).is_some_and(|cuts| *cuts > 0);
         state.lives.get(&from.0) == Some(&from.1) && !cut
     }
 
-    /// Who answers at a host. A node is reached by its own id only.
+    /// Returns the inbox and boot id of the node on `host`, unless `id` names another node.
     pub(super) fn inbox(&self, host: HostId, id: Option<NodeId>) -> Option<(Inbox, Life)> {
         let state = self.lock();
         let inbox = state.inboxes.get(&host)?;

@@ -1,4 +1,4 @@
-//! Leaders that no longer have a majority, but whose messages still arrive.
+//! Tests for leaders that no longer have a majority, but whose messages still arrive.
 
 use std::time::Duration;
 
@@ -8,11 +8,11 @@ use tokio::time::{sleep, timeout};
 use super::network::HostId;
 use super::world::World;
 
-/// As long as after the death of a leader.
+/// The same time limit as for an election after a leader's death.
 const ELECTED: Duration = Duration::from_millis(1200);
 
-/// One of five is down, and the leader reaches one of the other three. These have a majority only with
-/// the one that still hears the old leader.
+/// One of five nodes is down, and the leader reaches only one of the other three. Those three form
+/// a majority only with the node that still hears the old leader.
 #[test]
 fn a_leader_that_reaches_one_of_the_majority() {
     elected_without(5, async |world, old, others| {
@@ -32,7 +32,7 @@ fn a_leader_that_sends_but_receives_nothing() {
     });
 }
 
-/// The others have a new leader soon after this was done to the old one.
+/// Asserts that the others elect a new leader soon after the fault `done` hits the old one.
 fn elected_without(members: usize, done: impl AsyncFn(&World, HostId, &[HostId])) {
     for seed in 1..=5 {
         keystead_raft::seed_elections(seed);

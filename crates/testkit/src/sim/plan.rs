@@ -1,4 +1,4 @@
-//! What goes wrong and when, as a seed has it.
+//! Generates the schedule of faults from a seed.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,54 +8,54 @@ use fastrand::Rng;
 use super::mix;
 use super::network::HostId;
 
-/// The hosts that are members from the beginning.
+/// The number of hosts that are members from the start.
 pub(super) const MEMBERS: usize = 3;
-/// The host whose node comes and goes.
+/// The host whose node joins and leaves the cluster.
 pub(super) const GUEST: HostId = MEMBERS;
 
-/// Whom a fault hits.
+/// The host that a fault hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Target {
-    /// Whoever leads at that moment.
+    /// The leader at the time of the fault.
     Leader,
-    /// A certain host.
+    /// A fixed host.
     Host(HostId),
 }
 
-/// What goes wrong.
+/// A fault that the simulation can inject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// Power failure of one host, which comes back.
+    /// One host loses power and restarts.
     Crash(Target),
-    /// Power failure of all of them.
+    /// All hosts lose power.
     PowerFailure,
     /// A disk fails to sync. The node stops; its host is repaired.
     FailDisk(Target),
-    /// A disk loses some of what it had synced last. Its node is found out, and a new one replaces it.
+    /// A disk loses recently synced writes. If that is detected, a new node replaces the old one.
     DamageDisk(Target),
     /// A disk is lost for good. A new node replaces the old one.
     LoseDisk(Target),
-    /// Nothing gets to a host or from it.
+    /// No messages reach or leave a host.
     Isolate(Target),
-    /// Nothing gets to a host; what it sends arrives.
+    /// No messages reach a host, but its own messages arrive.
     Deafen(Target),
-    /// Nothing gets from a host; what others send to it arrives.
+    /// No messages leave a host, but messages to it arrive.
     Mute(Target),
-    /// Nothing gets from the one to the other.
+    /// No messages get from the first host to the second.
     CutOneWay(Target, HostId),
-    /// Messages are slow and get lost, everywhere.
+    /// Messages on all links are slow and lossy.
     Storm,
-    /// A clock is off by so many milliseconds.
+    /// A clock is skewed by this many milliseconds.
     SetClock(Target, i64),
-    /// The leadership is moved.
+    /// The leadership is transferred.
     TransferLeader(Option<HostId>),
-    /// A snapshot is made now, and the log purged behind it.
+    /// A node takes a snapshot and purges the log behind it.
     Snapshot(Target),
-    /// A fourth node joins, gets a vote, and is removed.
+    /// A fourth node joins, becomes a voter, and is removed.
     Guest,
 }
 
-/// One fault, `after` the one before, for some time.
+/// A fault that starts `after` the previous one starts, and ends after `lasts`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Step {
     pub(super) after: Duration,
@@ -63,7 +63,7 @@ pub(super) struct Step {
     pub(super) lasts: Duration,
 }
 
-/// So many faults. They overlap.
+/// Returns a schedule of `steps` faults, which may overlap.
 pub(super) fn plan(seed: u64, steps: usize) -> Vec<Step> {
     let mut rng = Rng::with_seed(mix(seed, &[1]));
     (0..steps)
@@ -75,7 +75,7 @@ pub(super) fn plan(seed: u64, steps: usize) -> Vec<Step> {
         .collect()
 }
 
-/// How far off an attacked clock is.
+/// Returns a random clock skew, in milliseconds.
 pub(super) fn clock_offset(rng: &mut Rng) -> i64 {
     const SECOND: i64 = 1000;
     const HOUR: i64 = 3600 * SECOND;

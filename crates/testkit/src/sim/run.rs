@@ -1,4 +1,4 @@
-//! One run: found the region, let things go wrong, put them right, and look at what is left.
+//! One simulation run: bootstraps the Region, injects faults, heals them and checks the result.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,26 +16,26 @@ use super::plan::{GUEST, MEMBERS, Target, clock_offset, plan};
 use super::world::World;
 use super::{clients, faults, mix};
 
-/// After everything is right again there is a leader within this time, and each node serves.
+/// How long it may take, after all faults end, until there is a leader and every node serves.
 const RECOVERY: Duration = Duration::from_secs(5);
-/// How long what was begun under faults may take to end without them.
+/// How long the fault tasks may take to finish after the last one has started.
 const AFTERMATH: Duration = Duration::from_secs(60);
-/// How long a clock is attacked while nothing else is wrong.
+/// How long a clock stays skewed while there are no other faults.
 const ATTACK: Duration = Duration::from_secs(2);
-/// How long a wrong clock of the past may count.
+/// How long an earlier clock skew may still have an effect.
 const CALMED: Duration = Duration::from_secs(4);
 const POLL: Duration = Duration::from_millis(10);
 
-/// What a run found.
+/// The result of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
-    /// What everything followed from.
+    /// The seed of the run.
     pub seed: u64,
-    /// What happened, and how often.
+    /// The number of events of each kind.
     pub counts: BTreeMap<&'static str, u64>,
-    /// What should not have been.
+    /// Descriptions of the incorrect behaviour that was found.
     pub violations: Vec<String>,
-    /// What happened, line by line.
+    /// The events of the run, one per line.
     pub trace: Vec<String>,
     /// A digest of the trace.
     pub digest: u64,
@@ -44,7 +44,7 @@ pub struct Report {
 /// Runs one simulation on this thread.
 ///
 /// # Errors
-/// The region could not be founded; nothing had gone wrong yet.
+/// The Region could not be bootstrapped, before any fault was injected.
 pub fn run(seed: u64, steps: usize) -> Result<Report> {
     keystead_raft::seed_elections(mix(seed, &[3]));
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build()?;
@@ -65,7 +65,7 @@ async fn simulate(seed: u64, steps: usize) -> Result<Report> {
     Ok(report(&world))
 }
 
-/// Ends at the first violation: what follows one says little.
+/// Waits for the first violation. The run ends there, because later ones add little.
 async fn violated(world: &World) {
     while world.ledger().violations().is_empty() {
         sleep(POLL).await;
@@ -87,7 +87,7 @@ async fn phases(world: &Arc<World>, steps: usize, clients: Vec<JoinHandle<()>>) 
     world.end();
     all(clients).await;
     settled(world).await;
-    // What is acknowledged is on disk: on all of them at once the power fails.
+    // Cut the power of all hosts at once, to check that acknowledged commands are on disk.
     faults::power_failure(world, Duration::ZERO).await;
     serves(world, 2).await;
     settled(world).await;
@@ -95,12 +95,12 @@ async fn phases(world: &Arc<World>, steps: usize, clients: Vec<JoinHandle<()>>) 
 
 async fn all(tasks: Vec<JoinHandle<()>>) {
     for task in tasks {
-        // A task that panicked has told so; what it left undone will be noticed.
+        // A panic has already been printed, and later checks notice the unfinished work.
         let _ = task.await;
     }
 }
 
-/// There is a leader, every member takes a command, and every member answers reads.
+/// Checks that there is a leader, and that every member accepts a command and answers a read.
 async fn serves(world: &World, round: u64) {
     let began = Instant::now();
     while members(world).is_none() {
@@ -126,7 +126,7 @@ async fn serves(world: &World, round: u64) {
     }
 }
 
-/// The members, as the leader of most of them has it, if there is one and all of them run.
+/// Returns the members that the leader lists, if all of them run and follow that leader.
 fn members(world: &World) -> Option<Vec<(HostId, Running)>> {
     let leader = world.hosts[world.leader()?].running()?.node.status();
     let member = |id| {
@@ -139,7 +139,7 @@ fn members(world: &World) -> Option<Vec<(HostId, Running)>> {
     leader.members.iter().map(|known| member(known.id)).collect()
 }
 
-/// What each host says of itself, and whom the one that leads takes for members; where none does, each.
+/// Describes each host's status, with the leader's member list, or every host's if none leads.
 fn standing(world: &World) -> String {
     let is_led = world.leader().is_some();
     let said = world.hosts.iter().map(|host| {
@@ -161,7 +161,7 @@ fn standing(world: &World) -> String {
     said.collect::<Vec<_>>().join("; ")
 }
 
-/// One clock after the other goes wrong while nothing else does; commands go on.
+/// Skews one clock after another while clients keep writing and there are no other faults.
 async fn attack_clocks(world: &World) {
     sleep(CALMED).await;
     world.event("only clocks go wrong");
@@ -173,7 +173,7 @@ async fn attack_clocks(world: &World) {
     world.set_calm(false);
 }
 
-/// All members come to hold the same, and it includes everything that was acknowledged.
+/// Checks that all members reach the same state, and that it includes the acknowledged commands.
 async fn settled(world: &World) {
     let began = Instant::now();
     let applied = |(_, running): &(HostId, Running)| running.node.status().applied;

@@ -1,4 +1,4 @@
-//! The transport of one life of a node: calls the inboxes of others over the simulated network.
+//! The Raft transport of the simulation: calls other nodes' inboxes over the simulated network.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -25,17 +25,17 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::network::{HostId, Life, Lost, Network};
 
-/// After so long a connection that brings nothing is given up.
+/// How long a silent connection lasts before it is given up.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
-/// A lost piece of a stream is sent once more after so long.
+/// The delay before a lost message of a stream is retransmitted.
 const SENT_AGAIN: Duration = Duration::from_millis(200);
 
-/// The address of a host.
+/// Returns the address of a host.
 pub(super) fn address(host: HostId) -> String {
     format!("host-{host}")
 }
 
-/// How one life of a node reaches others.
+/// The transport of one boot of a node.
 #[derive(Debug)]
 pub(super) struct SimTransport {
     pub(super) network: Arc<Network>,
@@ -48,7 +48,7 @@ impl Transport for SimTransport {
         let to = address.strip_prefix("host-").and_then(|number| number.parse().ok());
         Box::new(SimPeer {
             caller: self.node_id,
-            // An address that is none leads to a host that is never there.
+            // An invalid address maps to a host that never exists.
             way: Way {
                 network: Arc::clone(&self.network),
                 from: self.from,
@@ -60,7 +60,7 @@ impl Transport for SimTransport {
     }
 }
 
-/// From one life of a node to a host.
+/// The path from one boot of a node to another host.
 #[derive(Clone)]
 struct Way {
     network: Arc<Network>,
@@ -71,7 +71,7 @@ struct Way {
 }
 
 impl Way {
-    /// Carries a message there.
+    /// Delivers a request, and returns the receiver's inbox and boot id.
     async fn there(&self) -> Result<(Inbox, Life), Lost> {
         let fate = self.network.fate(self.from.0, self.to, self.link);
         sleep(fate.delay).await;
@@ -81,7 +81,7 @@ impl Way {
         self.network.inbox(self.to, self.node_id).ok_or(Lost::Refused)
     }
 
-    /// Carries an answer of a life back.
+    /// Delivers the response from the receiver's boot `boot_id`.
     async fn back(&self, life: Life) -> Result<(), Lost> {
         let fate = self.network.fate(self.to, self.from.0, self.link);
         sleep(fate.delay).await;
@@ -92,8 +92,8 @@ impl Way {
         if passes { Ok(()) } else { Err(Lost::Silently) }
     }
 
-    /// Carries a piece of a stream, in either direction, to a life that must still be there. Of a
-    /// stream nothing is lost but all that follows.
+    /// Delivers one message of a stream, in either direction, if its receiver has not restarted. A
+    /// stream has no gaps: a lost message is resent, and a failure breaks the stream.
     async fn piece(&self, life: Life, there: bool) -> bool {
         let ends = (self.from, (self.to, life));
         let (from, to) = if there { ends } else { (ends.1, ends.0) };
@@ -102,7 +102,7 @@ impl Way {
         self.network.passes(from, to.0) && self.network.is_current(to.0, to.1)
     }
 
-    /// Asks, and waits for the answer. What was sent goes its way even if the sender is gone.
+    /// Sends a request and waits for the response. Delivery continues if the caller goes away.
     async fn ask<T, F>(
         &self,
         limit: Duration,
@@ -128,7 +128,7 @@ impl Way {
                     Err(NoAnswer("the connection is lost".into()))
                 }
             };
-            // Nobody waits any more when the limit came first.
+            // The receiver is gone if the timeout came first.
             let _ = answer.send(said);
         });
         match timeout(limit, answered).await {
@@ -271,7 +271,7 @@ impl Peer for SimPeer {
     ) -> Result<Result<Standing, ChangeError>, NoAnswer> {
         let caller = self.caller;
         let ask = move |inbox: Inbox| async move {
-            // A member has looked for the leader itself.
+            // A caller that is a member has already looked for the leader itself.
             let is_member = inbox.standing(caller) != Standing::Absent;
             Ok(inbox.change(change, is_member).await)
         };

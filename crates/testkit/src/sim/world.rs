@@ -1,4 +1,4 @@
-//! One simulated region: its hosts, its network, what is known about it, and its trace.
+//! One simulated Region: its hosts, network, ledger and trace.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hasher};
@@ -20,35 +20,35 @@ use super::network::{HostId, Network};
 use super::plan::{MEMBERS, Target};
 use super::transport::address;
 
-/// How often everything is looked at.
+/// The interval at which all nodes are observed.
 const TICK: Duration = Duration::from_millis(10);
-/// Every so many looks, everything that was acknowledged is looked for in every View.
+/// The number of ticks between checks of all acknowledged commands against every View.
 const ALL_EVERY: u32 = 100;
-/// Between two steps of a node that joins.
+/// The pause between two enrolment steps of a joining node.
 const ENROL_EVERY: Duration = Duration::from_millis(200);
-/// How long the region may take to come about.
+/// How long the Region may take to form.
 const FOUNDING: Duration = Duration::from_secs(30);
 
 pub(super) struct World {
     pub(super) seed: u64,
     pub(super) network: Arc<Network>,
     pub(super) hosts: Vec<Host>,
-    /// One disk may be lost at a time: until its node is replaced.
+    /// Held until a lost disk's node is replaced, so that only one disk is lost at a time.
     pub(super) replacing: tokio::sync::Mutex<()>,
-    /// One clock may be wrong at a time.
+    /// Held while a clock is skewed, so that only one clock is wrong at a time.
     pub(super) attacking: tokio::sync::Mutex<()>,
-    /// One guest comes at a time, also while its host is down.
+    /// Held during a guest's visit, even while its host is down, so that visits do not overlap.
     pub(super) hosting: tokio::sync::Mutex<()>,
     cluster: Arc<Cluster>,
     began: Instant,
     ledger: Mutex<Ledger>,
     trace: Mutex<Trace>,
     over: AtomicBool,
-    // Neither faults nor their aftermath: the replicated clock has to be right.
+    // Set when no fault or its aftermath is active, so the replicated clock must be right.
     calm: AtomicBool,
 }
 
-/// What happened, in order.
+/// The events of a run, in order.
 #[derive(Default)]
 struct Trace {
     hasher: DefaultHasher,
@@ -57,7 +57,7 @@ struct Trace {
 }
 
 impl World {
-    /// A region of so many members, and room for a guest.
+    /// Creates a Region with `members` hosts, plus one host for the guest.
     pub(super) fn new(seed: u64, members: usize) -> Result<Arc<Self>> {
         let (began, network) = (Instant::now(), Arc::new(Network::new(seed)));
         let (cluster, lives) = (Arc::new(Cluster::new()?), Arc::default());
@@ -81,7 +81,7 @@ impl World {
         }))
     }
 
-    /// Makes the region: the first host founds it, the others join.
+    /// Bootstraps the Region: the first host initialises it, and the others join.
     pub(super) async fn found(self: &Arc<Self>) -> Result<()> {
         let founding = async {
             self.start(0).await;
@@ -98,7 +98,7 @@ impl World {
         timeout(FOUNDING, founding).await?
     }
 
-    /// Starts the node of a host, if it does not run.
+    /// Starts a host's node, unless it is running.
     pub(super) async fn start(&self, host: HostId) {
         match self.hosts[host].start().await {
             Ok(Some(running)) => {
@@ -115,12 +115,12 @@ impl World {
         }
     }
 
-    /// Power failure of a host.
+    /// Simulates a power failure of a host.
     pub(super) fn crash(&self, host: HostId) {
         self.ended(host, self.hosts[host].crash());
     }
 
-    /// The node of a host is killed, and the disk loses what it had synced last.
+    /// Kills a host's node and drops some of the disk's most recently synced writes.
     pub(super) fn damage_disk(&self, host: HostId) {
         self.ended(host, self.hosts[host].damage_disk());
     }
@@ -134,8 +134,8 @@ impl World {
         self.event(format!("host {host} crashes"));
     }
 
-    /// Lets the node of a host join, for as long as it takes. A guest that could not be removed
-    /// may still have its vote when it comes again; one that was removed comes with an empty disk.
+    /// Enrols a host's node, retrying for as long as it takes. A returning guest may still be a
+    /// voter if its removal failed; if it was removed, it returns with an empty disk.
     pub(super) async fn enrol(&self, host: HostId, until: Standing) {
         let seeds: Vec<String> = (0..MEMBERS).filter(|id| *id != host).map(address).collect();
         while !self.is_over() {
@@ -153,14 +153,14 @@ impl World {
         }
     }
 
-    /// Whether the cluster removed this host's node. The reply to that request may have been lost.
+    /// Returns whether the cluster removed this host's node, even if that response was lost.
     fn has_left(&self, host: HostId) -> bool {
         let id = self.hosts[host].node_id();
         let others = self.hosts.iter().filter(|other| other.id != host);
         others.filter_map(Host::running).any(|other| other.node.inbox().has_left(id))
     }
 
-    /// Looks at everything, all the time.
+    /// Observes all nodes on every tick, until the task is aborted.
     pub(super) async fn watch(self: Arc<Self>) {
         let mut leader: Option<Vote> = None;
         for tick in 0u32.. {
@@ -196,14 +196,14 @@ impl World {
         self.crash(host.id);
     }
 
-    /// Any of the hosts whose nodes run.
+    /// Returns a random host whose node is running.
     pub(super) fn any(&self, rng: &mut Rng) -> Option<(HostId, Running)> {
         let running = |host: &Host| Some((host.id, host.running()?));
         let running: Vec<_> = self.hosts.iter().filter_map(running).collect();
         rng.choice(running)
     }
 
-    /// The host whose node leads; of several the one of the greatest vote.
+    /// Returns the leader's host. If several nodes claim to lead, the highest vote wins.
     pub(super) fn leader(&self) -> Option<HostId> {
         let leading = self.hosts.iter().filter_map(|host| {
             let status = host.running().filter(Running::leads)?.node.status();
@@ -212,7 +212,7 @@ impl World {
         leading.max().map(|(_, host)| host)
     }
 
-    /// Whom a fault hits now.
+    /// Returns the host that `target` currently refers to.
     pub(super) fn resolve(&self, target: Target) -> Option<HostId> {
         match target {
             Target::Leader => self.leader(),
@@ -224,7 +224,7 @@ impl World {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What true clocks say.
+    /// Returns the true time.
     pub(super) fn now(&self) -> UnixMillis {
         true_time(self.began)
     }
@@ -237,12 +237,12 @@ impl World {
         trace.lines.push(line);
     }
 
-    /// Counts something.
+    /// Increments the counter named `what`.
     pub(super) fn count(&self, what: &'static str) {
         *self.trace().counts.entry(what).or_default() += 1;
     }
 
-    /// What was counted, the trace's lines and its digest.
+    /// Returns the counters, the trace's lines and the trace's digest.
     pub(super) fn told(&self) -> (BTreeMap<&'static str, u64>, Vec<String>, u64) {
         let trace = self.trace();
         (trace.counts.clone(), trace.lines.clone(), trace.hasher.finish())

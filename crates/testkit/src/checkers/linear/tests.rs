@@ -40,7 +40,7 @@ fn what_overlaps_comes_in_either_order() {
     for end in [Enabled, Disabled] {
         assert!(fits(&[&toggles[..], &[saw(Describe, 30, 31, end)]].concat()));
     }
-    // One order for all that is seen.
+    // All reads must agree on one order.
     let seen = |first, second| {
         fits(
             &[&toggles[..], &[saw(Describe, 30, 31, first), saw(Describe, 32, 33, second)]]
@@ -64,7 +64,7 @@ fn a_reading_is_not_older_than_another_that_ended_before_it() {
 
 #[test]
 fn what_is_carried_out_twice_is_found() {
-    // The client sent its DisableKey again, and that was carried out again.
+    // The client retried its DisableKey, and the retry was applied a second time.
     assert!(!fits(&[
         done(Disable, 10, 50),
         saw(Describe, 20, 21, Disabled),
@@ -99,7 +99,7 @@ fn gives_up_where_too_much_is_under_way() {
     assert!(fits(&all[..SLOTS]));
 }
 
-/// Every order there is, one after the other.
+/// Decides linearisability by trying every possible order.
 fn brute_force(operations: &[Operation], order: &mut Vec<usize>, state: KeyState) -> bool {
     let left = || (0..operations.len()).filter(|number| !order.contains(number));
     if left().all(|number| operations[number].told == Told::Nothing) {
@@ -146,7 +146,7 @@ fn decides_as_trying_every_order_does() {
     assert!(counts.iter().all(|count| *count > 2000), "both answers are common: {counts:?}");
 }
 
-/// What 16 clients are told by a key that takes effect at one moment within each operation.
+/// Returns a correct history of 16 clients: each operation takes effect at a single instant.
 fn true_history(rng: &mut Rng, operations: usize) -> Vec<Operation> {
     let mut clients = [100; 16];
     let (mut state, mut all) = (Enabled, Vec::new());

@@ -1,4 +1,4 @@
-//! How long the disk takes to keep something.
+//! Measures the sync latency of the disk.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -14,8 +14,8 @@ const BLOCK: [u8; 4096] = [7; 4096];
 const MOST: usize = 1000;
 const LONGEST: Duration = Duration::from_secs(5);
 
-/// Appends 4 KiB at a time to a file in a folder, each followed by `fdatasync`: the median of how
-/// long the two take, in milliseconds.
+/// Returns the median time, in milliseconds, to append 4 KiB to a file in `folder` and call
+/// `fdatasync`.
 ///
 /// # Errors
 /// The folder cannot be written to.

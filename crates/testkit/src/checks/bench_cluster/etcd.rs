@@ -1,5 +1,5 @@
-//! Three nodes of etcd on the loopback, with certificates as Keystead's have them: clients and
-//! peers show theirs. Everything that decides on durability is as etcd has it by default.
+//! A three-node etcd cluster on the loopback interface. As with Keystead, clients and peers present
+//! certificates. All durability settings are etcd's defaults.
 
 use std::ffi::OsString;
 use std::fs;
@@ -22,12 +22,12 @@ use crate::tls::Authority;
 
 const PUT: &str = "/etcdserverpb.KV/Put";
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
-/// The largest that etcd recommends: it keeps every old value, and refuses writes when it is full.
+/// The largest quota that etcd recommends. etcd keeps old values and rejects writes when full.
 const QUOTA: &str = "8589934592";
-/// As many different names of each writer as Keystead's writers have tags.
+/// The number of key names per writer, equal to the number of tags per Keystead writer.
 const NAMES: usize = 8;
 
-/// `etcdserverpb.PutRequest`, as far as it is used.
+/// The fields of `etcdserverpb.PutRequest` that the benchmark uses.
 #[derive(Clone, PartialEq, prost::Message)]
 struct PutRequest {
     #[prost(bytes = "vec", tag = "1")]
@@ -36,7 +36,7 @@ struct PutRequest {
     value: Vec<u8>,
 }
 
-/// `etcdserverpb.StatusResponse`, as far as it is used.
+/// The fields of `etcdserverpb.StatusResponse` that the benchmark uses.
 #[derive(Clone, PartialEq, prost::Message)]
 struct StatusResponse {
     #[prost(message, optional, tag = "1")]
@@ -48,10 +48,10 @@ struct StatusResponse {
     leader: u64,
 }
 
-/// `etcdserverpb.ResponseHeader`, as far as it is used.
+/// The fields of `etcdserverpb.ResponseHeader` that the benchmark uses.
 #[derive(Clone, PartialEq, prost::Message)]
 struct ResponseHeader {
-    /// Who answers.
+    /// The id of the responding member.
     #[prost(uint64, tag = "2")]
     member_id: u64,
 }
@@ -60,15 +60,15 @@ struct ResponseHeader {
 pub(super) struct Etcd {
     processes: Vec<Process>,
     targets: Vec<Target>,
-    /// What it calls its version.
+    /// The version that etcd reports.
     pub(super) version: String,
 }
 
 impl Etcd {
-    /// Makes a cluster and waits until all of its nodes know the leader.
+    /// Starts a cluster and waits until all of its nodes know the leader.
     ///
     /// # Errors
-    /// It does not come about; the text holds what a node wrote.
+    /// The cluster does not form. The error includes a node's log.
     pub(super) async fn start(program: &Path, ground: &Ground) -> Result<Self> {
         let folder = ground.folder("etcd")?;
         let authority = Authority::new("etcd peers")?;
@@ -116,10 +116,10 @@ impl Etcd {
         }
     }
 
-    /// What every node says of itself.
+    /// Returns the status of every node.
     ///
     /// # Errors
-    /// One does not answer, or they do not agree on a leader.
+    /// A node does not respond, or the nodes do not agree on a leader.
     async fn statuses(&self) -> Result<Vec<StatusResponse>> {
         let mut statuses = Vec::new();
         for target in &self.targets {
@@ -152,7 +152,7 @@ impl Cluster for Etcd {
     fn writer(&self, number: usize, node: usize, mut rng: Rng) -> Caller {
         let mut names = (0..NAMES).cycle();
         let message = move || {
-            // As long as the id of a key and the name of a tag.
+            // The name is as long as a KMS key id plus a tag name.
             let key = format!("{number:036}/tag-{}", names.next().unwrap_or_default());
             PutRequest { key: key.into_bytes(), value: value(&mut rng).into_bytes() }
         };
@@ -175,7 +175,7 @@ fn settings(node: usize, client: u16, peer: u16) -> Vec<OsString> {
     let switches = [
         "--client-cert-auth",
         "--peer-client-cert-auth",
-        // It would call the node itself, with a certificate of its own.
+        // The gateway would call the node, using a certificate of its own.
         "--enable-grpc-gateway=false",
     ];
     settings.as_flattened().iter().chain(&switches).map(OsString::from).collect()

@@ -1,4 +1,4 @@
-//! What was measured, as one line and as a judgement.
+//! Collects the measurements, formats them as one line and checks them against the thresholds.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,20 +8,20 @@ use super::{Options, Side, Way};
 use crate::checks::Outcome;
 use crate::checks::bench::median;
 
-/// One value per round of everything that was measured.
+/// The measurements, with one value per round.
 #[derive(Default)]
 pub(super) struct Measured {
-    /// Milliseconds.
+    /// `fdatasync` latencies, in milliseconds.
     syncs: Vec<f64>,
-    /// A confirmation of the leader and one of a follower while nothing else happens, milliseconds.
+    /// The barrier latency of the leader and of a follower in an idle cluster, in milliseconds.
     barrier: Option<(f64, f64)>,
     /// Mutations per second.
     rates: BTreeMap<(Side, Way), Vec<f64>>,
-    /// How long Encrypt took without writers (`false`) and beside them (`true`).
+    /// Encrypt latencies without writers (`false`) and with writers (`true`).
     latencies: BTreeMap<bool, Vec<Latency>>,
 }
 
-/// How long calls took on all nodes, on the leader, and on the others.
+/// Call latencies on all nodes, on the leader and on the followers.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Latency {
     all: Percentiles,
@@ -30,27 +30,27 @@ pub(super) struct Latency {
 }
 
 impl Measured {
-    /// Adds how long the disk took.
+    /// Records an `fdatasync` latency.
     pub(super) fn sync(&mut self, milliseconds: f64) {
         self.syncs.push(milliseconds);
     }
 
-    /// Notes how long confirmations take.
+    /// Records the barrier latencies.
     pub(super) fn barrier(&mut self, leader: f64, follower: f64) {
         self.barrier = Some((leader, follower));
     }
 
-    /// Adds mutations per second.
+    /// Records a rate in mutations per second.
     pub(super) fn rate(&mut self, side: Side, way: Way, rate: f64) {
         self.rates.entry((side, way)).or_default().push(rate);
     }
 
-    /// Adds how long Encrypt took.
+    /// Records an Encrypt latency.
     pub(super) fn latency(&mut self, busy: bool, latency: Latency) {
         self.latencies.entry(busy).or_default().push(latency);
     }
 
-    /// The medians of all rounds, and of their ratios.
+    /// Formats the medians over all rounds, and the medians of the per-round ratios.
     pub(super) fn figures(&self, options: &Options, etcd: Option<&str>) -> String {
         let Options { writers, connections, rounds, seconds, .. } = options;
         let mut parts = vec![format!(
@@ -77,7 +77,7 @@ impl Measured {
         parts.join("; ")
     }
 
-    /// Holds the ratios against the least that they may be.
+    /// Adds a violation for each ratio that is below its minimum.
     pub(super) fn judge(&self, options: &Options, outcome: &mut Outcome) {
         for (way, least) in [(Way::Leader, options.least_leader), (Way::All, options.least_all)] {
             if let Some(ratio) = self.ratio(way, way) {
@@ -106,7 +106,7 @@ impl Measured {
         format!("through {}: {}", way.name(), parts.join(", "))
     }
 
-    /// Keystead's rate one way to etcd's another, within the same rounds.
+    /// Returns the median per-round ratio of Keystead's rate on `ours` to etcd's on `theirs`.
     fn ratio(&self, ours: Way, theirs: Way) -> Option<f64> {
         let ours = self.rates.get(&(Side::Keystead, ours))?;
         let theirs = self.rates.get(&(Side::Etcd, theirs))?;
@@ -115,7 +115,7 @@ impl Measured {
 }
 
 impl Latency {
-    /// That of some calls, when one of the nodes led.
+    /// Computes the latencies of a run during which `leader` was the leader.
     pub(super) fn of(load: &Load, leader: usize) -> Self {
         Self {
             all: load.percentiles(|_| true),
@@ -162,7 +162,7 @@ mod tests {
         Options::from_arg_matches(&matches).unwrap()
     }
 
-    /// Three rounds, the same way through the leader and through all.
+    /// Returns three rounds with equal rates through the leader and through all nodes.
     fn measured(ours: [f64; 3], theirs: [f64; 3]) -> Measured {
         let mut measured = Measured::default();
         for way in [Way::Leader, Way::All] {

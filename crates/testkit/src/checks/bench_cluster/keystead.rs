@@ -1,4 +1,4 @@
-//! Three Keystead nodes on the loopback; their clients, too, show certificates.
+//! A three-node Keystead cluster on the loopback interface, with client certificates.
 
 use std::ffi::OsString;
 use std::fs;
@@ -20,7 +20,7 @@ use crate::kms::Kms;
 use crate::node::{self, ACCOUNT, REGION, free_ports, is_ready, metric};
 use crate::process::Process;
 
-/// Tags of each key that are given new values in turn.
+/// The number of tags per key that a writer updates in turn.
 const TAGS: usize = 8;
 
 const PLAINTEXT: &[u8] = &[7; 32];
@@ -34,7 +34,7 @@ pub(super) struct Keystead {
     keys: Vec<String>,
 }
 
-/// Where a node is configured and listens.
+/// The folder and the listening addresses of a node.
 struct Node {
     name: String,
     folder: PathBuf,
@@ -44,10 +44,10 @@ struct Node {
 }
 
 impl Keystead {
-    /// Makes a cluster, waits until all of its nodes serve and vote, and makes some keys.
+    /// Starts a cluster, waits until all nodes are ready voters, and creates `keys` keys.
     ///
     /// # Errors
-    /// It does not come about; the text holds what a node wrote.
+    /// The cluster does not form. The error includes the nodes' logs.
     pub(super) async fn start(binary: &Path, ground: &Ground, keys: usize) -> Result<Self> {
         ensure!(binary.is_file(), "{} is not there; build it first", binary.display());
         let folder = ground.folder("keystead")?;
@@ -73,7 +73,7 @@ impl Keystead {
         Ok(started)
     }
 
-    /// A caller of Encrypt on one of the nodes.
+    /// Returns a client that calls Encrypt on `node`.
     pub(super) fn encrypter(&self, number: usize, node: usize) -> Caller {
         let message = kms::EncryptRequest {
             key_id: Some(self.keys[number % self.keys.len()].clone()),
@@ -84,9 +84,8 @@ impl Keystead {
         Caller::new((node, &self.targets[node]), path, move || message.clone())
     }
 
-    /// How long a confirmation of the leader and one of a follower take, at p50 in milliseconds,
-    /// while nothing else happens but one request after the other at the follower. The first is one
-    /// round trip.
+    /// Returns the median barrier latency of the leader and of a follower, in milliseconds, while
+    /// the only load is sequential requests to that follower. The leader's takes one round trip.
     pub(super) async fn barrier(&self, time: Duration) -> Result<(f64, f64)> {
         let leader = self.leader().await?;
         let follower = (leader + 1) % NODES;

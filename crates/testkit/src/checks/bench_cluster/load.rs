@@ -1,4 +1,4 @@
-//! Callers that each make one call after the other, over a connection of their own.
+//! The load generator: each client makes sequential calls over its own connection.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,29 +15,29 @@ use crate::client::Target;
 use crate::grpc::{self, Answer, Client};
 use crate::mutate::proto;
 
-/// Before the next call when one failed: a node that is gone must not be asked in a tight loop.
+/// The pause after a failed call, so that a dead node is not called in a tight loop.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// One connection to one node, and what is sent over it.
+/// A connection to one node, and the generator of its requests.
 pub(super) struct Caller {
     node: usize,
     client: Client,
     next: Box<dyn FnMut() -> Result<Request<Full<Bytes>>> + Send>,
 }
 
-/// What the calls of some time came to.
+/// The results of running clients for a fixed time.
 #[derive(Debug, Default)]
 pub(super) struct Load {
-    /// The node and the microseconds of each call that succeeded within the time.
+    /// The node and the latency, in microseconds, of each call that succeeded in time.
     replies: Vec<(usize, u32)>,
     seconds: f64,
     /// How many calls failed.
     pub(super) failed: usize,
-    /// What the first of them ended with.
+    /// The error of the first failed call.
     pub(super) failure: Option<String>,
 }
 
-/// The middle and the bad end of how long calls took, in milliseconds.
+/// The median and 99th percentile of call latencies, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Percentiles {
     pub(super) p50: f64,
@@ -45,7 +45,7 @@ pub(super) struct Percentiles {
 }
 
 impl Caller {
-    /// A caller of one method of a node, with one message after the other.
+    /// Creates a client that calls the gRPC method `path` with successive results of `message`.
     pub(super) fn new<M: Message>(
         (node, target): (usize, &Target),
         path: String,
@@ -59,7 +59,7 @@ impl Caller {
         Self { node, client, next: Box::new(next) }
     }
 
-    /// Connects, which takes a call.
+    /// Opens the connection by making one call.
     async fn connect(&mut self) -> Result<()> {
         let request = (self.next)()?;
         self.client.send(request).await.map(|_| ())
@@ -95,10 +95,10 @@ fn is_ok(answer: &Answer) -> bool {
 }
 
 impl Load {
-    /// Lets all callers call for some time, from when the last of them is connected.
+    /// Runs all clients for `time`, starting when the last one has connected.
     ///
     /// # Errors
-    /// One of them could not connect.
+    /// A client could not connect.
     pub(super) async fn run(callers: Vec<Caller>, time: Duration) -> Result<Self> {
         let connected = Arc::new(Barrier::new(callers.len()));
         let tasks: Vec<_> = callers
@@ -107,7 +107,7 @@ impl Load {
                 let connected = connected.clone();
                 tokio::spawn(async move {
                     let result = caller.connect().await;
-                    // Also when it failed: the others wait.
+                    // Wait even after a failure, or the other clients would block for ever.
                     connected.wait().await;
                     result?;
                     caller.call_for(time).await
@@ -124,12 +124,12 @@ impl Load {
         Ok(all)
     }
 
-    /// Calls that succeeded, per second.
+    /// Returns the number of successful calls per second.
     pub(super) fn rate(&self) -> f64 {
         self.replies.len() as f64 / self.seconds
     }
 
-    /// How long the calls to some of the nodes took.
+    /// Returns the latency percentiles of the calls to the nodes that `of` selects.
     pub(super) fn percentiles(&self, of: impl Fn(usize) -> bool) -> Percentiles {
         let chosen = self.replies.iter().filter(|(node, _)| of(*node));
         let mut took: Vec<u32> = chosen.map(|(_, took)| *took).collect();

@@ -1,4 +1,4 @@
-//! A client that writes down what it does and what it is told.
+//! A client that records its operations and their responses in a history.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use crate::cluster::Cluster;
 use crate::history::{KeyState, Kind, Operation, Told};
 use crate::kms::{Answer, Kms, Refusal};
 
-/// What is waited between two attempts of one call, at most.
+/// The longest pause between two attempts of one call, in milliseconds.
 const PAUSE: u64 = 100;
 
-/// A client of some nodes, of which each attempt goes to any.
+/// A client that sends each attempt to a random one of its nodes.
 pub(super) struct Caller {
     number: usize,
     rng: Rng,
@@ -25,27 +25,27 @@ pub(super) struct Caller {
     pub(super) seen: Seen,
 }
 
-/// How a client behaves.
+/// The wire format and the timeouts of a client.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Manner {
     pub(super) wire: Wire,
-    /// How long it waits for one reply.
+    /// How long the client waits for one response.
     pub(super) patience: Duration,
-    /// How long it goes on trying what has to be certain.
+    /// How long the client retries a call whose outcome it must know.
     pub(super) persistence: Duration,
 }
 
-/// What one or all clients did and saw.
+/// The records of one or more clients.
 #[derive(Default)]
 pub(super) struct Seen {
     pub(super) history: Vec<Operation>,
     /// Every ciphertext that was acknowledged.
     pub(super) sealed: Vec<Arc<Sealed>>,
-    /// Errors that no fault and no state of a key explains, and how often they came.
+    /// Errors that neither a fault nor a key state explains, with their counts.
     pub(super) unexpected: BTreeMap<String, usize>,
 }
 
-/// A ciphertext and what it must open to.
+/// A ciphertext and its expected plaintext.
 pub(super) struct Sealed {
     pub(super) key: Arc<str>,
     pub(super) blob: Bytes,
@@ -63,7 +63,7 @@ impl Seen {
 }
 
 impl Caller {
-    /// A client with a number of its own, of these nodes; all clients count time from `began`.
+    /// Creates client `number` for `nodes`. All clients measure time from `began`.
     pub(super) fn new(
         cluster: &Cluster,
         nodes: impl IntoIterator<Item = usize>,
@@ -82,7 +82,7 @@ impl Caller {
         &mut self.rng
     }
 
-    /// Makes a key; what comes back is its id.
+    /// Creates a key and returns its id.
     pub(super) async fn create(&mut self, description: &str) -> Option<Arc<str>> {
         let input = kms::CreateKeyRequest {
             description: Some(description.to_owned()),
@@ -99,7 +99,7 @@ impl Caller {
         id
     }
 
-    /// Enables a key and says whether that is certain.
+    /// Enables a key and returns whether the request was acknowledged.
     pub(super) async fn enable(&mut self, key: &Arc<str>) -> bool {
         let input = kms::EnableKeyRequest { key_id: Some(key.to_string()) };
         let (operation, output) =
@@ -108,7 +108,7 @@ impl Caller {
         output.is_some()
     }
 
-    /// Disables a key and says whether that is certain.
+    /// Disables a key and returns whether the request was acknowledged.
     pub(super) async fn disable(&mut self, key: &Arc<str>) -> bool {
         let input = kms::DisableKeyRequest { key_id: Some(key.to_string()) };
         let (operation, output) =
@@ -117,7 +117,7 @@ impl Caller {
         output.is_some()
     }
 
-    /// Encrypts something random.
+    /// Encrypts a random plaintext.
     pub(super) async fn encrypt(&mut self, key: &Arc<str>) -> Option<Arc<Sealed>> {
         let plaintext: Bytes = (0..32).map(|_| self.rng.u8(..)).collect();
         let input = kms::EncryptRequest {
@@ -134,14 +134,14 @@ impl Caller {
         Some(sealed)
     }
 
-    /// Opens a ciphertext, once.
+    /// Decrypts a ciphertext, without retries.
     pub(super) async fn decrypt(&mut self, sealed: &Sealed) {
         let input = Self::opening(sealed);
         let (operation, output) = self.attempt(Kind::Decrypt, &sealed.key, &input).await;
         self.opened(operation, output, sealed);
     }
 
-    /// Opens a ciphertext, which has to succeed, and says whether it did.
+    /// Decrypts a ciphertext, with retries, and returns whether the plaintext was correct.
     pub(super) async fn must_decrypt(&mut self, sealed: &Sealed) -> bool {
         let input = Self::opening(sealed);
         let (operation, output) = self.persist(Kind::Decrypt, &sealed.key, &input).await;
@@ -167,14 +167,14 @@ impl Caller {
         same
     }
 
-    /// Asks for a key's state, once.
+    /// Reads a key's state, without retries.
     pub(super) async fn describe(&mut self, key: &Arc<str>) {
         let input = Self::question(key);
         let (operation, output) = self.attempt(Kind::Describe, key, &input).await;
         self.described(operation, output);
     }
 
-    /// Asks for a key's state until it is told, and returns its description.
+    /// Reads a key's state, with retries, and returns the key's description.
     pub(super) async fn must_describe(&mut self, key: &Arc<str>) -> Option<String> {
         let input = Self::question(key);
         let (operation, output) = self.persist(Kind::Describe, key, &input).await;
@@ -202,7 +202,7 @@ impl Caller {
         metadata
     }
 
-    /// All keys of the account, as one node lists them; none if it does not.
+    /// Lists all keys of the account. Returns `None` if the listing fails.
     pub(super) async fn list(&mut self) -> Option<Vec<Arc<str>>> {
         let mut keys = Vec::new();
         let mut input = kms::ListKeysRequest { limit: Some(1000), ..Default::default() };
@@ -228,7 +228,7 @@ impl Caller {
         self.perform(kind, key, input, Duration::ZERO).await
     }
 
-    /// Repeats a call, as SDKs do, until there is a reply that says what came of it.
+    /// Retries a call, as SDKs do, until a response settles its outcome or the time is up.
     async fn persist<I: Message, O: Message>(
         &mut self,
         kind: Kind,
@@ -275,7 +275,7 @@ impl Caller {
         (operation, output)
     }
 
-    /// What an error says about a key.
+    /// Maps an error to the key state that it implies, or records it as unexpected.
     fn meaning(&mut self, kind: Kind, refusal: &Refusal) -> Told {
         if refusal.is(ErrorCode::NotFoundException) {
             Told::State(KeyState::Absent)

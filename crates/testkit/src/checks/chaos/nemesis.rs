@@ -1,4 +1,4 @@
-//! What is done to the cluster, as it follows from the seed.
+//! Injects faults into the cluster in an order that the seed determines.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,47 +10,47 @@ use fastrand::Rng;
 use super::probe::Probe;
 use crate::cluster::{Cluster, Standing};
 
-/// How long a cluster to which nothing is done any more may take until all nodes serve again.
+/// How long the cluster may take, after the faults end, until all nodes serve again.
 const RECOVERY: Duration = Duration::from_secs(30);
-/// Milliseconds that a fault lasts, at least and at most: longer than the longest election timeout,
-/// which is 400, or not.
+/// The minimum and maximum duration of a fault, in milliseconds. `NOTICED` is longer than the
+/// longest election timeout, 400 ms; `BRIEF` is not.
 const NOTICED: (u64, u64) = (600, 4000);
 const BRIEF: (u64, u64) = (100, 400);
-/// The same for the time that a killed leader is away, and for the rest after each fault.
+/// Millisecond ranges for a killed leader's downtime (`DOWN`) and the pause after a fault.
 const DOWN: (u64, u64) = (0, 1500);
 const REST: (u64, u64) = (600, 1200);
-/// Leaders to be killed in a minute, at least: 20 in 5.
+/// The minimum number of leader kills per minute: 20 in 5 minutes.
 const KILLS_PER_MINUTE: u64 = 4;
 
-/// What can be done to a node.
+/// The kinds of fault that a node can suffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Deed {
     Kill,
-    /// A kill, and damage to its files before it starts again.
+    /// Kills the node and damages its files before it restarts.
     Damage,
     Pause,
-    /// Nothing passes between it and the other nodes. Clients reach it.
+    /// Blocks all traffic between the node and the other nodes. Clients still reach it.
     Isolate,
-    /// The same, but what it sends arrives.
+    /// Blocks traffic from the other nodes to the node.
     Deafen,
-    /// The same, but what is sent to it arrives.
+    /// Blocks traffic from the node to the other nodes.
     Mute,
-    /// Clients do not reach it either.
+    /// Blocks all traffic of the node, including that of clients.
     Unplug,
 }
 
-/// Which node it is done to.
+/// The node that a fault hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Victim {
     Leader,
     Follower,
 }
 
-/// A deed and its victim.
+/// A kind of fault and the node that it hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Fault(Deed, Victim);
 
-/// The ones between the kills of leaders. A run has to get through the first of them.
+/// The faults injected between leader kills. A run must complete the first `REQUIRED` of them.
 const FAULTS: [Fault; 13] = [
     Fault(Deed::Pause, Victim::Follower),
     Fault(Deed::Isolate, Victim::Leader),
@@ -69,15 +69,15 @@ const FAULTS: [Fault; 13] = [
 
 const REQUIRED: usize = 3;
 
-/// What was done, and how the cluster took it.
+/// The injected faults and the cluster's reaction to them.
 #[derive(Debug, Default)]
 pub(super) struct Report {
-    /// Faults that lasted long enough to be noticed, and those too short for it.
+    /// Counts of the faults long enough to be noticed; `brief` counts the shorter ones.
     noticed: BTreeMap<Fault, usize>,
     brief: usize,
-    /// From each kill of a leader to the first mutation after it.
+    /// The time from each leader kill to the next successful mutation.
     pub(super) outages: Vec<Duration>,
-    /// Elections while nothing was done to the cluster, and for how long that was watched.
+    /// The number of elections in fault-free periods; `calm` is the total length of those.
     pub(super) elections: u64,
     pub(super) calm: Duration,
     /// Why the cluster did not recover, if it did not.
@@ -88,13 +88,13 @@ pub(super) struct Nemesis<'a> {
     cluster: &'a mut Cluster,
     probe: Probe,
     rng: Rng,
-    /// The faults to come, the next one last.
+    /// The remaining faults, in reverse order.
     agenda: Vec<Fault>,
     report: Report,
 }
 
 impl<'a> Nemesis<'a> {
-    /// One that does what follows from this seed.
+    /// Creates a nemesis whose random choices derive from `seed`.
     ///
     /// # Errors
     /// The cluster does not serve.
@@ -106,8 +106,8 @@ impl<'a> Nemesis<'a> {
         Ok(Self { cluster, probe, rng, agenda, report })
     }
 
-    /// Kills leaders, and does something else after each, for so long or until the cluster does not
-    /// recover. In the end nothing is done to it any more.
+    /// Alternates leader kills with other faults for `time`, or until the cluster fails to recover.
+    /// Heals the cluster at the end.
     pub(super) async fn torment(mut self, time: Duration) -> Report {
         let until = Instant::now() + time;
         while Instant::now() < until {
@@ -119,7 +119,7 @@ impl<'a> Nemesis<'a> {
         self.finish()
     }
 
-    /// Does nothing but watch, for so long.
+    /// Watches the cluster for `time` without injecting faults.
     pub(super) async fn watch(mut self, time: Duration) -> Report {
         if let Err(error) = self.rest(time).await {
             self.report.failure = Some(format!("{error:#}"));
@@ -150,7 +150,7 @@ impl<'a> Nemesis<'a> {
         }
     }
 
-    /// Waits until all nodes serve, leaves them alone for so long, and counts the elections.
+    /// Waits until all nodes serve, then counts the elections during a fault-free `time`.
     async fn rest(&mut self, time: Duration) -> Result<Standing> {
         let before = self.cluster.settled(RECOVERY).await?;
         tokio::time::sleep(time).await;
@@ -186,7 +186,7 @@ impl<'a> Nemesis<'a> {
             Deed::Mute => self.cut(node, false, true)?,
             Deed::Unplug => self.cluster.network().unplug(node)?,
         }
-        // The first time of each is not left to chance.
+        // The first occurrence of each fault always lasts long enough to be noticed.
         let first = !self.report.noticed.contains_key(&fault);
         let brief = !first && self.rng.u8(..4) == 0;
         let lasts = self.milliseconds(if brief { BRIEF } else { NOTICED });
@@ -221,7 +221,7 @@ impl<'a> Nemesis<'a> {
 }
 
 impl Report {
-    /// What a run of so many minutes should have gone through and has not. It proves little then.
+    /// Lists the required faults that a run of `minutes` missed. A run with gaps proves little.
     pub(super) fn gaps(&self, minutes: u64) -> Vec<String> {
         let required = FAULTS[..REQUIRED].iter().filter(|fault| !self.noticed.contains_key(fault));
         let mut gaps: Vec<_> = required.map(|fault| format!("there was no {fault}")).collect();
@@ -232,7 +232,7 @@ impl Report {
         gaps
     }
 
-    /// The time out of service that so many in a hundred kills of leaders did not exceed.
+    /// Returns the given percentile of the outages after leader kills, in seconds.
     fn percentile(&self, hundredths: usize) -> f64 {
         let mut outages = self.outages.clone();
         outages.sort_unstable();

@@ -1,4 +1,4 @@
-//! How long a cluster that has lost its leader takes no changes.
+//! Measures how long a cluster accepts no mutations after it loses its leader.
 
 use std::time::{Duration, Instant};
 
@@ -12,25 +12,25 @@ use crate::cluster::{Cluster, NODES};
 use crate::grpc::Client;
 use crate::kms::Kms;
 
-/// How often another mutation is sent through each of the nodes that are left.
+/// The interval at which a mutation is sent to each surviving node.
 const INTERVAL: Duration = Duration::from_millis(10);
-/// How long each of them may take. Together they are fewer than one connection carries.
+/// The timeout of each mutation. It keeps the number in flight within one connection's limit.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// How long the cluster may take before it counts as lost.
+/// How long an outage may last before the cluster counts as lost.
 const LIMIT: Duration = Duration::from_secs(15);
 
-/// A connection to each node, open before anything happens.
+/// A connection to each node, opened before the fault.
 pub(super) struct Probe {
     clients: Vec<Client>,
-    /// A mutation that may be repeated at will: it enables a key that is enabled.
+    /// An idempotent mutation: it enables a key that is already enabled.
     message: Bytes,
 }
 
 impl Probe {
-    /// Makes a key of its own to try mutations on.
+    /// Creates a dedicated key for the probe's mutations.
     ///
     /// # Errors
-    /// The first node does not make it.
+    /// The first node does not create the key.
     pub(super) async fn new(cluster: &Cluster) -> Result<Self> {
         let target = |node| cluster.target(node, Wire::Proto);
         let description = Some("the probe's".to_owned());
@@ -46,15 +46,15 @@ impl Probe {
         Ok(Self { clients: (0..NODES).map(client).collect(), message })
     }
 
-    /// Opens the connections that are not open.
+    /// Opens any connections that are closed.
     pub(super) async fn warm_up(&mut self) {
         for client in &mut self.clients {
             attempt(client, &self.message).await;
         }
     }
 
-    /// The time from the loss of a node to the first reply to a mutation that was sent after it;
-    /// none if there is no reply for too long.
+    /// Returns the time from `since`, when node `lost` died, until a mutation sent after that
+    /// succeeds. Returns `None` if none succeeds within `LIMIT`.
     pub(super) async fn outage(&self, lost: usize, since: Instant) -> Option<Duration> {
         let (mut attempts, mut ticks) = (JoinSet::new(), tokio::time::interval(INTERVAL));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);

@@ -1,4 +1,4 @@
-//! What is left in the end: every node is asked about every key and every ciphertext.
+//! The final check of a chaos run: queries every node for every key and every ciphertext.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::caller::{Caller, Manner, Sealed, Seen};
 use crate::cluster::{Cluster, NODES};
 use crate::history::{KeyState, Kind, Operation, Told};
 
-/// Clients of each node at a time.
+/// The number of concurrent clients per node.
 const PARALLEL: usize = 8;
 
 const MANNER: Manner = Manner {
@@ -22,19 +22,19 @@ const MANNER: Manner = Manner {
     persistence: Duration::from_secs(30),
 };
 
-/// What the nodes told.
+/// The results of the final check.
 #[derive(Default)]
 pub(super) struct Reckoning {
     pub(super) seen: Seen,
-    /// What each node told of each key before anything was changed.
+    /// Each node's description of each key, read before the final check changed anything.
     pub(super) last: Vec<Operation>,
     pub(super) keys: usize,
-    /// Ciphertexts that opened, on all nodes together.
+    /// The number of successful decryptions, summed over all nodes.
     pub(super) opened: usize,
     pub(super) violations: Vec<String>,
 }
 
-/// Where the clients of the reckoning come from.
+/// Runs the final check and creates its clients.
 pub(super) struct Reckoner<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) began: Instant,
@@ -45,7 +45,7 @@ pub(super) struct Reckoner<'a> {
 type Keys = BTreeSet<Arc<str>>;
 
 impl Reckoner<'_> {
-    /// Lists and describes all keys on all nodes, enables them, and opens all ciphertexts on all
+    /// Lists and describes all keys on all nodes, enables them, and decrypts all ciphertexts on all
     /// nodes.
     ///
     /// # Errors
@@ -67,7 +67,7 @@ impl Reckoner<'_> {
         Ok(reckoning)
     }
 
-    /// All keys that any node lists. Each must list all that were acknowledged, and the same.
+    /// Returns all listed keys. The nodes' lists must be equal and include every acknowledged key.
     async fn list(&mut self, acknowledged: &Keys, reckoning: &mut Reckoning) -> Keys {
         let mut lists = Vec::<Keys>::new();
         for node in 0..NODES {
@@ -90,8 +90,8 @@ impl Reckoner<'_> {
         lists.into_iter().flatten().collect()
     }
 
-    /// Asks each node about each key. No two keys have one description. What is told about a key
-    /// whose making was not acknowledged is no part of the history.
+    /// Describes each key on each node and checks that no two keys share a description. Reads of a
+    /// key whose creation was not acknowledged are left out of the history.
     async fn describe(
         &mut self,
         keys: &Keys,
@@ -182,7 +182,7 @@ impl Reckoner<'_> {
     }
 }
 
-/// All items for each node, in as many parts as the node has clients.
+/// Splits `items` into one chunk per client, and repeats the chunks for each node.
 fn parts<T: Clone>(items: &[T]) -> impl Iterator<Item = (usize, Vec<T>)> {
     let size = items.len().div_ceil(PARALLEL).max(1);
     (0..NODES).flat_map(move |node| items.chunks(size).map(move |part| (node, part.to_vec())))

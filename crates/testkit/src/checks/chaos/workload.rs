@@ -1,4 +1,4 @@
-//! What the clients do: they create, disable and enable keys, and use them all the time.
+//! The client workload: creates, disables and enables keys, and uses them continuously.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,20 +12,20 @@ use super::caller::{Caller, Manner, Sealed, Seen};
 use crate::checks::worker_rng;
 use crate::cluster::{Cluster, NODES};
 
-/// How many clients there are: every other one over gRPC.
+/// The number of clients. Half of them use gRPC.
 pub(super) const CLIENTS: usize = 16;
-/// Keys in use at a time. New ones replace old ones, so that no key gathers too long a history.
+/// The number of keys in use at a time. New keys replace old ones to keep histories short.
 const KEYS: usize = 32;
-/// Ciphertexts at hand for each key.
+/// The number of ciphertexts kept for decryption, per key.
 const AT_HAND: usize = 8;
-/// Most clients turn to another node soon. Some wait: their requests are still there when a node
-/// that stood still goes on.
+/// Most clients time out quickly and try another node. Some wait longer, so that their requests are
+/// still pending when a paused node resumes.
 const IMPATIENT: Duration = Duration::from_millis(300);
 const PATIENT: Duration = Duration::from_secs(6);
-/// How long a client goes on with a mutation of which it does not know whether it was done.
+/// How long a client retries a mutation whose outcome is unknown.
 const PERSISTENCE: Duration = Duration::from_secs(15);
 
-/// The clients at work.
+/// The running clients.
 pub(super) struct Workload {
     shared: Arc<Shared>,
     clients: Vec<JoinHandle<Seen>>,
@@ -44,7 +44,7 @@ struct Key {
 }
 
 impl Workload {
-    /// Sends the clients to work.
+    /// Starts the clients.
     pub(super) fn start(cluster: &Cluster, seed: u64, think: u64, began: Instant) -> Self {
         let shared = Arc::new(Shared { stop: false.into(), think, keys: Mutex::default() });
         let client = |number| {
@@ -60,7 +60,7 @@ impl Workload {
         Self { shared, clients }
     }
 
-    /// Lets the clients finish what they are at.
+    /// Stops the clients after their current operations and returns their records.
     ///
     /// # Errors
     /// A client panicked.
@@ -101,7 +101,7 @@ impl Client {
                 self.caller.enable(&key.id).await;
             }
             20..40 => {
-                // Whoever knows that a key is disabled is the first to notice if it is not.
+                // A use straight after the acknowledgement is the most likely to see a stale state.
                 if self.caller.disable(&key.id).await && self.caller.rng().bool() {
                     self.decrypt(key).await;
                 }
@@ -112,7 +112,7 @@ impl Client {
         }
     }
 
-    /// The description of each key is unique, so that a key made twice is found.
+    /// Creates a key with a unique description, so that a duplicate creation is detected.
     async fn create(&mut self) {
         self.made += 1;
         let description = format!("key {} of client {}", self.made, self.number);
@@ -143,7 +143,7 @@ impl Client {
 }
 
 impl Shared {
-    /// A key to do something with; none as long as there are few.
+    /// Returns a random key, or `None` while there are fewer than `KEYS`.
     fn choose(&self, rng: &mut Rng) -> Option<Arc<Key>> {
         let keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
         if keys.len() < KEYS { None } else { rng.choice(&*keys).cloned() }
@@ -155,7 +155,7 @@ impl Shared {
     }
 }
 
-/// Adds an item, in the place of another where there are enough.
+/// Adds an item, or replaces a random one if there are already `most`.
 fn put<T>(items: &mut Vec<T>, item: T, most: usize, rng: &mut Rng) {
     if items.len() < most {
         items.push(item);

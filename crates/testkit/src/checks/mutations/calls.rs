@@ -1,4 +1,4 @@
-//! gRPC calls, at times by a wrong path or with odd headers.
+//! Builds gRPC requests that sometimes have a wrong path or unusual headers.
 
 use anyhow::Result;
 use bytes::Bytes;
@@ -9,7 +9,7 @@ use http_body_util::Full;
 use crate::client::Target;
 use crate::grpc::{SERVICE, request};
 
-/// Headers that change what a call means; the first two only look so.
+/// Headers that change the meaning of a call, except for the first two, which only appear to.
 const ODD_HEADERS: &[(&str, &str)] = &[
     ("grpc-timeout", "99999999H"),
     ("grpc-accept-encoding", "gzip,zstd,\u{7f}"),
@@ -24,17 +24,17 @@ const ODD_HEADERS: &[(&str, &str)] = &[
     ("authorization", "AWS4-HMAC-SHA256"),
 ];
 
-/// One call.
+/// A generated request and the facts needed to check its response.
 #[derive(Debug, Clone)]
 pub(super) struct Call {
     pub(super) request: Request<Full<Bytes>>,
-    /// Whether it asks for an operation that there is.
+    /// Whether the path names an existing operation.
     pub(super) known: bool,
-    /// Whether it has the right token.
+    /// Whether the request carries the correct token.
     pub(super) authentic: bool,
 }
 
-/// A call of an operation, at times by another path or with odd headers.
+/// Builds a request for `operation`, sometimes with a wrong path or an unusual header.
 pub(super) fn call(rng: &mut Rng, target: &Target, operation: &str, body: Vec<u8>) -> Result<Call> {
     let (known, path) = match rng.u8(..50) {
         0 => (false, format!("{SERVICE}{}", operation.to_lowercase())),

@@ -1,4 +1,4 @@
-//! What came back, counted and judged.
+//! Counts and checks the responses to mutated and damaged requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use crate::grpc::Answer;
 
 const SHOWN: usize = 10;
 
-/// What the service says before it looks at the body, or to one who may not ask.
+/// Errors that the service returns before it decodes the body, or to an unauthorised caller.
 const BEFORE_DECODING: &[&str] = &[
     "IncompleteSignature",
     "IncompleteSignatureException",
@@ -23,34 +23,34 @@ const BEFORE_DECODING: &[&str] = &[
     "RequestEntityTooLarge",
 ];
 
-/// What the decoder says over gRPC; anything else is about the frame around the message.
+/// The decoder's error message over gRPC. Any other message is about the gRPC frame.
 const NOT_A_MESSAGE: &str = "The request body is not a valid message.";
 const DECODER: &[&str] = &["SerializationException", "ValidationException"];
 
 const NOT_AUTHENTIC: &[&str] =
     &["InvalidSignatureException", "IncompleteSignatureException", "UnrecognizedClientException"];
 
-/// All that came back.
+/// The counts of all responses.
 #[derive(Default)]
 pub(super) struct Counts {
     json: Mutated,
     grpc: Mutated,
     damaged: BTreeMap<String, usize>,
-    /// By kind of failure: how many there were, and one of them.
+    /// The count and one example of each kind of failure.
     failures: BTreeMap<String, (usize, String)>,
 }
 
-/// What came back to mutated requests over one wire.
+/// The responses to mutated requests in one wire format.
 #[derive(Default)]
 struct Mutated {
     codes: BTreeMap<String, usize>,
-    /// Operations whose decoder refused a body, and those that got beyond it.
+    /// Operations whose decoder rejected a body; `accepted` has those whose decoder passed one.
     refused: BTreeSet<String>,
     accepted: BTreeSet<String>,
 }
 
 impl Counts {
-    /// A reply to a mutated request over AWS JSON; `described` shows the request.
+    /// Records the response to a mutated AWS JSON request. `described` formats the request.
     pub(super) fn json(&mut self, operation: &str, reply: &Reply, described: impl Fn() -> String) {
         let code = reply.code();
         if reply.status >= 500 || NOT_AUTHENTIC.contains(&code.as_str()) {
@@ -59,7 +59,7 @@ impl Counts {
         self.json.add(operation, code);
     }
 
-    /// An answer to a mutated request over gRPC.
+    /// Records the response to a mutated gRPC request.
     pub(super) fn grpc(
         &mut self,
         operation: &str,
@@ -84,7 +84,7 @@ impl Counts {
         }
     }
 
-    /// What came back to a damaged request.
+    /// Records the response to a damaged request.
     pub(super) fn damaged(&mut self, answer: &[u8], described: impl Fn() -> String) {
         let kind = damage::kind(answer);
         let status = kind.strip_prefix("HTTP ").or_else(|| kind.strip_prefix("HTTP/2 "));
@@ -104,13 +104,13 @@ impl Counts {
         }
     }
 
-    /// Failures whose texts differ in their numbers only are of one kind.
+    /// Records a failure. Failures whose texts differ only in their digits count as one kind.
     fn failure(&mut self, text: &str, described: String) {
         let kind = text.split(|letter: char| letter.is_ascii_digit()).collect();
         self.failures.entry(kind).or_insert((0, described)).0 += 1;
     }
 
-    /// Adds everything that should not have been.
+    /// Adds a violation for each kind of failure and for each decoder that was not exercised.
     pub(super) fn judge(&self, operations: &[&str], outcome: &mut Outcome) {
         for (kind, (count, example)) in self.failures.iter().take(SHOWN) {
             outcome.violation(format!("{kind}, {count} times, such as for {example}"));
@@ -212,7 +212,7 @@ mod tests {
         assert!(answered(Status::out_of_range(""), true, true).is_empty());
     }
 
-    /// A status whose details hold an `ErrorInfo` with this reason.
+    /// Returns a status whose details hold an `ErrorInfo` with this reason.
     fn with_reason(code: Code, reason: &str) -> Status {
         let field = |tag: u8, value: &[u8]| {
             let length = u8::try_from(value.len()).unwrap();

@@ -1,4 +1,4 @@
-//! The one clock by which everything in a run is judged.
+//! The clock that provides all timestamps of a run.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! How the rights are given.
+//! Sets up the right that a race revokes.
 
 use anyhow::Result;
 
@@ -14,7 +14,7 @@ use crate::checks::revocation::owner::step;
 use crate::checks::revocation::right::{Revocation, Right};
 use crate::client::AccessKey;
 
-/// Who there is to have rights.
+/// The principals that can be given rights.
 pub(super) struct People {
     /// The root of the account [`TENANT`].
     pub(super) tenant: AccessKey,
@@ -22,10 +22,10 @@ pub(super) struct People {
 }
 
 impl Kind {
-    /// Gives a right that can be lost in this way.
+    /// Gives a principal a right that this kind of revocation removes.
     ///
     /// # Errors
-    /// Those of [`Owner::kms`] and [`Owner::iam`].
+    /// The errors of [`Owner::kms`] and [`Owner::iam`].
     pub(super) async fn give(self, owner: &mut Owner, people: &People) -> Result<Right> {
         let foreign = |key, revocation| Right {
             key,
@@ -92,7 +92,7 @@ impl Kind {
                 let giving = ("AttachUserPolicy", of_user.clone());
                 (Some(giving), ("DetachUserPolicy", of_user))
             }
-            // What is deleted was made above.
+            // The access key to delete was created above.
             _ => (None, ("DeleteAccessKey", of_key)),
         };
         if let Some((action, parameters)) = giving {

@@ -1,4 +1,4 @@
-//! The users of one lane, and all that gives them rights.
+//! The IAM users, groups, roles and policies of one lane.
 
 use anyhow::{Context, Result};
 use serde_json::json;
@@ -9,38 +9,38 @@ use crate::client::AccessKey;
 use crate::node::ACCOUNT;
 use crate::query::element;
 
-/// The name of every policy that is written into a user or a group.
+/// The name of the inline policy that gives the right to a user, a group or a role.
 pub(super) const POLICY: &str = "racing";
 
-/// A key whose policy leaves it to IAM who may use it, and who lives from that.
+/// A KMS key whose policy delegates to IAM, and the IAM entities that use it.
 pub(super) struct Household {
     /// The ARN of the key.
     pub(super) key: String,
-    /// A user that has no right but what a race gives it.
+    /// A user that has no rights except those that a race gives it.
     pub(super) user: String,
     pub(super) user_key: AccessKey,
-    /// A user that has its right always.
+    /// A user that always has the right.
     pub(super) entitled: String,
-    /// The access key of that user which is switched on and off.
+    /// The access key of `entitled` that races activate and deactivate.
     pub(super) switched: AccessKey,
     /// A group whose members have the right.
     pub(super) group: String,
-    /// The ARN of a policy that gives the right to whom it is attached to.
+    /// The ARN of a managed policy that gives the right.
     pub(super) policy: String,
-    /// A user without rights, who takes on roles.
+    /// A user without rights that assumes roles.
     pub(super) taker: String,
     pub(super) taker_key: AccessKey,
-    /// A role that has no right but what a race gives it, and that the taker may take on.
+    /// A role that `assumer` may assume. It has no rights except those that a race gives it.
     pub(super) role: String,
-    /// A role that has its right always, and that the entitled user may take on.
+    /// A role that `entitled` may assume. It always has the right.
     pub(super) entitled_role: String,
 }
 
 impl Household {
-    /// Makes all of it.
+    /// Creates the key and all the IAM entities.
     ///
     /// # Errors
-    /// Those of [`Owner::iam`], or IAM tells less than it should.
+    /// The errors of [`Owner::iam`], or a response lacks a required element.
     pub(super) async fn found(owner: &mut Owner, number: usize) -> Result<Self> {
         let named = |what: &str| format!("{what}-{number}");
         let [user, entitled, taker] = ["user", "entitled", "taker"].map(named);
@@ -80,16 +80,16 @@ impl Household {
     }
 }
 
-/// A policy that lets whoever has it use every key that leaves it to IAM.
+/// Returns an identity policy that allows using every key whose policy delegates to IAM.
 pub(super) fn document() -> String {
     let statement = json!({ "Effect": "Allow", "Action": ACTIONS, "Resource": "*" });
     json!({ "Version": "2012-10-17", "Statement": statement }).to_string()
 }
 
-/// Makes a user, with the right or without.
+/// Creates a user, with or without the right.
 ///
 /// # Errors
-/// Those of [`Owner::iam`].
+/// The errors of [`Owner::iam`].
 pub(super) async fn create_user(owner: &mut Owner, user: &str, with_right: bool) -> Result<()> {
     owner.iam("CreateUser", &[("UserName", user)]).await?;
     if with_right {
@@ -100,10 +100,10 @@ pub(super) async fn create_user(owner: &mut Owner, user: &str, with_right: bool)
     Ok(())
 }
 
-/// Makes a role that a user may take on.
+/// Creates a role that `user` may assume.
 ///
 /// # Errors
-/// Those of [`Owner::iam`].
+/// The errors of [`Owner::iam`].
 pub(super) async fn create_role(owner: &mut Owner, role: &str, user: &str) -> Result<()> {
     let principal = json!({ "AWS": format!("arn:aws:iam::{ACCOUNT}:user/{user}") });
     let statement =
@@ -114,16 +114,16 @@ pub(super) async fn create_role(owner: &mut Owner, role: &str, user: &str) -> Re
     Ok(())
 }
 
-/// Makes an access key for a user.
+/// Creates an access key for a user.
 ///
 /// # Errors
-/// Those of [`Owner::iam`], or IAM tells less than it should.
+/// The errors of [`Owner::iam`], or the response has no access key.
 pub(super) async fn access_key(owner: &mut Owner, user: &str) -> Result<AccessKey> {
     let made = owner.iam("CreateAccessKey", &[("UserName", user)]).await?.output;
     told_key(&made).context("CreateAccessKey told no access key")
 }
 
-/// The access key that IAM or STS told.
+/// Parses the access key in an XML response of IAM or STS.
 pub(super) fn told_key(made: &str) -> Option<AccessKey> {
     let told = |name| element(made, name).map(str::to_owned);
     let (id, secret) = (told("AccessKeyId")?, told("SecretAccessKey")?);

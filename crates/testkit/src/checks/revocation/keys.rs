@@ -1,4 +1,4 @@
-//! The keys that are raced for, and who may use them.
+//! Creates the keys that the races use, with their policies and grants.
 
 use anyhow::{Context, Result};
 use keystead_api::kms;
@@ -7,17 +7,17 @@ use serde_json::json;
 use super::owner::Owner;
 use crate::node::ACCOUNT;
 
-/// An account without keys. Its root needs nothing but the right that the owner of a key gives.
+/// An account without keys. Its root needs only the right that a key's owner gives it.
 pub(super) const TENANT: &str = "444455556666";
 
-/// What a user may do as long as the right is there.
+/// The actions that a right allows.
 pub(super) const ACTIONS: [&str; 5] =
     ["kms:Encrypt", "kms:Decrypt", "kms:GenerateDataKey", "kms:CreateGrant", "kms:TagResource"];
 
-/// What a key policy says of a principal: an effect and the actions.
+/// The effect and the actions of a key policy statement.
 pub(super) type Statement<'a> = (&'a str, &'a [&'a str]);
 
-/// A key policy that gives the key's account everything and says this of somebody.
+/// Returns a key policy that allows the key's account everything, plus `extra_statements`.
 pub(super) fn policy(whom: &str, of_whom: &[Statement<'_>]) -> String {
     let statement = |effect: &str, whom: &str, actions: &[&str]| {
         let principal = json!({ "AWS": whom });
@@ -33,7 +33,7 @@ pub(super) fn root(account: &str) -> String {
     format!("arn:aws:iam::{account}:root")
 }
 
-/// Makes a key with such a policy; what comes back is its ARN.
+/// Creates a key with the result of [`policy`] as its policy, and returns its ARN.
 pub(super) async fn create_key(
     owner: &mut Owner,
     whom: &str,
@@ -46,7 +46,7 @@ pub(super) async fn create_key(
     metadata.arn.context("CreateKey told no ARN")
 }
 
-/// Gives the tenant's root a grant; what comes back is its id.
+/// Gives the tenant's root a grant and returns the grant id.
 pub(super) async fn grant(owner: &mut Owner, key: &str) -> Result<String> {
     use kms::GrantOperation as Op;
     let operations = [Op::Encrypt, Op::Decrypt, Op::GenerateDataKey, Op::CreateGrant];

@@ -1,4 +1,4 @@
-//! Races, one after the other. Several lanes run at a time.
+//! A lane runs races one after the other. Several lanes run concurrently.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,11 +23,11 @@ use crate::client::AccessKey;
 use crate::cluster::{Cluster, NODES};
 use crate::kms::Kms;
 
-/// How long a user waits for a reply: longer than most elections take.
+/// How long a user waits for a response: longer than most elections take.
 const PATIENCE: Duration = Duration::from_millis(1500);
-/// How long a right that was given may take to be used for the first time.
+/// How long it may take until the first use of a new right succeeds.
 const FIRST_USE: Duration = Duration::from_secs(30);
-/// Milliseconds from the first use to the revocation, at most.
+/// The longest time from the first use to the revocation, in milliseconds.
 const LEAD: u64 = 60;
 
 pub(super) struct Lane {
@@ -41,20 +41,20 @@ pub(super) struct Lane {
     results: Results,
 }
 
-/// What a lane's races showed.
+/// The results of a lane's races.
 #[derive(Default)]
 pub(super) struct Results {
     pub(super) races: BTreeMap<Kind, usize>,
     pub(super) found: Found,
     pub(super) unexpected: BTreeMap<String, usize>,
-    /// Revocations and the like of which a second attempt was told that there is nothing to end.
+    /// The number of retried revocations and other calls that found their target already gone.
     pub(super) gone: usize,
-    /// Races that did not come to an end, and why.
+    /// The errors of the races that did not finish.
     pub(super) failed: Vec<String>,
 }
 
 impl Lane {
-    /// A lane with a number of its own, which runs races as long as there are some left.
+    /// Creates lane `number`, which runs races until the shared counter `left` reaches zero.
     pub(super) fn new(
         cluster: &Cluster,
         number: usize,
@@ -66,7 +66,7 @@ impl Lane {
         let mut rng = worker_rng(seed, number);
         let wire = if number.is_multiple_of(2) { Wire::AwsJson } else { Wire::Proto };
         let owner = Owner::new(cluster, wire, clock, rng.fork());
-        // Rights belong to access keys, which gRPC has not.
+        // Users call over AWS JSON: rights belong to access keys, which gRPC does not use.
         let user = |node| Kms::new(cluster.target(node, Wire::AwsJson), Wire::AwsJson, PATIENCE);
         let users = (0..NODES).map(user).collect();
         Self { clock, rng, number, owner, users, tenant, left, results: Results::default() }
@@ -124,7 +124,7 @@ impl Lane {
         Ok(race::check(&Race { kind, invoked, acknowledged, index, uses: all.uses }))
     }
 
-    /// Shows that the right is there, through any node.
+    /// Calls Encrypt through random nodes until it succeeds, to show that the right exists.
     async fn first_use(&mut self, right: &Right) -> Result<First> {
         let start = Instant::now();
         let mut seen = Seen::default();
@@ -150,7 +150,7 @@ struct First {
     seen: Seen,
 }
 
-/// A user of the right for each node.
+/// Returns one worker per node that uses the right.
 fn workers<'a>(
     users: &'a mut [Kms],
     rng: &'a mut Rng,
@@ -169,7 +169,7 @@ fn workers<'a>(
     })
 }
 
-/// Revokes a right at some moment and tells its users when that is acknowledged, or cannot be done.
+/// Revokes a right after a random delay, and notifies the workers when that succeeds or fails.
 async fn revoke(
     owner: &mut Owner,
     right: &Right,

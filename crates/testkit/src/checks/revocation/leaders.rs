@@ -1,4 +1,4 @@
-//! Takes the leadership from one node after the other while the races run.
+//! Forces repeated leader changes while the races run.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -10,19 +10,19 @@ use tokio::sync::watch;
 use super::clock::Clock;
 use crate::cluster::{Cluster, Standing};
 
-/// How long a cluster to which nothing is done any more may take until all nodes serve again.
+/// How long the cluster may take, after a disruption ends, until all nodes serve again.
 const RECOVERY: Duration = Duration::from_secs(30);
-/// Milliseconds between two changes, at least and at most.
+/// The minimum and maximum time between two disruptions, in milliseconds.
 const REST: (u64, u64) = (600, 2000);
-/// The same for how long a killed leader is away, and one that stands still: longer than the
-/// longest election timeout, which is 400.
+/// Millisecond ranges for how long a leader stays killed (`DOWN`) or paused (`PAUSED`). A pause is
+/// longer than the longest election timeout, 400 ms.
 const DOWN: (u64, u64) = (0, 1000);
 const STILL: (u64, u64) = (600, 1500);
-/// How long it takes at most until a new term begins, if one does.
+/// How long to wait for a new term after a disruption.
 const SUCCESSION: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(50);
 
-/// How a leader loses its leadership.
+/// A way to make the leader lose its leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Deed {
     Kill,
@@ -32,14 +32,14 @@ pub(super) enum Deed {
 
 const DEEDS: [Deed; 3] = [Deed::Kill, Deed::Transfer, Deed::Pause];
 
-/// What came of it.
+/// The leader changes of a run.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
-    /// Deeds after which there was a new term.
+    /// The number of disruptions of each kind that led to a new term.
     pub(super) done: BTreeMap<Deed, usize>,
-    /// Elections while nothing was done.
+    /// The number of elections without a disruption.
     pub(super) unasked: u64,
-    /// From when to when the leadership may have changed.
+    /// The time intervals in which the leader may have changed.
     spans: Vec<(u64, u64)>,
     /// Why the cluster did not recover, if it did not.
     pub(super) failure: Option<String>,
@@ -52,8 +52,7 @@ pub(super) struct Usurper<'a> {
 }
 
 impl Usurper<'_> {
-    /// Goes on until the races are over or the cluster does not recover. In the end nothing is done
-    /// to it any more.
+    /// Disrupts leaders until the races end or the cluster fails to recover, then heals it.
     pub(super) async fn run(mut self, mut over: watch::Receiver<bool>) -> Changes {
         let mut changes = Changes::default();
         let mut result = self.usurp(&mut changes, &mut over).await;
@@ -62,7 +61,7 @@ impl Usurper<'_> {
         }
         changes.failure = result.err().map(|error| format!("{error:#}"));
         if changes.failure.is_some() {
-            // Nobody knows what came after.
+            // After a failure, the leader may have changed at any time.
             changes.spans.push((0, u64::MAX));
         }
         changes
@@ -97,7 +96,7 @@ impl Usurper<'_> {
         Ok(())
     }
 
-    /// Waits until all nodes serve again, after a new term has begun if one does soon.
+    /// Waits until all nodes serve in a new term, or in the old one after `NEW_TERM_TIMEOUT`.
     async fn succession(&mut self, before: Standing) -> Result<Standing> {
         let start = Instant::now();
         loop {
@@ -131,12 +130,12 @@ impl Usurper<'_> {
 }
 
 impl Changes {
-    /// How often the leadership changed because it was to.
+    /// Returns the number of leader changes that disruptions caused.
     pub(super) fn count(&self) -> usize {
         self.done.values().sum()
     }
 
-    /// Whether the leadership may have changed between two moments.
+    /// Returns whether the leader may have changed between `from` and `to`.
     pub(super) fn touch(&self, from: u64, to: u64) -> bool {
         self.spans.iter().any(|(began, ended)| *began <= to && from <= *ended)
     }

@@ -1,5 +1,5 @@
-//! Who gives rights and revokes them. What it does is certain: it repeats each call, through any
-//! node, until it is acknowledged.
+//! The account owner, which gives and revokes rights. It retries each call through random nodes
+//! until the call is acknowledged, so the outcome is always known.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -18,14 +18,14 @@ use crate::kms::{Answer, Kms};
 use crate::node::{ACCOUNT, REGION};
 use crate::query::{Query, Service};
 
-/// How long it waits for one reply.
+/// How long the owner waits for one response.
 const PATIENCE: Duration = Duration::from_millis(1500);
-/// How long it goes on with one call.
+/// How long the owner retries one call.
 const PERSISTENCE: Duration = Duration::from_secs(30);
-/// What it waits between two attempts of one call, at most.
+/// The longest pause between two attempts of one call, in milliseconds.
 const PAUSE: u64 = 50;
 
-/// What is said of a grant or of something of IAM that does not exist.
+/// The error codes for a grant or an IAM entity that does not exist.
 const GONE: [&str; 2] = ["InvalidGrantIdException", "NoSuchEntity"];
 
 pub(super) struct Owner {
@@ -35,11 +35,11 @@ pub(super) struct Owner {
     iam: Vec<Query>,
     sts: Vec<Query>,
     admin_sockets: Vec<PathBuf>,
-    /// How often a second attempt was told that what it was to end was not there any more.
+    /// The number of retries that found their target already gone.
     pub(super) gone: usize,
 }
 
-/// What was done, and when.
+/// The output and the timing of an acknowledged call.
 pub(super) struct Acknowledged<O> {
     pub(super) output: O,
     /// When the first attempt began.
@@ -48,20 +48,20 @@ pub(super) struct Acknowledged<O> {
     pub(super) index: Option<u64>,
 }
 
-/// A call that is being made.
+/// The state of a call across its attempts.
 struct Calling<'a> {
     name: &'a str,
     clock: Clock,
     start: Instant,
     invoked: u64,
     invocation: String,
-    /// Whether an attempt had no reply that says what came of it.
+    /// Whether an earlier attempt ended with an unknown outcome.
     open: bool,
     gone: bool,
 }
 
 impl Owner {
-    /// The root of the cluster's account, which calls KMS over this wire.
+    /// Creates the owner: the root of the cluster's account, which calls KMS over `wire`.
     pub(super) fn new(cluster: &Cluster, wire: Wire, clock: Clock, rng: Rng) -> Self {
         let kms = |node| Kms::new(cluster.target(node, wire), wire, PATIENCE);
         let query = |service| {
@@ -77,10 +77,10 @@ impl Owner {
         &mut self.rng
     }
 
-    /// Calls KMS until there is a reply that says what came of it.
+    /// Calls KMS, retrying until a response settles the outcome.
     ///
     /// # Errors
-    /// It is refused, or nobody replies for too long.
+    /// The request is rejected, or no attempt succeeds within `RETRY_TIMEOUT`.
     pub(super) async fn kms<I: Message, O: Message>(
         &mut self,
         input: &I,
@@ -97,10 +97,10 @@ impl Owner {
         }
     }
 
-    /// The same of IAM; what it says is XML.
+    /// Calls IAM with retries and returns the XML response.
     ///
     /// # Errors
-    /// Those of [`Owner::kms`].
+    /// The errors of [`Owner::kms`].
     pub(super) async fn iam(
         &mut self,
         action: &str,
@@ -118,19 +118,19 @@ impl Owner {
         }
     }
 
-    /// The same of IAM, of which nothing but that it is done is of interest.
+    /// Calls IAM with retries and discards the output.
     ///
     /// # Errors
-    /// Those of [`Owner::kms`].
+    /// The errors of [`Owner::kms`].
     pub(super) async fn step(&mut self, (action, parameters): &Step) -> Result<Acknowledged<()>> {
         let parameters = parameters.iter().map(|(name, value)| (*name, &**value));
         Ok(self.iam(action, &parameters.collect::<Vec<_>>()).await?.done())
     }
 
-    /// The same of STS, called with this access key.
+    /// Calls STS with retries, signing with `access_key`.
     ///
     /// # Errors
-    /// Those of [`Owner::kms`].
+    /// The errors of [`Owner::kms`].
     pub(super) async fn sts(
         &mut self,
         access_key: &AccessKey,
@@ -149,10 +149,10 @@ impl Owner {
         }
     }
 
-    /// Ends the sessions of a role of the cluster's account, as an operator of any node.
+    /// Revokes the sessions of a role of the cluster's account, through any node's admin API.
     ///
     /// # Errors
-    /// No node does it for too long.
+    /// No attempt succeeds within `RETRY_TIMEOUT`.
     pub(super) async fn revoke_sessions(&mut self, role: &str) -> Result<Acknowledged<()>> {
         let request = proto::RevokeSessionsRequest {
             region: REGION.into(),
@@ -195,7 +195,7 @@ pub(super) async fn revoke(socket: &Path, request: &proto::RevokeSessionsRequest
 }
 
 impl Calling<'_> {
-    /// What came of it, if that is known after this attempt.
+    /// Returns the acknowledgement if this attempt settles the call, or `None` to retry.
     fn outcome<O: Default>(
         &mut self,
         answer: Result<Answer<O>>,
@@ -209,7 +209,7 @@ impl Calling<'_> {
             Ok(Answer { result: Ok(output), index }) => {
                 return acknowledged(output, index);
             }
-            // The attempt before did it, in a state that this one saw.
+            // An earlier attempt took effect, and this attempt saw the resulting state.
             Ok(Answer { result: Err(refusal), index })
                 if self.open && GONE.contains(&&*refusal.code) =>
             {
@@ -231,17 +231,17 @@ impl Calling<'_> {
 }
 
 impl<O> Acknowledged<O> {
-    /// The same, without what it says.
+    /// Discards the output.
     pub(super) fn done(self) -> Acknowledged<()> {
         let Self { invoked, acknowledged, index, .. } = self;
         Acknowledged { output: (), invoked, acknowledged, index }
     }
 }
 
-/// An action of IAM and its parameters.
+/// An IAM action and its parameters.
 pub(super) type Step = (&'static str, Vec<(&'static str, String)>);
 
-/// An action of IAM with its parameters.
+/// Builds a [`Step`] from borrowed parameters.
 pub(super) fn step(action: &'static str, parameters: &[(&'static str, &str)]) -> Step {
     (action, parameters.iter().map(|(name, value)| (*name, (*value).to_owned())).collect())
 }

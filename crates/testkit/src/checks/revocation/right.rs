@@ -1,4 +1,4 @@
-//! The rights that are lost: who has which, and how it is revoked.
+//! The kinds of rights, their holders, and how each is revoked.
 
 use anyhow::{Context, Result};
 use keystead_api::kms;
@@ -8,12 +8,12 @@ use super::worker::Mutation;
 use crate::checks::revocation::owner::Step;
 use crate::client::AccessKey;
 
-/// How a right is lost.
+/// The way in which a right is revoked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
-    /// The key policy names the user no more.
+    /// The new key policy no longer names the user.
     PolicyWithout,
-    /// The key policy still names the user, and denies it everything.
+    /// The new key policy still names the user, but denies it everything.
     PolicyDenying,
     Grant,
     Key,
@@ -22,15 +22,15 @@ pub(super) enum Kind {
     UserPolicy,
     Membership,
     Attachment,
-    /// From here on it is a session that has the right.
+    /// In this variant and the following ones, a session holds the right.
     InactiveIssuer,
     DeletedIssuer,
     DeletedUser,
     DeletedRole,
     RolePolicy,
-    /// A policy of the role denies everything to sessions that were issued until some time.
+    /// A policy of the role denies everything to sessions issued before a given time.
     OlderSessions,
-    /// An operator ended all sessions of the role.
+    /// An operator revokes all sessions of the role.
     RevokedSessions,
 }
 
@@ -53,11 +53,11 @@ pub(super) const KINDS: [Kind; 16] = [
     Kind::RevokedSessions,
 ];
 
-/// A right that somebody has.
+/// A principal's right to use a key.
 pub(super) struct Right {
     /// The ARN of the key that may be used.
     pub(super) key: String,
-    /// What the user may change as long as it has the right.
+    /// The mutation that the right allows.
     pub(super) mutation: Mutation,
     pub(super) holder: AccessKey,
     pub(super) revocation: Revocation,
@@ -67,9 +67,9 @@ pub(super) enum Revocation {
     PutKeyPolicy(String),
     RevokeGrant(String),
     DisableKey,
-    /// One after the other.
+    /// IAM actions to run in order.
     Iam(Vec<Step>),
-    /// The sessions of a role, by name.
+    /// Revokes the sessions of the role with this name.
     Sessions(String),
 }
 
@@ -97,10 +97,10 @@ impl Kind {
 }
 
 impl Right {
-    /// Revokes it.
+    /// Revokes the right.
     ///
     /// # Errors
-    /// Those of [`Owner::kms`], [`Owner::iam`] and [`Owner::revoke_sessions`].
+    /// The errors of [`Owner::kms`], [`Owner::iam`] and [`Owner::revoke_sessions`].
     pub(super) async fn revoke(&self, owner: &mut Owner) -> Result<Acknowledged<()>> {
         let key_id = Some(self.key.clone());
         match &self.revocation {

@@ -1,4 +1,4 @@
-//! The rights of sessions, and what ends them.
+//! Sets up rights that STS sessions hold, and the steps that revoke them.
 
 use anyhow::{Context, Result};
 use serde_json::json;
@@ -19,10 +19,10 @@ const DENIAL: &str = "older-sessions";
 const LONG_AGO: &str = "1970-01-01T00:00:00Z";
 const FAR_AHEAD: &str = "2099-12-31T00:00:00Z";
 
-/// A session with a right that can be lost in this way.
+/// Creates a session with a right that a revocation of this `kind` removes.
 ///
 /// # Errors
-/// Those of [`Owner::kms`] and [`Owner::iam`].
+/// The errors of [`Owner::kms`] and [`Owner::iam`].
 pub(super) async fn give(kind: Kind, owner: &mut Owner, household: &Household) -> Result<Right> {
     let Household { entitled, switched, taker_key, role, entitled_role, .. } = household;
     let (mut key, mut ending) = (household.key.clone(), Vec::new());
@@ -47,7 +47,7 @@ pub(super) async fn give(kind: Kind, owner: &mut Owner, household: &Household) -
             create_user(owner, &name, true).await?;
             let issuer = access_key(owner, &name).await?;
             let of_user = ("UserName", &*name);
-            // IAM deletes nobody to whom something belongs.
+            // IAM does not delete a user that still has access keys or policies.
             ending.push(step("DeleteAccessKey", &[of_user, ("AccessKeyId", &issuer.id)]));
             ending.push(step("DeleteUserPolicy", &[of_user, ("PolicyName", POLICY)]));
             ending.push(step("DeleteUser", &[of_user]));
@@ -56,7 +56,7 @@ pub(super) async fn give(kind: Kind, owner: &mut Owner, household: &Household) -
         Kind::DeletedRole => {
             let name = fresh(owner, "mortal-role");
             create_role(owner, &name, &household.taker).await?;
-            // It has no policy that would have to go first.
+            // The key policy gives the right, so the role has no policy to delete first.
             key = create_key(owner, &role_arn(&name), &[("Allow", &ACTIONS)]).await?;
             ending.push(step("DeleteRole", &[("RoleName", &name)]));
             assume(owner, taker_key, &name).await?
@@ -90,13 +90,13 @@ fn role_arn(name: &str) -> String {
     format!("arn:aws:iam::{ACCOUNT}:role/{name}")
 }
 
-/// Writes a policy into a role.
+/// Returns the step that puts an inline policy on a role.
 fn written(role: &str, name: &str, document: &str) -> Step {
     let parameters = [("RoleName", role), ("PolicyName", name), ("PolicyDocument", document)];
     step("PutRolePolicy", &parameters)
 }
 
-/// A policy that ends all sessions which were issued before a date.
+/// Returns a policy that denies everything to sessions issued before `date`.
 fn denial(date: &str) -> String {
     let condition = json!({ "DateLessThan": { "aws:TokenIssueTime": date } });
     let statement =

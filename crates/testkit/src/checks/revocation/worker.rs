@@ -1,4 +1,4 @@
-//! Who uses a key as long as it may, and tries a little longer.
+//! A worker that uses a key until its right is revoked, and a few more times afterwards.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,50 +15,50 @@ use crate::checks::revocation::keys::root;
 use crate::kms::{Answer, Kms};
 use crate::node::ACCOUNT;
 
-/// What is tried after the acknowledgement, through each node.
+/// The number of uses, per node, after the revocation is acknowledged.
 const AFTER: usize = 2;
-/// Milliseconds between two uses before it, at most.
+/// The longest pause between two uses before the revocation, in milliseconds.
 const PAUSE: u64 = 12;
 
-/// What says that there is no right.
+/// The errors that mean that the caller has no right to use the key.
 const REFUSALS: [ErrorCode; 3] = [
     ErrorCode::AccessDeniedException,
     ErrorCode::DisabledException,
     ErrorCode::UnrecognizedClientException,
 ];
 
-/// What a user changes with its right.
+/// The mutation that a worker makes with its right.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Mutation {
-    /// Lets somebody else use the key.
+    /// Creates a grant for another principal.
     CreateGrant,
     /// Changes a tag of the key.
     TagResource,
 }
 
-/// A user of a key, through one node.
+/// A user of a key that calls one node.
 pub(super) struct Worker<'a> {
     pub(super) node: usize,
     pub(super) client: &'a mut Kms,
     pub(super) clock: Clock,
     pub(super) rng: Rng,
     pub(super) key: &'a str,
-    /// A ciphertext of the key; none until there is one.
+    /// The latest ciphertext under the key, if there is one.
     pub(super) sealed: Option<Bytes>,
     pub(super) mutation: Mutation,
     pub(super) seen: Seen,
 }
 
-/// What a user saw.
+/// The uses and errors that a worker recorded.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     pub(super) uses: Vec<Use>,
-    /// Errors that neither a fault nor the loss of a right explains, and how often they came.
+    /// Errors that neither a fault nor the revocation explains, with their counts.
     pub(super) unexpected: BTreeMap<String, usize>,
 }
 
 impl Worker<'_> {
-    /// Uses the key until its revocation is acknowledged, and then some more.
+    /// Uses the key until the revocation is acknowledged, then `USES_AFTER_REVOCATION` more times.
     pub(super) async fn work(mut self, mut revoked: watch::Receiver<bool>) -> Seen {
         let mut left = AFTER;
         while left > 0 {
@@ -69,7 +69,7 @@ impl Worker<'_> {
                 continue;
             }
             let pause = Duration::from_millis(self.rng.u64(..=PAUSE));
-            // Whoever knows at once is the first to notice a node that does not know.
+            // Wake on the acknowledgement: an immediate use is most likely to find a stale node.
             let _ = tokio::time::timeout(pause, revoked.changed()).await;
         }
         self.seen
@@ -84,7 +84,7 @@ impl Worker<'_> {
         }
     }
 
-    /// Encrypts something, and keeps the ciphertext.
+    /// Encrypts a fixed plaintext and keeps the ciphertext.
     pub(super) async fn encrypt(&mut self) {
         let input = kms::EncryptRequest {
             key_id: Some(self.key.to_owned()),
@@ -115,7 +115,7 @@ impl Worker<'_> {
             Mutation::CreateGrant => {
                 let input = kms::CreateGrantRequest {
                     key_id: Some(self.key.to_owned()),
-                    // Not to the user: the right would not be lost.
+                    // A grant to the user itself would let it keep the right after the revocation.
                     grantee_principal: Some(root(ACCOUNT)),
                     operations: vec![kms::GrantOperation::Encrypt.into()],
                     ..Default::default()
@@ -132,7 +132,7 @@ impl Worker<'_> {
         }
     }
 
-    /// Sends a use once and writes down what came of it.
+    /// Sends a request once and records its outcome.
     async fn perform<I: Message, O: Message>(
         &mut self,
         operation: &'static str,
@@ -146,7 +146,7 @@ impl Worker<'_> {
         let (told, index, output) = self.meaning(operation, answer);
         self.seen.uses.push(Use { operation, mutation, node, invoked, returned, told, index });
         if told == Told::Nothing {
-            // A node that is away is not asked all the time.
+            // Back off, so that a node that is down is not called in a tight loop.
             tokio::time::sleep(Duration::from_millis(PAUSE)).await;
         }
         output

@@ -1,4 +1,4 @@
-//! Keys of elliptic curves in DER, from the numbers that the vectors give.
+//! Encodes the raw elliptic curve keys of the test vectors in DER.
 
 use keystead_types::KeySpec;
 
@@ -7,7 +7,7 @@ const BIT_STRING: u8 = 0x03;
 const OCTET_STRING: u8 = 0x04;
 const SEQUENCE: u8 = 0x30;
 
-/// A curve, the bytes of its field, and its object identifier.
+/// A curve's key spec, field size in bytes and object identifier.
 pub(super) struct Curve {
     pub(super) spec: KeySpec,
     field: usize,
@@ -27,8 +27,7 @@ pub(super) const P521: Curve =
     Curve { spec: KeySpec::EccNistP521, field: 66, oid: &[0x06, 5, 0x2b, 0x81, 4, 0, 0x23] };
 
 impl Curve {
-    /// A private key without its public key. The vectors have numbers with zeros in front, and
-    /// without.
+    /// Encodes a private key in PKCS#8, without the public key. `number` may have leading zeros.
     pub(super) fn pkcs8(&self, number: &[u8]) -> Vec<u8> {
         let zeros = number.iter().take_while(|&&byte| byte == 0).count();
         let number = &number[zeros..];
@@ -38,7 +37,7 @@ impl Curve {
         sequence(&[&[0x02, 1, 0][..], &self.identifier(), &key].concat())
     }
 
-    /// A SubjectPublicKeyInfo of a point.
+    /// Encodes a point as a SubjectPublicKeyInfo.
     pub(super) fn public_key(&self, point: &[u8]) -> Vec<u8> {
         let bits = tagged(BIT_STRING, &[&[0], point].concat());
         sequence(&[self.identifier(), bits].concat())

@@ -1,4 +1,4 @@
-//! The vectors, as what is asked of the service.
+//! Converts the Wycheproof test vectors into KMS requests.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -17,64 +17,64 @@ const HMAC: &str = "HMAC";
 const ECDH: &str = "ECDH";
 const OAEP: &str = "RSAES-OAEP";
 
-/// What is run at all.
+/// The test suites that are run.
 pub(super) const SUITES: [&str; 3] = [HMAC, ECDH, OAEP];
 
-/// A key, and the vectors about it.
+/// A key and the vectors that use it.
 pub(super) struct Job {
     pub(super) suite: &'static str,
     pub(super) spec: KeySpec,
     pub(super) usage: KeyUsage,
-    /// What is imported.
+    /// The key material to import.
     pub(super) material: Vec<u8>,
-    /// Whether it can be; if not, the vectors are about nothing else.
+    /// Whether the import must succeed. If not, the vectors test only that it is rejected.
     pub(super) importable: bool,
     pub(super) vectors: Vec<Vector>,
 }
 
-/// One vector: every call must bear it out.
+/// One test vector. Each of its calls must give the expected result.
 pub(super) struct Vector {
-    /// Which one it is, for a violation.
+    /// The name that identifies the vector in a violation.
     pub(super) name: String,
     pub(super) expected: Expected,
     pub(super) calls: Vec<Call>,
 }
 
-/// What must become of a vector.
+/// The expected result of a vector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Expected {
-    /// What the vectors say.
+    /// The result that Wycheproof specifies.
     Result(TestResult),
-    /// A refusal, valid or not, because AWS KMS does not have it.
+    /// A rejection, even if the vector is valid, because AWS KMS lacks the named feature.
     Refusal(&'static str),
 }
 
-/// A call of an operation, without the key.
+/// A request without its key id.
 pub(super) struct Call {
     pub(super) operation: &'static str,
     pub(super) input: Value,
     pub(super) proof: Proof,
 }
 
-/// What a call says of its vector.
+/// How a call's response shows whether the vector is valid.
 pub(super) enum Proof {
-    /// It succeeds if and only if the vector is valid, and says this in this member.
+    /// The call succeeds if and only if the vector is valid; the named member then has these bytes.
     Success(Option<(&'static str, Vec<u8>)>),
-    /// It succeeds, and says this in this member if and only if the vector is valid.
+    /// The call succeeds; the named member has these bytes if and only if the vector is valid.
     Equality(&'static str, Vec<u8>),
 }
 
-/// All that there is to do, and how many vectors are left out of each suite for which reason.
+/// The jobs to run, and the numbers of skipped vectors by suite and reason.
 #[derive(Default)]
 pub(super) struct Plan {
     pub(super) jobs: Vec<Job>,
     pub(super) left_out: BTreeMap<(&'static str, &'static str), usize>,
-    /// Where in `jobs` a key of a suite is.
+    /// The index in `jobs` of each key, by suite, spec and key material.
     known: HashMap<(&'static str, KeySpec, Vec<u8>), usize>,
 }
 
 impl Plan {
-    /// The vectors of everything that can be imported.
+    /// Loads the vectors of all keys that can be imported.
     ///
     /// # Errors
     /// The vectors cannot be read.
@@ -84,13 +84,13 @@ impl Plan {
         plan.ecdh()?;
         plan.oaep()?;
         plan.public_keys_only()?;
-        // No function takes an AES key and an IV: both are derived for each message, and the
-        // ciphertexts have a format of their own. The library is asked in `crates/crypto`.
+        // No operation takes an AES key and an IV: both are derived for each message, and
+        // ciphertexts have their own format. `crates/crypto` tests the library directly.
         plan.leave_out("AES-GCM", "the ciphertext format is Keystead's own", aes_gcm()?);
         Ok(plan)
     }
 
-    /// Keeps of the keys with fewer vectors than `few` so many, by chance.
+    /// Keeps only a random `keys` of the keys that have fewer than `few` vectors.
     pub(super) fn choose(&mut self, keys: usize, few: usize, rng: &mut Rng) {
         let all = std::mem::take(&mut self.jobs);
         let (mut with_few, kept): (Vec<_>, Vec<_>) =
@@ -106,7 +106,7 @@ impl Plan {
         *self.left_out.entry((suite, reason)).or_default() += count;
     }
 
-    /// The job of a key, which is imported once for all its vectors.
+    /// Finds or creates the job of a key, so that it is imported once for all its vectors.
     fn job(
         &mut self,
         suite: &'static str,
@@ -219,7 +219,7 @@ impl Plan {
         Ok(())
     }
 
-    /// Those of signatures: their keys have no private half that could be imported.
+    /// Counts the signature vectors as skipped: they have no private key to import.
     fn public_keys_only(&mut self) -> Result<()> {
         const REASON: &str = "they have public keys only";
         for name in ecdsa::TestName::all() {
@@ -237,7 +237,7 @@ impl Plan {
     }
 }
 
-/// The vectors read, with an error that can cross threads, which the library's cannot.
+/// Converts the library's error, which cannot cross threads, into one that can.
 fn loaded<T>(set: Result<T, WycheproofError>) -> Result<T> {
     set.map_err(|error| anyhow!("the vectors cannot be read: {error}"))
 }
