@@ -1,4 +1,4 @@
-//! New access keys.
+//! Generates access keys.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -6,8 +6,8 @@ use keystead_crypto::{CryptoError, random};
 use keystead_types::AccessKeyId;
 use zeroize::Zeroizing;
 
-/// `AKIA` and 16 random characters of base 32, with a secret of 40 characters of base 64, as IAM
-/// makes them.
+/// Generates an access key in IAM's format: the id is `AKIA` and 16 random base32 characters, and
+/// the secret is 40 base64 characters.
 ///
 /// # Errors
 /// The random generator failed.

@@ -1,4 +1,4 @@
-//! Accounts of a Region, as operators have them made, suspended and signed out.
+//! Account operations for operators: create, suspend, and revoke sessions.
 
 use futures::future::BoxFuture;
 use keystead_crypto::{constant_time_eq, random};
@@ -9,23 +9,20 @@ use crate::access_key;
 use crate::error::RegionError;
 use crate::region::RegionServer;
 
-/// How many accounts there can be: their numbers have twelve digits.
+/// The number of possible account ids, which have twelve digits.
 const ACCOUNTS: u64 = 1_000_000_000_000;
 
-/// A root credential to create an account with.
+/// An account to create, with the access key of its root user.
 pub struct NewAccount {
-    /// The account.
     pub account: AccountId,
-    /// The id of its access key.
     pub access_key_id: AccessKeyId,
-    /// The secret of its access key.
     pub secret: zeroize::Zeroizing<String>,
-    /// The service that it is for; none for an account of people.
+    /// The service that owns the account; `None` for an ordinary account.
     pub service: Option<ServiceName>,
 }
 
 impl NewAccount {
-    /// An account with a new access key.
+    /// Generates a root access key for `account`.
     ///
     /// # Errors
     /// The random generator failed.
@@ -34,7 +31,7 @@ impl NewAccount {
         Ok(Self { account, access_key_id, secret, service: None })
     }
 
-    /// A service, with an account at random.
+    /// Generates a random account id and an access key for a service.
     ///
     /// # Errors
     /// The random generator failed.
@@ -45,7 +42,7 @@ impl NewAccount {
     }
 }
 
-/// Creates an account with its root's access key, unless the account exists.
+/// Creates an account with its root access key, unless the account exists.
 ///
 /// # Errors
 /// The account exists with another access key, or its creation is not acknowledged.
@@ -75,7 +72,7 @@ pub fn ensure_account<'a>(
     })
 }
 
-/// Refuses the callers of an account, or takes them again.
+/// Suspends or resumes an account. Requests from a suspended account are rejected.
 ///
 /// # Errors
 /// There is no such account, or the change is not acknowledged.
@@ -92,9 +89,9 @@ pub async fn suspend_account(
     server.carry_out(command::Operation::SetAccountSuspended(command)).await
 }
 
-/// Whose sessions there are.
+/// The identity whose sessions are revoked.
 pub enum SessionOwner {
-    /// The root of the account.
+    /// The root user of the account.
     Root,
     /// A user, by name.
     User(String),
@@ -102,7 +99,7 @@ pub enum SessionOwner {
     Role(String),
 }
 
-/// Ends all sessions that were issued up to now.
+/// Revokes all sessions that have been issued to `owner` so far.
 ///
 /// # Errors
 /// There is no such owner, or the change is not acknowledged.

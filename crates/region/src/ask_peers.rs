@@ -1,11 +1,11 @@
-//! Questions to the peers of a region.
+//! Queries to peer Regions.
 
 use std::collections::BTreeMap;
 
 use keystead_state::{RegionPeer, View};
 use keystead_types::{KeyId, KeyState};
 
-/// What a replica has of its own.
+/// The properties of a replica key that are not shared with its related keys.
 #[derive(Debug)]
 pub struct ReplicaStanding {
     pub state: KeyState,
@@ -14,13 +14,13 @@ pub struct ReplicaStanding {
     pub aliases: Vec<String>,
 }
 
-/// Asks peers about their replicas.
+/// Client for queries to peer Regions.
 #[async_trait::async_trait]
 pub trait AskPeers: Send + Sync {
-    /// What a peer has of a key; `None` if its release cannot be asked.
+    /// Returns the peer's replica of `key`, or `None` if the peer's release lacks this query.
     ///
     /// # Errors
-    /// A sentence about why there is no answer.
+    /// A sentence that says why the query failed.
     async fn ask_about(
         &self,
         view: &View,
@@ -28,6 +28,6 @@ pub trait AskPeers: Send + Sync {
         key: KeyId,
     ) -> Result<Option<ReplicaStanding>, String>;
 
-    /// Whether a peer answers, and takes this region for a peer.
+    /// Returns whether the peer responds and accepts this Region as a peer.
     async fn answers(&self, view: &View, peer: &RegionPeer) -> bool;
 }

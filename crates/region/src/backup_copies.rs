@@ -1,4 +1,4 @@
-//! Where copies of backups are kept, and what is known of them.
+//! The destinations for copies of backups, and their status.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use keystead_types::UnixMillis;
 
-/// A place for copies: a folder, or a bucket of S3.
+/// A destination for copies of backups: a directory or an S3 bucket.
 #[derive(Debug, Clone)]
 pub struct CopyPlace {
     text: String,
@@ -14,45 +14,45 @@ pub struct CopyPlace {
     known: Arc<Mutex<Known>>,
 }
 
-/// A place in a bucket of S3 or of a storage like it.
+/// A location in a bucket of S3 or of S3-compatible storage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct S3Place {
     pub bucket: String,
-    /// What the names of objects begin with: empty, or with `/` at its end.
+    /// The prefix of object names. It is empty or ends with `/`.
     pub prefix: String,
-    /// Of the bucket; by the environment where it is not given.
+    /// The Region of the bucket. If `None`, it comes from the environment.
     pub region: Option<String>,
-    /// Where the storage answers; none for AWS's own.
+    /// The endpoint of the storage; `None` for AWS S3.
     pub endpoint: Option<String>,
 }
 
-/// The names of the backups in a place.
+/// The names of the backups at one destination.
 #[derive(Debug, Default)]
 pub struct Copies {
-    /// Those that this cluster wrote, oldest first.
+    /// The backups that this cluster wrote, oldest first.
     pub own: Vec<String>,
-    /// Those that may contain its keys, although it cannot prove that it wrote them.
+    /// Backups that may contain this cluster's keys, although it cannot prove that it wrote them.
     pub unproven: Vec<String>,
 }
 
 #[derive(Debug, Default)]
 struct Known {
-    /// `None` before the place was reached.
+    /// `None` until the destination has been listed once.
     names: Option<Copies>,
     failure: Option<String>,
 }
 
-/// What is known of the copies in one place.
+/// The status of the copies at one destination.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CopyStatus {
     pub place: String,
-    /// The age of the newest backup there.
+    /// The age of the newest backup at the destination.
     pub age: Option<Duration>,
     pub failure: Option<String>,
 }
 
 impl CopyPlace {
-    /// Reads `s3://BUCKET/PREFIX` or the path of a folder.
+    /// Parses `s3://BUCKET/PREFIX` or the path of a directory.
     pub fn new(text: String, region: Option<String>, endpoint: Option<String>) -> Option<Self> {
         let s3 = match text.strip_prefix("s3://") {
             None => None,
@@ -75,7 +75,7 @@ impl CopyPlace {
         self.s3.as_ref()
     }
 
-    /// Notes which copies there are, or why it is not known.
+    /// Records the listing of the destination, or the error that prevented it.
     pub fn note(&self, found: Result<Copies, String>) {
         let mut known = self.lock();
         match found {
@@ -91,7 +91,7 @@ impl CopyPlace {
         CopyStatus { place: self.text.clone(), age, failure: known.failure.clone() }
     }
 
-    /// The copies that were made before a time; the place itself while it is not known.
+    /// Returns the copies made before `time`, or the destination itself if it was never listed.
     pub fn made_before(&self, time: SystemTime) -> Vec<String> {
         let known = self.lock();
         let Some(names) = &known.names else { return vec![self.text.clone()] };
@@ -119,7 +119,7 @@ impl fmt::Display for CopyPlace {
     }
 }
 
-/// When a backup was made, by the start of its name: `2026-12-22T163500Z`.
+/// Parses the creation time from the start of a backup's name: `2026-12-22T163500Z`.
 pub fn made_at(name: &str) -> Option<SystemTime> {
     let (day, time) = name.split_once('Z')?.0.split_once('T')?;
     let time = [time.get(..2)?, time.get(2..4)?, time.get(4..)?].join(":");

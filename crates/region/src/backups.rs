@@ -10,23 +10,22 @@ pub use crate::backup_copies::{Copies, CopyPlace, CopyStatus, S3Place, made_at};
 
 pub const SAMPLES: &str = "samples";
 
-/// When backups are made, and where.
+/// The configuration of scheduled backups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Schedule {
-    /// The folder for them.
+    /// The directory for backups.
     pub folder: PathBuf,
-    /// How much time is between two.
+    /// The interval between backups.
     pub every: Duration,
-    /// How many are kept.
+    /// The number of backups to keep.
     pub keep: usize,
-    /// Where copies of them go.
     pub copies: Vec<CopyPlace>,
-    /// Arguments by which this program restores the backup on trial whose path is put after them.
+    /// The arguments that make this program run a test restore. The backup's path is appended.
     pub rehearsal: Vec<OsString>,
 }
 
 impl Schedule {
-    /// Restores a backup on trial, in a process of its own: nothing that it does touches this one.
+    /// Runs a test restore of `backup` in a separate process, so that it cannot affect this one.
     pub fn rehearse(&self, backup: &Path) -> io::Result<()> {
         let mut command = Command::new("/proc/self/exe");
         command.args(&self.rehearsal).arg(backup).stdin(Stdio::null());

@@ -5,12 +5,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use keystead_raft::seams::{Clock, SystemClock};
 use keystead_types::UnixMillis;
 
-/// The node's wall clock, by which requests are judged.
+/// Returns the wall-clock time against which requests are evaluated.
 pub fn now() -> UnixMillis {
     test_clock::shift(ServerClock.unix_millis())
 }
 
-/// The clocks of the machine, as consensus sees them.
+/// The machine's clocks, as Raft uses them.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ServerClock;
 
@@ -37,7 +37,7 @@ compile_error!("the feature test-clock moves time and must not be in a release b
 mod test_clock {
     use super::UnixMillis;
 
-    /// The seconds that the file named by a variable holds.
+    /// Reads a number of seconds from the file that an environment variable names.
     fn seconds(variable: &str) -> i64 {
         let text = std::env::var_os(variable).and_then(|path| std::fs::read_to_string(path).ok());
         text.and_then(|text| text.trim().parse().ok()).unwrap_or_default()
@@ -47,12 +47,12 @@ mod test_clock {
         UnixMillis(time.0.saturating_add_signed(seconds.saturating_mul(1000)))
     }
 
-    /// A region whose time has passed: the same for all its nodes, and checked by none.
+    /// Simulates elapsed time. All nodes of a Region share the shift, and no node checks it.
     pub(super) fn shift(time: UnixMillis) -> UnixMillis {
         moved(time, seconds("KEYSTEAD_TEST_CLOCK"))
     }
 
-    /// A machine whose clock is wrong.
+    /// Simulates a machine whose clock is wrong.
     pub(super) fn attack(time: UnixMillis) -> UnixMillis {
         moved(time, seconds("KEYSTEAD_TEST_CLOCK_OFFSET"))
     }

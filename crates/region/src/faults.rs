@@ -1,4 +1,4 @@
-//! Delays and errors that a test suite has asked for. Only development nodes have any.
+//! Fault injection: delays and errors that test suites request. Only development nodes support it.
 
 use std::num::NonZeroU32;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use keystead_api::{Error, ErrorCode, messages};
 
-/// What happens to calls before they are carried out.
+/// A delay or an error that is injected before a request is executed.
 #[derive(Debug, Clone, Copy)]
 pub struct Fault {
     /// `None` for all operations.
     pub operation: Option<&'static str>,
     pub delay: Duration,
     pub error: Option<ErrorCode>,
-    /// How many more calls get it; `None` for all.
+    /// The number of requests still to be affected; `None` for no limit.
     pub times: Option<NonZeroU32>,
 }
 
-/// The faults, oldest first.
+/// The active faults, oldest first.
 #[derive(Debug, Default)]
 pub struct Faults(Mutex<Vec<Fault>>);
 
@@ -26,7 +26,7 @@ impl Faults {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Delays or fails a call, as the oldest fault for its operation says.
+    /// Delays or fails a request according to the oldest fault that matches `operation`.
     pub async fn inject(&self, operation: &str) -> Result<(), Error> {
         let Some(fault) = self.take(operation) else { return Ok(()) };
         tokio::time::sleep(fault.delay).await;

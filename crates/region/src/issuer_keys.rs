@@ -1,5 +1,6 @@
-//! The keys of token issuers in the data folder: who starts while an issuer is away knows them still. They
-//! are sealed, because a changed key set would accept forged tokens.
+//! Stores the keys of token issuers in the data directory, so that a node that starts during an
+//! issuer's outage has them. They are sealed, because a modified key set would accept forged
+//! tokens.
 
 use std::io;
 use std::path::PathBuf;
@@ -11,10 +12,10 @@ use keystead_types::{Issuer, lower_hex};
 
 use crate::region::RegionServer;
 
-/// The folder in the data folder.
+/// The subdirectory of the data directory.
 const FOLDER: &str = "issuers";
 
-/// The key sets that a region keeps; a region in memory keeps none.
+/// The store for a Region's issuer key sets. An in-memory Region stores nothing.
 pub struct IssuerKeys<'a>(pub &'a RegionServer);
 
 impl IssuerKeys<'_> {
@@ -34,7 +35,7 @@ impl IssuerKeys<'_> {
     }
 }
 
-/// What a key set is bound to: that of one issuer is none of another.
+/// Returns the data that binds a sealed key set to its issuer, so that it is invalid for others.
 fn binding(issuer: &Issuer) -> Vec<u8> {
     format!("issuer keys {issuer}").into_bytes()
 }
@@ -53,7 +54,7 @@ impl KeyStore for IssuerKeys<'_> {
     }
 
     fn forget(&self, issuer: &Issuer) {
-        // That it is not there is as well.
+        // A missing file is not an error.
         let _ = self.path(issuer).map(std::fs::remove_file);
     }
 }

@@ -1,4 +1,4 @@
-//! One Region on a node: its state, its keys and its accounts, with what every request needs of them.
+//! One Region on a node: its state, keys and accounts, and the services that requests share.
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "only the crates of this workspace use it")]
 

@@ -1,4 +1,4 @@
-//! Every metric there is, named and described here and nowhere else.
+//! The names and descriptions of all metrics.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -25,7 +25,7 @@ fn describe_unsafe_uses() {
         "Requests that a setting of `[security]` would have refused, by kind \
          (`token_without_proof`, `publish_without_permission`)."
     );
-    // Prometheus sees the first increase only if the counter was there before.
+    // Prometheus sees the first increase only if the counter already exists.
     for kind in UnsafeUse::ALL {
         unsafe_uses(kind).increment(0);
     }
@@ -244,12 +244,12 @@ fn describe_work() {
 type Labels = (&'static str, &'static str);
 
 thread_local! {
-    // Looking a counter up by its labels costs more than counting.
+    // Cached, because looking up a counter by its labels costs more than incrementing it.
     static THROTTLED: RefCell<HashMap<Labels, Counter>> = RefCell::default();
     static REQUESTS: RefCell<HashMap<Labels, (Counter, Histogram)>> = RefCell::default();
 }
 
-/// Counts one answered request, by the code of its error if it had one.
+/// Counts a completed request by operation and error code, and records its duration.
 pub fn request(operation: &'static str, error: Option<&'static str>, took: Duration) {
     let code = error.unwrap_or("none");
     REQUESTS.with_borrow_mut(|known| {
@@ -264,7 +264,7 @@ pub fn request(operation: &'static str, error: Option<&'static str>, took: Durat
     });
 }
 
-/// Counts one request that was too much, by reason and class.
+/// Counts a throttled request by reason and class.
 pub fn throttled(reason: &'static str, class: &'static str) {
     THROTTLED.with_borrow_mut(|counters| {
         let register =
@@ -273,7 +273,7 @@ pub fn throttled(reason: &'static str, class: &'static str) {
     });
 }
 
-/// Counts a request that a setting of `[security]` would have refused.
+/// Counts a request that a setting of `[security]` would have rejected.
 pub fn unsafe_use(kind: UnsafeUse) {
     unsafe_uses(kind).increment(1);
 }
@@ -288,20 +288,20 @@ pub fn key_store_call(kind: &'static str, succeeded: bool) {
     counter!("keystead_key_store_calls_total", "kind" => kind, "result" => result).increment(1);
 }
 
-/// How many automatic seals a node could start with.
+/// Sets the number of automatic seals that this node could start with.
 #[expect(clippy::cast_precision_loss, reason = "a gauge is a floating-point number")]
 pub fn automatic_seals(usable: usize) {
     gauge!("keystead_automatic_seals").set(usable as f64);
 }
 
-/// How much waits for a peer, and for how long the oldest of it.
+/// Sets the number of changes not yet replicated to a peer, and the age of the oldest.
 #[expect(clippy::cast_precision_loss, reason = "a gauge is a floating-point number")]
 pub fn region_lag(peer: &Region, entries: u64, age_ms: u64) {
     gauge!("keystead_region_lag_entries", "peer" => peer.to_string()).set(entries as f64);
     gauge!("keystead_region_lag_seconds", "peer" => peer.to_string()).set(age_ms as f64 / 1000.0);
 }
 
-/// For how long a peer has not been reached.
+/// Sets how long a peer has been unreachable.
 #[expect(clippy::cast_precision_loss, reason = "a gauge is a floating-point number")]
 pub fn region_unreachable(peer: &Region, ms: u64) {
     let gauge = gauge!("keystead_region_unreachable_seconds", "peer" => peer.to_string());
@@ -314,7 +314,7 @@ pub fn region_messages(peer: &Region, count: usize) {
     counter!("keystead_region_messages_total", "peer" => peer.to_string()).increment(count);
 }
 
-/// Counts an exchange with a peer that failed.
+/// Counts a failed exchange with a peer.
 pub fn region_failure(peer: &Region) {
     counter!("keystead_region_failures_total", "peer" => peer.to_string()).increment(1);
 }

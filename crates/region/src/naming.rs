@@ -1,9 +1,9 @@
-//! Policies that name users and roles by unique id, with the names of today.
+//! Renders policies with the current names of the users and roles that they refer to by unique id.
 
 use keystead_state::{Policy, View};
 
-/// The policy as it was given, save that users and roles are called what they are called now: those
-/// who are gone by their unique ids, so that nobody who comes later is taken for them.
+/// Returns the policy text with the current ARNs of users and roles. A deleted principal appears as
+/// its unique id, so that a later principal of the same name is not mistaken for it.
 pub fn shown(view: &View, policy: &Policy) -> String {
     let now = |arn: &str| {
         let id = policy.principals.get(arn)?;

@@ -1,4 +1,4 @@
-//! A root key that a node has prepared.
+//! The root key that a node has prepared for a rotation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,8 +12,8 @@ pub struct NextRootKey {
     pub id: String,
     pub sealed: Vec<SealedRoot>,
     pub root: Arc<RootKey>,
-    /// The ids of the seals there were.
+    /// The ids of the seals that existed when the key was prepared.
     pub replaced: Vec<String>,
-    /// Who gets it, and may know it already.
+    /// The members that receive the key, and may already know it.
     pub members: BTreeMap<NodeId, String>,
 }

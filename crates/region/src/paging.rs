@@ -1,6 +1,6 @@
-//! Pages of listings. A marker is the last item's own id, sealed for the list that it is of: nobody
-//! can make one up, and it fits no other operation, account or arguments. Items are in order of their
-//! ids, so that one that is there throughout is listed once, whatever comes and goes.
+//! Pagination. A marker is the id of a page's last item, sealed for one list: it cannot be forged,
+//! and is invalid for other operations, accounts or arguments. Items are ordered by id, so an item
+//! that exists throughout is listed exactly once, even if others are added or removed.
 
 use std::io;
 
@@ -19,7 +19,7 @@ pub const PAGE_BYTES: usize = 1024 * 1024;
 pub struct PageSize(usize);
 
 impl PageSize {
-    /// Counts an item, and tells whether the page is full.
+    /// Adds the size of an item, and returns whether the page is full.
     pub fn add(&mut self, item: &impl Serialize) -> bool {
         serde_json::to_writer(&mut *self, item).is_err() || self.0 >= PAGE_BYTES
     }
@@ -36,26 +36,26 @@ impl io::Write for PageSize {
     }
 }
 
-/// One page, and where the next one starts.
+/// One page of items, and the marker for the next page.
 pub struct Page<T> {
     pub items: Vec<T>,
     pub next_marker: Option<String>,
 }
 
-/// How many items a page has: what the caller wants, within the operation's own maximum.
+/// Returns the page size: the caller's limit or `default`, capped at `maximum`.
 pub fn limit(wanted: Option<i32>, default: usize, maximum: usize) -> usize {
     wanted.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(default).min(maximum)
 }
 
-/// A list, as markers are bound to it.
+/// Identifies a list, so that its markers are valid for no other list.
 pub struct List<'a> {
     keyring: &'a Keyring,
     binding: Vec<u8>,
 }
 
 impl<'a> List<'a> {
-    /// What an operation lists for an account. The arguments are those that say which items; how
-    /// many of them may differ from page to page.
+    /// Identifies the list that `operation` returns for `account`. `arguments` are the parameters
+    /// that select items. They exclude the limit, which may differ from page to page.
     pub fn new(
         keyring: &'a Keyring,
         operation: &str,
@@ -65,7 +65,7 @@ impl<'a> List<'a> {
         let mut binding = b"list marker".to_vec();
         let account = account.to_string();
         for part in [Some(operation), Some(&account)].iter().chain(arguments) {
-            // With its length, so that no two lists read the same.
+            // The length prefix keeps the encodings of different lists distinct.
             let length = part.map_or(u64::MAX, |part| part.len() as u64);
             binding.extend_from_slice(&length.to_be_bytes());
             binding.extend_from_slice(part.unwrap_or_default().as_bytes());
@@ -73,10 +73,10 @@ impl<'a> List<'a> {
         Self { keyring, binding }
     }
 
-    /// Takes a page from items that begin after the marker; `id` is what the next marker holds.
+    /// Builds a page from `items`, which start after the marker. `id` gives the next marker's id.
     ///
     /// # Errors
-    /// Only those of the random generator and the library.
+    /// The random generator or the cryptographic library failed.
     pub fn page<S, T>(
         &self,
         limit: usize,
@@ -87,10 +87,10 @@ impl<'a> List<'a> {
         self.page_until(limit, items, id, |item| Ok((show(item), false)))
     }
 
-    /// The same for items that may be large: the page ends early when it has [`PAGE_BYTES`].
+    /// Like [`Self::page`], but for large items: the page ends early at [`PAGE_BYTES`].
     ///
     /// # Errors
-    /// Only those of the random generator and the library.
+    /// The random generator or the cryptographic library failed.
     pub fn sized_page<S, T: Serialize>(
         &self,
         limit: usize,
@@ -106,10 +106,10 @@ impl<'a> List<'a> {
         })
     }
 
-    /// Makes a page, which ends early when `show` returns that its item has filled it.
+    /// Builds a page that ends early when `show` reports that the page is full.
     ///
     /// # Errors
-    /// Those of `show`, the random generator and the library.
+    /// `show`, the random generator or the cryptographic library failed.
     pub fn page_until<S, T, E: From<Error>>(
         &self,
         limit: usize,
@@ -133,10 +133,10 @@ impl<'a> List<'a> {
         Ok(page)
     }
 
-    /// The id that a marker of this list holds.
+    /// Decrypts a marker of this list, and returns the id in it.
     ///
     /// # Errors
-    /// `InvalidMarkerException` for anything that was not handed out for this list.
+    /// `InvalidMarkerException` if the marker was not issued for this list.
     pub fn after<T: std::str::FromStr>(&self, marker: Option<&str>) -> Result<Option<T>, Error> {
         let Some(marker) = marker else { return Ok(None) };
         let id = || {

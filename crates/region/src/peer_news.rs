@@ -1,4 +1,4 @@
-//! What a process has heard of the peers of its region.
+//! Tracks which peer Regions have responded to this process.
 
 use crate::clock;
 use keystead_state::{Key, View};
@@ -7,30 +7,30 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-/// What a node last heard of a peer.
+/// The last known status of a peer Region.
 #[derive(Debug, Clone, Default)]
 pub struct PeerNews {
-    /// When it last gave a good answer.
+    /// The time of the last valid response.
     pub heard: Option<UnixMillis>,
-    /// Why it was not told anything when that was last tried, if it was not.
+    /// The error of the last exchange, if that exchange failed.
     pub failure: Option<String>,
-    /// Since when it has not been reached.
+    /// The time since which the peer has been unreachable.
     pub silent_since: Option<UnixMillis>,
-    /// The log index at its first good answer. An older view lacks what that answer has told.
+    /// The log index at the first valid response. An older View lacks the effects of that response.
     first_heard_at: Option<u64>,
 }
 
-/// For so long a process that has just started lets multi-Region keys wait for word of the peers.
+/// How long after startup requests for multi-Region keys wait for the peers to respond.
 const HEARING: Duration = Duration::from_secs(5);
 const LOOK: Duration = Duration::from_millis(20);
-/// How long the keys of a region that was rolled back wait for what its peers know of them.
+/// How long the keys of a rolled-back Region wait for updates from its peers.
 const CATCHING_UP: Duration = Duration::from_secs(30);
 
-/// What a process has heard of all peers.
+/// The status of all peer Regions, as this process has observed it.
 pub struct PeersHeard {
     started: Instant,
     news: Mutex<BTreeMap<Region, PeerNews>>,
-    /// Since when this process has known that its region was rolled back.
+    /// When this process learned that its Region was rolled back.
     behind_since: OnceLock<Instant>,
 }
 
@@ -45,8 +45,8 @@ impl PeersHeard {
         Self { started: Instant::now(), news: Mutex::default(), behind_since: OnceLock::new() }
     }
 
-    /// Notes that a peer gave a good answer, whose consequences `view` has. Since when it had not, if it
-    /// was silent.
+    /// Records a valid response from a peer; `view` must include the effects of that response. If
+    /// the peer was unreachable, returns since when.
     pub fn note_heard(&self, region: &Region, view: &View) -> Option<UnixMillis> {
         let mut news = self.lock();
         let news = news.entry(region.clone()).or_default();
@@ -56,7 +56,8 @@ impl PeersHeard {
         news.silent_since.take()
     }
 
-    /// Notes why a peer was not reached. Whether it was reached the last time.
+    /// Records a failed exchange with a peer. Returns `true` if the peer has just become
+    /// unreachable.
     pub fn note_failure(&self, region: &Region, failure: &str) -> bool {
         let mut news = self.lock();
         let news = news.entry(region.clone()).or_default();
@@ -66,18 +67,18 @@ impl PeersHeard {
         is_new
     }
 
-    /// For how long a peer has not been reached, in milliseconds.
+    /// Returns how long a peer has been unreachable, in milliseconds.
     pub fn silent_for(&self, region: &Region) -> u64 {
         self.of(region).silent_since.map_or(0, |since| clock::now().0.saturating_sub(since.0))
     }
 
-    /// What was last heard of a peer.
+    /// Returns the last known status of a peer.
     pub fn of(&self, region: &Region) -> PeerNews {
         self.lock().get(region).cloned().unwrap_or_default()
     }
 
-    /// Waits, in a process that has just started, until the Regions of a key's relatives have been heard
-    /// of, or there was time enough for it. Whether the caller needs a newer view then.
+    /// After startup, waits until the Regions of the related keys have responded, or until
+    /// `STARTUP_WAIT` has passed. Returns whether the caller needs a newer View.
     pub async fn wait(&self, view: &View, key: &Key) -> bool {
         let mut waited = false;
         while self.started.elapsed() < HEARING && self.first_heard_at(view, key).is_none() {
@@ -87,14 +88,14 @@ impl PeersHeard {
         waited || self.first_heard_at(view, key).is_some_and(|index| view.applied() < index)
     }
 
-    /// Whether this process has heard of all peers that have a relative of the key, and that its region
-    /// ever met. Until it has, the region may have been rolled back, and another one may have the primary.
-    /// A Region that is lost is not waited for. A view from before the answers does not know them.
+    /// Returns whether `view` includes a response to this process from every peer that has a
+    /// related key and that this Region has ever met. Until then, this Region may have been rolled
+    /// back, and another Region may have the primary key. Lost Regions are not waited for.
     pub fn know(&self, view: &View, key: &Key) -> bool {
         self.first_heard_at(view, key).is_some_and(|index| view.applied() >= index)
     }
 
-    /// The log index at which the last of these peers first answered, if all of them have.
+    /// Returns the log index by which all awaited peers of `key` had responded, if they all have.
     fn first_heard_at(&self, view: &View, key: &Key) -> Option<u64> {
         let Some(relatives) = key.multi_region.as_deref() else { return Some(0) };
         let mut met = view.region_peers().map(|peer| &peer.region).filter(|region| {
@@ -104,8 +105,8 @@ impl PeersHeard {
         met.try_fold(0, |latest, region| Some(self.of(region).first_heard_at?.max(latest)))
     }
 
-    /// Whether a key of a region that was rolled back still waits for its relatives: for half a minute at
-    /// most, as they may be out of reach.
+    /// Returns whether a key of a rolled-back Region still waits for its related keys. The wait
+    /// lasts at most 30 seconds, because their Regions may be unreachable.
     pub fn is_catching_up(&self, view: &View, key: &Key) -> bool {
         view.is_behind(key) && self.behind_since.get_or_init(Instant::now).elapsed() < CATCHING_UP
     }

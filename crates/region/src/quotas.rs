@@ -1,4 +1,4 @@
-//! What an account may have and may ask for.
+//! The resource quotas and request quotas of accounts.
 
 use keystead_policy::MAX_KEY_POLICY_BYTES;
 
@@ -7,10 +7,10 @@ use crate::throttle::RequestQuotas;
 /// The quotas of a Region, as this node is configured.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Quotas {
-    /// How much there may be of what the state holds.
+    /// Limits on the resources in the replicated state.
     pub resources: keystead_state::Quotas,
-    /// Bytes of a key policy. A policy is too large or not whatever the state holds, so that the
-    /// node that takes the request decides.
+    /// The maximum size of a key policy in bytes. This check does not depend on the state, so the
+    /// node that receives the request makes it.
     pub policy_size: usize,
     /// Requests per second.
     pub requests: RequestQuotas,

@@ -1,5 +1,5 @@
-//! One Region: its node, its keys' material, its signing keys. A process may serve several; they
-//! share nothing.
+//! One Region: its Raft node, key material and signing keys. A process may serve several Regions,
+//! which share nothing.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -43,18 +43,18 @@ use crate::slow_work::SlowWork;
 use crate::throttle::{RequestQuotas, Throttle};
 use crate::uses::{IdentityUses, KeyUses};
 
-/// Unwrapped materials kept at most.
+/// The capacity of the cache of unwrapped key material.
 const CACHED_MATERIALS: usize = 10_000;
-/// Signing keys kept at most; one per access key, day and service.
+/// The capacity of the cache of signing keys. There is one per access key, day and service.
 const CACHED_SIGNING_KEYS: usize = 10_000;
-/// What the sealed key of the authority is bound to: no access key has this id.
+/// Binds the sealed private key of the cluster's CA to its purpose. No access key has this id.
 const AUTHORITY_BINDING: &[u8] = b"cluster authority";
-/// How often the state is told of uses of keys, unless said otherwise.
+/// The default interval at which key usage is reported to the replicated state.
 const USE_INTERVAL: Duration = Duration::from_secs(60);
-/// Within what time lost material is off the disk, unless said otherwise.
+/// The default deadline for erasing deleted key material from disk.
 const ERASE_WITHIN: Duration = Duration::from_secs(3600);
 
-/// A served Region.
+/// One Region, as this node serves it.
 pub struct RegionServer {
     name: Region,
     node: Node,
@@ -62,11 +62,11 @@ pub struct RegionServer {
     materials: MaterialCache,
     signing_keys: Cache<SigningKeyId, Arc<SigningKey>>,
     learner: bool,
-    /// Whether the others told this node that it is no member any more.
+    /// Whether other members have reported that this node was removed from the cluster.
     removed: AtomicBool,
     pub use_interval: Duration,
     pub erase_within: Duration,
-    /// When keys were last used, as far as the state is not told of it.
+    /// Key usage that has not been reported to the replicated state yet.
     pub uses: KeyUses,
     pub identity_uses: IdentityUses,
     /// The keys of token issuers.
@@ -75,34 +75,33 @@ pub struct RegionServer {
     pub key_stores: Links,
     /// The CAs of attestation documents, if any are configured.
     pub attestation: Option<Arc<Roots>>,
-    /// Whether tags of CreateKey may fix a key's id and material: on development nodes only.
+    /// Whether CreateKey accepts tags that set a key's id and material (development nodes only).
     pub takes_fixed_keys: bool,
     pub faults: Option<Arc<Faults>>,
     pub throttle: Throttle,
     pub quotas: Quotas,
     pub security: Security,
     workloads: Vec<Workload>,
-    /// What this process has heard of its peers.
     pub peers_heard: PeersHeard,
-    /// By whom the peers are asked.
+    /// Client for queries to peer Regions.
     asked: OnceLock<Weak<dyn AskPeers>>,
-    /// Where keys are generated that take long to find.
+    /// Threads for slow key generation, such as RSA.
     pub generation: SlowWork,
-    /// Where private keys are used that take long to use.
+    /// Threads for slow private key operations, such as RSA.
     pub private_keys: SlowWork,
-    /// The data folder, where there is one.
+    /// The data directory; `None` for an in-memory Region.
     pub folder: Option<PathBuf>,
-    /// The backups that this node makes by itself.
+    /// The schedule of automatic backups.
     pub backups: Option<Schedule>,
-    /// Why the last of them failed, if it did.
+    /// The error of the last scheduled backup, if it failed.
     pub backup_failure: ArcSwapOption<String>,
-    /// What this node prepared for the next root key.
+    /// The root key that this node has prepared for a rotation.
     pub next_root: Mutex<Option<Arc<NextRootKey>>>,
     /// The root key under a new seal whose shares are not confirmed yet.
     pub next_seal: Mutex<Option<SealedRoot>>,
 }
 
-/// What wrapped material is bound to, beside its id.
+/// The attributes that wrapped key material is bound to, in addition to the material's id.
 pub struct MaterialOf {
     pub account: AccountId,
     pub id: KeyId,
@@ -111,7 +110,7 @@ pub struct MaterialOf {
     pub origin: Origin,
 }
 
-/// What a signing key depends on. The version changes with the secret.
+/// The cache key of a signing key. `version` changes when the secret changes.
 #[derive(Clone, Hash, PartialEq, Eq)]
 struct SigningKeyId<Text = Box<str>> {
     access_key_id: AccessKeyId,
@@ -121,7 +120,7 @@ struct SigningKeyId<Text = Box<str>> {
     service: Text,
 }
 
-/// Looked up by borrowed texts: this is done for every request.
+/// Allows lookups with borrowed strings, because every request does a lookup.
 impl Equivalent<SigningKeyId> for SigningKeyId<&str> {
     fn equivalent(&self, owned: &SigningKeyId) -> bool {
         (&self.access_key_id, self.version) == (&owned.access_key_id, owned.version)
@@ -142,14 +141,14 @@ impl From<&SigningKeyId<&str>> for SigningKeyId {
     }
 }
 
-/// A command that was applied.
+/// The outcome and log index of an applied command.
 pub struct Applied {
     pub outcome: Outcome,
     pub index: u64,
 }
 
 impl RegionServer {
-    /// A Region on a started node, with the keyring of its root key.
+    /// Creates a Region from a running Raft node and the keyring of its root key.
     pub fn new(name: Region, node: Node, keyring: Arc<Keyring>) -> Self {
         Self {
             learner: false,
@@ -184,25 +183,25 @@ impl RegionServer {
         }
     }
 
-    /// The same, whose node shall stay without a vote.
+    /// Makes the node a permanent learner, without a vote.
     #[must_use]
     pub fn as_learner(self) -> Self {
         Self { learner: true, ..self }
     }
 
-    /// The same, which tells the state of uses of keys so often.
+    /// Sets how often key usage is reported.
     #[must_use]
     pub fn with_use_interval(self, use_interval: Duration) -> Self {
         Self { use_interval, ..self }
     }
 
-    /// The same, which has lost material off its disk within this time.
+    /// Sets the deadline for erasing deleted key material from disk.
     #[must_use]
     pub fn with_erase_within(self, erase_within: Duration) -> Self {
         Self { erase_within, ..self }
     }
 
-    /// The same, whose accounts have these quotas.
+    /// Sets the quotas of accounts.
     #[must_use]
     pub fn with_quotas(self, quotas: Quotas) -> Self {
         Self { throttle: Throttle::new(quotas.requests.clone()), quotas, ..self }
@@ -214,19 +213,19 @@ impl RegionServer {
         Self { security, ..self }
     }
 
-    /// Sets the data folder.
+    /// Sets the data directory.
     #[must_use]
     pub fn in_folder(self, folder: &Path) -> Self {
         Self { folder: Some(folder.to_owned()), ..self }
     }
 
-    /// The same, which makes backups by itself.
+    /// Sets the schedule of automatic backups.
     #[must_use]
     pub fn with_backups(self, backups: Option<Schedule>) -> Self {
         Self { backups, ..self }
     }
 
-    /// The same, which has the keys of token issuers from here.
+    /// Sets the source of the keys of token issuers.
     #[must_use]
     pub fn with_issuers(self, issuers: Issuers) -> Self {
         Self { issuers, ..self }
@@ -244,29 +243,28 @@ impl RegionServer {
         Self { attestation, ..self }
     }
 
-    /// Lets test suites fix keys and inject faults.
+    /// Lets test suites choose key ids and key material, and inject faults.
     #[must_use]
     pub fn for_development(self, faults: Arc<Faults>) -> Self {
         Self { takes_fixed_keys: true, faults: Some(faults), ..self }
     }
 
-    /// The same, in which these workloads have roles.
+    /// Sets the mapping from SPIFFE workloads to roles.
     #[must_use]
     pub fn with_workloads(self, workloads: Vec<Workload>) -> Self {
         Self { workloads, ..self }
     }
 
-    /// The workloads that have roles.
+    /// Returns the mapping from SPIFFE workloads to roles.
     pub fn workloads(&self) -> &[Workload] {
         &self.workloads
     }
 
-    /// Whether the node shall stay without a vote.
+    /// Returns whether the node is configured as a permanent learner.
     pub fn is_learner(&self) -> bool {
         self.learner
     }
 
-    /// The Region's name.
     pub fn name(&self) -> &Region {
         &self.name
     }
@@ -275,13 +273,13 @@ impl RegionServer {
         &self.keyring
     }
 
-    /// Its node.
+    /// Returns the Raft node.
     pub fn node(&self) -> &Node {
         &self.node
     }
 
-    /// Whether the node is what it shall be in its cluster. One that still catches up serves, but
-    /// nobody should rely on it: while it does, another one may not be taken away.
+    /// Returns whether the node has reached its intended role, voter or learner. A node that is
+    /// still catching up serves requests, but no other node may be taken down in the meantime.
     pub fn is_full_member(&self) -> bool {
         match self.node.standing() {
             Standing::Voter => true,
@@ -290,7 +288,7 @@ impl RegionServer {
         }
     }
 
-    /// Whether the node was a member of its cluster and is none any more, as far as it knows.
+    /// Returns whether the node has learned that it was removed from its cluster.
     pub fn was_removed(&self) -> bool {
         self.removed.load(Ordering::Relaxed)
     }
@@ -299,20 +297,20 @@ impl RegionServer {
         self.removed.store(true, Ordering::Relaxed);
     }
 
-    /// The newest View of this node; confirmed by nobody.
+    /// Returns this node's latest View without a barrier, so it may lag behind the leader's.
     pub fn view(&self) -> Arc<View> {
         self.node.view()
     }
 
-    /// A View that includes everything acknowledged before this call.
+    /// Waits for a View that includes everything acknowledged before this call.
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, Error> {
         self.node.barrier(deadline.into()).await.map_err(|error| unavailable(&error))
     }
 
-    /// Proposes a command, through whichever node leads, and waits until it is applied.
+    /// Proposes a command through the leader, and waits until it is applied.
     ///
     /// # Errors
-    /// A member would not understand it, or it was not acknowledged.
+    /// The cluster version is too old for the command, or the command was not acknowledged.
     pub async fn propose(&self, command: Command) -> Result<Applied, Error> {
         let view = self.view();
         if view.is_initialised() && !is_understood(&command, view.cluster_version()) {
@@ -339,15 +337,15 @@ impl RegionServer {
         }
     }
 
-    /// Proposes a command of the system's own.
+    /// Proposes a command on behalf of the system, not of a client.
     pub async fn propose_system(&self, operation: command::Operation) -> Result<Applied, Error> {
         self.propose(Command {
-            // So that it may be tried again while the region looks for a leader.
+            // The id makes retries safe during a leader election.
             request_id: random::bytes::<32>().map_err(|_| messages::internal())?.to_vec(),
             principal: "system".into(),
             authorised_at: u64::MAX,
             version: match operation {
-                // A new cluster has no member that knows less than this node.
+                // A new cluster has no member with an older version than this node.
                 command::Operation::Initialise(_) => self.node.understands(),
                 _ => least_version(&operation),
             },
@@ -357,7 +355,7 @@ impl RegionServer {
         .await
     }
 
-    /// Proposes a command of the system's own, and waits until the state has taken it.
+    /// Proposes a system command, waits until it is applied, and turns a rejection into an error.
     ///
     /// # Errors
     /// [`RegionError::Unacknowledged`] or [`RegionError::Rejected`].
@@ -368,8 +366,8 @@ impl RegionServer {
         }
     }
 
-    /// The unwrapped material of a key, from the cache or by its wrap. That it is in the cache
-    /// says nothing about whether it may be used: the View does.
+    /// Returns the unwrapped material of a key, from the cache or by unwrapping it. The View, not
+    /// the cache, decides whether the material may be used.
     pub fn material(
         &self,
         view: &View,
@@ -377,7 +375,7 @@ impl RegionServer {
         material: &Material,
     ) -> Result<Arc<KeyMaterial>, Error> {
         if !material.is_present() {
-            // It may be in the cache for a while yet.
+            // The deleted material may still be cached.
             self.materials.remove(key.id, material.id);
             let (region, account, id) = (self.name.clone(), key.account, key.id);
             return Err(messages::pending_import(KeyArn { region, account, id }));
@@ -392,7 +390,7 @@ impl RegionServer {
         self.materials.get_or_insert_with(key.id, material.id, unwrap)
     }
 
-    /// New material for a key, wrapped under the current domain key.
+    /// Generates material for a key, and wraps it with the current domain key.
     pub async fn new_material(
         &self,
         view: &View,
@@ -412,7 +410,7 @@ impl RegionServer {
         self.wrap_material(view, &MaterialOf { account, id, spec, usage, origin }, &material)
     }
 
-    /// Material that is given, wrapped under the current domain key.
+    /// Wraps the given key material with the current domain key.
     pub fn wrap_material(
         &self,
         view: &View,
@@ -431,7 +429,7 @@ impl RegionServer {
         })
     }
 
-    /// The wrap of material that has an id, under the current domain key.
+    /// Wraps key material whose id is already in `binding` with the current domain key.
     pub fn wrap_bound(
         &self,
         view: &View,
@@ -442,12 +440,12 @@ impl RegionServer {
         self.keyring.wrap_material(binding, material).map_err(|_| messages::internal())
     }
 
-    /// Forgets unwrapped material that is no more.
+    /// Removes deleted key material from the cache.
     pub fn forget_material(&self, key: KeyId, material: MaterialId) {
         self.materials.remove(key, material);
     }
 
-    /// Forgets all unwrapped material of keys that a View does not have any more.
+    /// Removes all key material from the cache that is no longer present in `view`.
     pub fn forget_lost_material(&self, view: &View) {
         self.materials.retain(|key, material| {
             let key = view.key(key);
@@ -457,7 +455,7 @@ impl RegionServer {
         });
     }
 
-    /// The secret of an access key.
+    /// Decrypts the secret of an access key.
     pub fn secret(&self, credential: &Credential) -> Result<Zeroizing<Vec<u8>>, Error> {
         self.keyring
             .open_value(
@@ -468,28 +466,28 @@ impl RegionServer {
             .map_err(|_| unreadable("an access key's secret"))
     }
 
-    /// A secret, sealed for an access key.
+    /// Seals the secret of an access key.
     pub fn seal_secret(&self, access_key_id: &str, secret: &str) -> Result<Vec<u8>, Error> {
         self.keyring
             .seal_value(Purpose::Credential, access_key_id.as_bytes(), secret.as_bytes())
             .map_err(|_| messages::internal())
     }
 
-    /// The private key of the cluster's authority, sealed.
+    /// Seals the private key of the cluster's CA.
     pub fn seal_authority_key(&self, key: &[u8]) -> Result<Vec<u8>, Error> {
         self.keyring
             .seal_value(Purpose::Credential, AUTHORITY_BINDING, key)
             .map_err(|_| messages::internal())
     }
 
-    /// The same key, opened.
+    /// Decrypts the private key of the cluster's CA.
     pub fn open_authority_key(&self, sealed: &[u8]) -> Result<Zeroizing<Vec<u8>>, Error> {
         self.keyring
             .open_value(Purpose::Credential, AUTHORITY_BINDING, sealed)
             .map_err(|_| unreadable("the key of the cluster's authority"))
     }
 
-    /// The signing key of an access key for one day, Region and service.
+    /// Returns the signing key of an access key for one day, Region and service.
     pub fn signing_key(
         &self,
         credential: &Credential,
@@ -509,12 +507,12 @@ impl RegionServer {
         })
     }
 
-    /// Sixteen random bytes, for an identifier.
+    /// Returns 16 random bytes for an identifier.
     pub fn entropy(&self) -> Result<[u8; 16], Error> {
         random::bytes().map_err(|_| messages::internal())
     }
 
-    /// Makes the domain keys of a View usable here, unless they are already.
+    /// Loads the domain keys of `view` into the keyring, unless they are already loaded.
     pub fn load_domain_keys(&self, view: &View) -> Result<(), Error> {
         let newest = view.domain_keys().map(|key| key.epoch).max();
         if self.keyring.current_epoch() >= newest {
@@ -528,7 +526,7 @@ impl RegionServer {
         Ok(())
     }
 
-    /// New material for a key that has some.
+    /// Generates and wraps new material for an existing key.
     pub async fn next_material(
         &self,
         view: &View,
@@ -537,15 +535,15 @@ impl RegionServer {
         self.new_material(view, key.account, key.id, key.spec, key.usage).await
     }
 
-    /// Says by whom peers are asked; the first word counts.
+    /// Sets the client for queries to peer Regions. Only the first call has an effect.
     pub fn ask_peers_by(&self, asked: Weak<dyn AskPeers>) {
         let _ = self.asked.set(asked);
     }
 
-    /// Asks a peer about its replica of a key. `None` if its release cannot be asked.
+    /// Returns a peer's replica of `key`, or `None` if the peer's release lacks this query.
     ///
     /// # Errors
-    /// A sentence about why there is no answer.
+    /// A sentence that says why the query failed.
     pub async fn ask_about(
         &self,
         view: &View,
@@ -556,7 +554,6 @@ impl RegionServer {
         asked.ok_or("there is no way to it")?.ask_about(view, peer, key).await
     }
 
-    /// Whether a peer answers now.
     pub async fn reaches(&self, view: &View, peer: &RegionPeer) -> bool {
         match self.asked.get().and_then(Weak::upgrade) {
             Some(asked) => asked.answers(view, peer).await,
@@ -564,13 +561,13 @@ impl RegionServer {
         }
     }
 
-    /// The last known use of a key. Other nodes report theirs once an interval.
+    /// Returns the last known use of a key. Other nodes report their uses once per interval.
     pub fn last_use(&self, view: &View, key: &KeyId) -> Option<KeyUse> {
         let (told, noted) = (view.last_use(key).copied(), self.uses.of(key));
         told.into_iter().chain(noted).max_by_key(|known| known.at)
     }
 
-    /// The last known use of an access key or a role, by its id.
+    /// Returns the last known use of the access key or role with this id.
     pub fn last_identity_use(&self, view: &View, id: &str) -> Option<IdentityUse> {
         let (told, noted) =
             (view.last_identity_use(id).cloned(), self.identity_uses.of(&id.into()));
@@ -597,14 +594,14 @@ fn unavailable(error: &Unavailable) -> Error {
     }
 }
 
-/// Whether the members of a cluster of this version understand a command. What raises the version
-/// they have all said that they understand.
+/// Returns whether all members of a cluster of this version understand the command. `RaiseVersion`
+/// always passes, because all members have already reported that they support the new version.
 fn is_understood(command: &Command, cluster_version: u32) -> bool {
     let raises = matches!(command.operation, Some(command::Operation::RaiseVersion(_)));
     raises || command.version <= cluster_version
 }
 
-/// The error when a caller's own data cannot be opened; told to nobody but the log.
+/// Logs that `what` cannot be decrypted, and returns an internal error without that detail.
 pub fn unreadable(what: &str) -> Error {
     tracing::error!(what, "cannot be opened with this region's keys");
     messages::internal()

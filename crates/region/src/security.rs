@@ -1,7 +1,7 @@
 //! The section `[security]` of the configuration: checks that earlier releases did not make, and
 //! that are therefore off unless the configuration turns them on.
 
-/// Which of these checks a node makes.
+/// The security checks that are enabled on this node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Security {
     /// A session token in a gRPC call needs the proof of its secret access key.
@@ -10,17 +10,17 @@ pub struct Security {
     pub require_publish_permission: bool,
 }
 
-/// A check that is off.
+/// A security check that is disabled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UnsafeSetting {
-    /// The setting that turns it on.
+    /// The setting that enables the check.
     pub setting: &'static str,
-    /// What is possible without it.
+    /// The risk of running without the check.
     pub risk: &'static str,
 }
 
 impl Security {
-    /// The checks that are off.
+    /// Returns the checks that are disabled.
     pub fn unsafe_settings(self) -> impl Iterator<Item = UnsafeSetting> {
         let tokens = UnsafeSetting {
             setting: "security.require_token_proof",
@@ -36,7 +36,7 @@ impl Security {
     }
 }
 
-/// A request that one of the checks would have refused.
+/// A kind of request that a disabled check would have rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnsafeUse {
     TokenWithoutProof,
@@ -46,7 +46,7 @@ pub enum UnsafeUse {
 impl UnsafeUse {
     pub const ALL: [Self; 2] = [Self::TokenWithoutProof, Self::PublishWithoutPermission];
 
-    /// Its label in the metric.
+    /// Returns the value of the metric label `kind`.
     pub fn kind(self) -> &'static str {
         match self {
             Self::TokenWithoutProof => "token_without_proof",
@@ -54,7 +54,7 @@ impl UnsafeUse {
         }
     }
 
-    /// The warning in its audit record.
+    /// Returns the warning for the request's audit record.
     pub fn warning(self) -> &'static str {
         match self {
             Self::TokenWithoutProof => {

@@ -1,4 +1,4 @@
-//! Work that keeps a processor busy for milliseconds to seconds, and must delay nobody else.
+//! Runs CPU-bound work that takes milliseconds to seconds, without delaying other requests.
 
 use std::sync::Arc;
 use std::thread::{self, available_parallelism};
@@ -11,13 +11,13 @@ use tokio::task::spawn_blocking;
 
 use crate::throttle::Places;
 
-/// More than this many waiting only makes everybody wait.
+/// The maximum number of waiting requests. A longer queue would only add latency.
 const WAITING: usize = 1000;
-/// What such threads leave to the others, in the kernel's measure: nearly everything.
+/// The nice value of background threads: the lowest priority.
 const NICENESS: i32 = 19;
 
-/// A bounded number of threads for such work, which accounts get in turn, and a bounded number of
-/// requests that wait for one.
+/// A bounded number of threads for slow work, which accounts get in round-robin order, and a
+/// bounded queue of waiting requests.
 #[derive(Debug)]
 pub struct SlowWork {
     threads: Arc<Places<AccountId>>,
@@ -25,12 +25,12 @@ pub struct SlowWork {
 }
 
 impl SlowWork {
-    /// On half of the processors, at least one, as far as nothing else needs them.
+    /// Uses half of the processors (at least one), at the lowest priority.
     pub fn in_background() -> Self {
         Self { in_background: true, ..Self::at_a_time((processors() / 2).max(1)) }
     }
 
-    /// On every processor.
+    /// Uses all processors, at normal priority.
     pub fn on_all_cores() -> Self {
         Self::at_a_time(processors())
     }
@@ -39,11 +39,11 @@ impl SlowWork {
         Self { threads: Places::new(running, WAITING), in_background: false }
     }
 
-    /// Does the work for an account. Work that has begun is finished, and counts until then, even if its
-    /// caller has left.
+    /// Runs `work` for an account. Work that has started runs to completion and keeps its permit,
+    /// even if the request is cancelled.
     ///
     /// # Errors
-    /// `ThrottlingException` where too many wait already.
+    /// `ThrottlingException` if too many requests are already waiting.
     pub async fn run<T: Send + 'static>(
         &self,
         account: AccountId,
@@ -65,15 +65,15 @@ impl SlowWork {
     }
 }
 
-/// A thread that has become nice remains so, and is given to nobody else.
+/// Runs `work` on a new thread. A thread keeps its lowered priority, so it must not be reused.
 async fn on_thread_of_its_own<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {
     let (done, result) = oneshot::channel();
     let started = thread::Builder::new().name("keystead-slow".into()).spawn(move || {
-        // Of the calling thread alone, on Linux. A thread that may not be nice does the same work.
+        // On Linux this affects only the calling thread. On failure, the work runs anyway.
         let _ = setpriority_process(None, NICENESS);
-        // Whoever asked may have left.
+        // The request may have been cancelled.
         let _ = done.send(work());
     });
     started.map_err(|error| {
@@ -106,7 +106,7 @@ mod tests {
                 tokio::spawn(async move { slow.run(account, move || number).await })
             })
             .collect();
-        // All but those who may wait are refused while the first one still runs.
+        // While the first task still runs, all tasks that do not fit into the queue are rejected.
         while crowd.iter().filter(|one| one.is_finished()).count() < WAITING {
             tokio::task::yield_now().await;
         }

@@ -11,21 +11,22 @@ use keystead_state::limits::KEY_USES_AT_ONCE;
 use keystead_state::{IdentityUse, KeyUse, View};
 use keystead_types::{KeyId, UnixMillis};
 
-/// Parts of the notes, each under a lock of its own, which is held for as long as a map takes.
+/// The number of shards. Each has its own lock, which is held only for map operations.
 const SHARDS: usize = 64;
 
-/// A use of something that may be gone again.
+/// One use of a key, access key or role, which may have been deleted since.
 pub trait Use: Clone + PartialEq {
-    /// What tells it from others.
+    /// The identifier of the resource.
     type Id: Clone + Eq + Hash;
 
-    /// What was used.
+    /// Returns the id of the resource that was used.
     fn id(&self) -> &Self::Id;
 
-    /// When.
+    /// Returns the time of the use.
     fn at(&self) -> UnixMillis;
 
-    /// When it was last used as far as a View knows, zero for never; `None` if it is gone.
+    /// Returns the last use that `view` records: zero if never used, `None` if the resource is
+    /// gone.
     fn known(&self, view: &View) -> Option<UnixMillis>;
 }
 
@@ -63,16 +64,16 @@ impl Use for IdentityUse {
     }
 }
 
-/// The last uses that this node saw, until the state knows them or later ones.
+/// The latest uses that this node saw, kept until the state records these uses or later ones.
 pub struct Uses<U: Use> {
     shards: [Mutex<HashMap<U::Id, U>>; SHARDS],
     hasher: RandomState,
 }
 
-/// Those of keys.
+/// The latest uses of keys.
 pub type KeyUses = Uses<KeyUse>;
 
-/// Those of access keys and roles.
+/// The latest uses of access keys and roles.
 pub type IdentityUses = Uses<IdentityUse>;
 
 impl<U: Use> Default for Uses<U> {
@@ -87,7 +88,7 @@ impl<U: Use> Uses<U> {
         Self { shards, hasher: RandomState::new() }
     }
 
-    /// Notes a use.
+    /// Records a use, unless a later use of the resource is already recorded.
     pub fn note(&self, noted: U) {
         match self.shard(noted.id()).entry(noted.id().clone()) {
             Entry::Vacant(first) => {
@@ -100,14 +101,14 @@ impl<U: Use> Uses<U> {
         }
     }
 
-    /// The last use of something that is noted.
+    /// Returns the latest use of a resource that is held in memory.
     pub fn of(&self, id: &U::Id) -> Option<U> {
         self.shard(id).get(id).cloned()
     }
 
-    /// The uses to tell the state of: at most so many as a command takes, of what it knows the last use
-    /// of at least `least_ms` too early. Those come first that it has most wrong. What a View knows
-    /// already, or has not any more, is forgotten.
+    /// Returns the uses that are at least `min_lag_ms` later than those in `view`. If they do not
+    /// fit into one command, the uses with the largest lag are chosen. Drops the uses that `view`
+    /// already has, and those of deleted resources.
     pub fn worth_telling(&self, view: &View, least_ms: u64) -> Vec<U> {
         let mut uses = Vec::new();
         for shard in &self.shards {
@@ -127,7 +128,7 @@ impl<U: Use> Uses<U> {
         uses.into_iter().map(|(_, noted)| noted).collect()
     }
 
-    /// Forgets uses that the state was told of; not later ones of the same.
+    /// Drops the uses that were reported, but keeps later uses of the same resources.
     pub fn forget(&self, told: &[U]) {
         for noted in told {
             let mut shard = self.shard(noted.id());
@@ -144,7 +145,7 @@ impl<U: Use> Uses<U> {
 }
 
 fn lock<T>(shard: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A panic while holding the lock cannot leave a use half noted.
+    // A panic while the lock is held cannot leave a use half recorded.
     shard.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -182,7 +183,7 @@ mod tests {
         assert!(!matches!(outcome.result, Some(proto::outcome::Result::Rejected(_))));
     }
 
-    /// A region with keys of these numbers.
+    /// Returns a View with one key for each of these numbers.
     fn region(keys: std::ops::Range<u16>) -> View {
         let mut view = View::empty();
         let domain_key = Some(proto::DomainKeyRecord { epoch: 1, ..Default::default() });

@@ -1,4 +1,4 @@
-//! What the service does by itself, in the audit trail.
+//! Audit records of key events that no client of this Region requested.
 
 use keystead_api::Error;
 use keystead_crypto::random;
@@ -9,10 +9,10 @@ use serde::Serialize;
 use crate::audit::{AsText, ResourceEntry};
 use crate::clock;
 
-/// Who asked, in CloudTrail's words for nobody.
+/// CloudTrail's name for the caller of an event that the service itself started.
 const INTERNAL: &str = "AWS Internal";
 
-/// Something that happened to a key and that nobody asked for: CloudTrail's `AwsServiceEvent`.
+/// A key event without a client request: CloudTrail's `AwsServiceEvent`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct KeyEvent {
@@ -58,10 +58,10 @@ struct Details {
 }
 
 impl KeyEvent {
-    /// That a key rotated because it was due.
+    /// Creates the event for an automatic key rotation.
     ///
     /// # Errors
-    /// The random generator failed; the text says so.
+    /// The random generator failed.
     pub fn rotation(region: &Region, key: &Key) -> Result<Self, String> {
         let key_id = key.id.to_string();
         let details = Details { key_id, rotation_type: "AUTOMATIC" };
@@ -69,10 +69,10 @@ impl KeyEvent {
         Ok(Self { service_event_details: Some(details), ..event })
     }
 
-    /// That the Region of a relative had something done to a multi-Region key.
+    /// Creates the event for a change to a multi-Region key made by a related key's Region.
     ///
     /// # Errors
-    /// The random generator failed; the text says so.
+    /// The random generator failed.
     pub fn by_relative(
         region: &Region,
         key: &Key,
@@ -81,10 +81,10 @@ impl KeyEvent {
         Ok(Self { event_type: "AwsApiCall", ..Self::new(region, key, operation)? })
     }
 
-    /// That another Region did not take a replica, and why.
+    /// Creates the event for a replica that another Region rejected with `error`.
     ///
     /// # Errors
-    /// The random generator failed; the text says so.
+    /// The random generator failed.
     pub fn refused_replica(region: &Region, key: &Key, error: &Error) -> Result<Self, String> {
         let (code, message) = (error.code().as_str(), error.message().map(str::to_owned));
         let event = Self::new(region, key, "ReplicateKey")?;

@@ -1,5 +1,5 @@
-//! The file of the audit trail. Others may move it away, remove it or cut it off at any time, and a disk that
-//! is full may end it within a line.
+//! The audit file. Other programs may move, remove or truncate the file at any time, and a full
+//! disk may leave its last line incomplete.
 
 use std::fs::{self, DirBuilder, File, Metadata, OpenOptions};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
@@ -18,15 +18,15 @@ pub(super) struct LineFile {
 struct Open {
     file: File,
     id: FileId,
-    /// Whether it ends within a line.
+    /// Whether the last line of the file is incomplete.
     torn: bool,
 }
 
-/// Device and inode: what a file is, whatever it is called.
+/// Device and inode, which identify a file even after a rename.
 type FileId = (u64, u64);
 
 impl LineFile {
-    /// Opens the file. Creates it with mode 0600 and its directories with mode 0700 if they do not exist.
+    /// Opens the file. A missing file is created with mode 0600, missing directories with 0700.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         if let Some(folder) = path.parent() {
             DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
@@ -34,8 +34,8 @@ impl LineFile {
         Ok(Self { path: path.to_owned(), open: Mutex::new(Open::at(path)?) })
     }
 
-    /// Appends a line with its end, in one write, so that lines never mix. If another file has the name by
-    /// now, or none, the line is the first one of a new file.
+    /// Appends a line and its newline in one write, so that lines never mix. If the file was moved,
+    /// replaced or removed, the path is reopened first.
     pub(super) fn append(&self, line: &[u8]) -> io::Result<()> {
         let mut open = self.lock();
         if fs::metadata(&self.path).map_or(true, |named| id(&named) != open.id) {
@@ -44,10 +44,10 @@ impl LineFile {
         open.append(line)
     }
 
-    /// Whether its disk has room for a line.
+    /// Returns whether the disk has free space.
     pub(super) fn has_room(&self) -> bool {
         let stat = rustix::fs::statvfs(self.folder());
-        // What cannot be found out shows when a line is written.
+        // If `statvfs` fails, assume free space: the next write will report any problem.
         stat.map_or(true, |stat| stat.f_bavail > 0)
     }
 
@@ -56,14 +56,14 @@ impl LineFile {
         folder.unwrap_or(Path::new("."))
     }
 
-    /// Opens whatever has the name now.
+    /// Reopens the file by its path.
     pub(super) fn reopen(&self) -> io::Result<()> {
         *self.lock() = Open::at(&self.path)?;
         Ok(())
     }
 
     fn lock(&self) -> MutexGuard<'_, Open> {
-        // What a panic leaves is as good as what a full disk does.
+        // A panic leaves at worst an incomplete line, as a full disk does.
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,4 +1,4 @@
-//! The audit trail: one CloudTrail-shaped JSON line per request, written before the reply.
+//! The audit trail: one JSON line in CloudTrail's format per request, written before the response.
 
 mod event;
 mod file;
@@ -20,10 +20,10 @@ pub use parameters::Parameters;
 pub use recent::Recent;
 pub use shown::{AsText, ResourceEntry};
 
-/// What most lines have room in.
+/// The initial capacity of a line buffer, enough for most lines.
 const LINE_BYTES: usize = 1536;
 
-/// Where the lines go.
+/// Writes audit records to a file or to standard error.
 #[derive(Debug)]
 pub struct AuditTrail {
     sink: Sink,
@@ -37,7 +37,7 @@ enum Sink {
 }
 
 impl AuditTrail {
-    /// Appends to a file, which is created with mode 0600 if it is not there.
+    /// Creates a trail that appends to a file. A missing file is created with mode 0600.
     ///
     /// # Errors
     /// The file cannot be opened for appending.
@@ -45,7 +45,7 @@ impl AuditTrail {
         Ok(Self { sink: Sink::File(LineFile::open(path)?), copies: None })
     }
 
-    /// Whether there is room for further lines.
+    /// Returns whether there is disk space for more records.
     pub fn has_room(&self) -> bool {
         match &self.sink {
             Sink::File(file) => file.has_room(),
@@ -53,7 +53,7 @@ impl AuditTrail {
         }
     }
 
-    /// The directory of its file, if it has one.
+    /// Returns the directory of the audit file, or `None` for standard error.
     pub fn folder(&self) -> Option<&Path> {
         match &self.sink {
             Sink::File(file) => Some(file.folder()),
@@ -61,10 +61,10 @@ impl AuditTrail {
         }
     }
 
-    /// Opens the file once more, under the name that it was given.
+    /// Reopens the audit file by its path.
     ///
     /// # Errors
-    /// The file cannot be opened for appending; the trail goes on as before.
+    /// The file cannot be opened for appending; the previous file stays in use.
     pub fn reopen(&self) -> io::Result<()> {
         match &self.sink {
             Sink::File(file) => file.reopen(),
@@ -72,7 +72,7 @@ impl AuditTrail {
         }
     }
 
-    /// Writes to standard error.
+    /// Creates a trail that writes to standard error.
     pub fn standard_error() -> Self {
         Self { sink: Sink::StandardError, copies: None }
     }
@@ -86,7 +86,7 @@ impl AuditTrail {
     /// Writes one record as one line, in one write, so that lines never mix.
     ///
     /// # Errors
-    /// The line could not be written: then nobody may get the reply.
+    /// The line could not be written. The response must then not be sent.
     pub fn append(&self, record: &impl Serialize) -> io::Result<()> {
         let mut line = Vec::with_capacity(LINE_BYTES);
         serde_json::to_writer(&mut line, record)?;

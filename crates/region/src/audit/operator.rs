@@ -1,4 +1,4 @@
-//! What operators do by the admin API, in the audit trail.
+//! Audit records of admin API calls.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -10,27 +10,26 @@ use serde::Serialize;
 use super::parameters::Parameters;
 use crate::audit::AsText;
 
-/// Who an operator is, and by whose word.
+/// An authenticated operator.
 #[derive(Debug, Clone)]
 pub enum Operator {
-    /// A process on this machine, by the kernel's.
+    /// A process on this machine, identified by the kernel.
     Local {
-        /// The number of its user.
+        /// The user id.
         user: u32,
-        /// Its own number, where the kernel tells it.
+        /// The process id, if the kernel reports it.
         process: Option<i32>,
     },
-    /// Somebody with a certificate, by that of the operators' authority.
+    /// A remote operator, identified by a certificate from the operators' CA.
     Remote {
         /// The name in the certificate.
         name: Arc<str>,
-        /// From where.
         address: IpAddr,
     },
 }
 
-/// One call of an operator. There is no such event in CloudTrail; its members have CloudTrail's
-/// names as far as they mean the same.
+/// The audit record of an admin API call. CloudTrail has no such event, but fields with the same
+/// meaning use CloudTrail's names.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OperatorRecord {
@@ -63,13 +62,13 @@ struct Identity {
 }
 
 impl Operator {
-    /// The process itself, for what it does before it serves anybody.
+    /// Returns this process as an operator, for changes that it makes before it serves requests.
     pub fn this_process() -> Self {
         let process = i32::try_from(std::process::id()).ok();
         Self::Local { user: rustix::process::getuid().as_raw(), process }
     }
 
-    /// As records show it.
+    /// Returns the `principalId` for audit records.
     pub fn principal_id(&self) -> String {
         match self {
             Self::Local { user, .. } => format!("operator:{user}"),
@@ -79,7 +78,7 @@ impl Operator {
 }
 
 impl OperatorRecord {
-    /// A call of `operation` by this operator.
+    /// Creates the record of a call of `operation` by `operator`.
     pub fn new(
         operator: &Operator,
         operation: &'static str,
@@ -107,7 +106,7 @@ impl OperatorRecord {
         }
     }
 
-    /// What this process does for another member of its cluster.
+    /// Creates the record of an operation that this process performs for another cluster member.
     ///
     /// # Errors
     /// The random generator failed.
@@ -122,7 +121,7 @@ impl OperatorRecord {
         Ok(Self { request_parameters: Some(parameters), ..record })
     }
 
-    /// The same, on an account and with these parameters.
+    /// Sets the affected account and the request parameters.
     pub fn on(self, account: AccountId, parameters: Parameters) -> Self {
         Self {
             recipient_account_id: Some(AsText(account)),

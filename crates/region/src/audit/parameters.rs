@@ -1,4 +1,4 @@
-//! The members of a record that each operation chooses.
+//! The operation-specific fields of an audit record.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -9,11 +9,11 @@ use keystead_crypto::digest;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::Value;
 
-/// `requestParameters` or `responseElements`: an object, or `null` when nothing is in it.
+/// `requestParameters` or `responseElements`: a JSON object, or `null` if empty.
 #[derive(Debug, Clone, Default)]
 pub struct Parameters(Vec<(Cow<'static, str>, Item)>);
 
-/// Texts are most of what there is.
+/// A parameter value. Strings have their own variant because most values are strings.
 #[derive(Debug, Clone)]
 enum Item {
     Text(Cow<'static, str>),
@@ -29,7 +29,7 @@ impl Parameters {
         Self::default()
     }
 
-    /// The members of a whole message that holds nothing secret.
+    /// Copies all fields of a message. The message must contain no secrets.
     pub fn of(message: &impl Serialize) -> Self {
         match serde_json::to_value(message).map(lower_camel) {
             Ok(Value::Object(members)) => {
@@ -40,27 +40,27 @@ impl Parameters {
         }
     }
 
-    /// A text, if it was sent.
+    /// Adds a string, if present.
     pub fn text(self, name: &'static str, value: &Option<String>) -> Self {
         self.item(name, value.clone().map(|text| Item::Text(text.into())))
     }
 
-    /// A name out of a list, or none where it is empty.
+    /// Adds the name of an enum value, unless the name is empty.
     pub fn name(self, name: &'static str, value: &'static str) -> Self {
         self.item(name, (!value.is_empty()).then_some(Item::Text(value.into())))
     }
 
-    /// A number, if it was sent.
+    /// Adds a number, if present.
     pub fn number(self, name: &'static str, value: Option<i32>) -> Self {
         self.value(name, value.map(Value::from))
     }
 
-    /// A truth value, if it was sent.
+    /// Adds a boolean, if present.
     pub fn flag(self, name: &'static str, value: Option<bool>) -> Self {
         self.value(name, value.map(Value::Bool))
     }
 
-    /// A map of texts, unless it is empty.
+    /// Adds a map of strings, unless it is empty.
     pub fn map(self, name: &'static str, value: &BTreeMap<String, String>) -> Self {
         let object = || {
             let pairs = value.iter().map(|(k, v)| (k.clone(), Value::String(v.clone())));
@@ -69,22 +69,22 @@ impl Parameters {
         self.value(name, (!value.is_empty()).then(object))
     }
 
-    /// A list, unless it is empty.
+    /// Adds a list, unless it is empty.
     pub fn list(self, name: &'static str, values: Vec<Value>) -> Self {
         self.value(name, (!values.is_empty()).then_some(Value::Array(values)))
     }
 
-    /// A list of texts, unless it is empty.
+    /// Adds a list of strings, unless it is empty.
     pub fn texts(self, name: &'static str, values: &[String]) -> Self {
         self.list(name, values.iter().cloned().map(Value::String).collect())
     }
 
-    /// A point in time, in CloudTrail's wording: `Apr 12, 2021, 6:58:30 PM`.
+    /// Adds a timestamp in CloudTrail's format: `Apr 12, 2021, 6:58:30 PM`.
     pub fn time(self, name: &'static str, value: Option<Timestamp>) -> Self {
         self.value(name, value.and_then(|time| cloudtrail_date(&time)).map(Value::String))
     }
 
-    /// A whole message, its members in lower camel case and its dates in CloudTrail's wording.
+    /// Adds a whole message, with field names in lower camel case and dates in CloudTrail's format.
     pub fn message(self, name: &'static str, value: Option<&impl Serialize>) -> Self {
         let object = value.and_then(|value| serde_json::to_value(value).ok()).map(lower_camel);
         self.value(name, object)
@@ -101,8 +101,8 @@ impl Parameters {
 }
 
 impl Parameters {
-    /// The same with members of at most so many bytes of JSON in all: what is too long is there with its
-    /// beginning, its length and its hash.
+    /// Limits the values to about `room` bytes of JSON in total. A value that is too long is
+    /// replaced by its prefix, its length and its hash.
     pub fn within(mut self, mut room: usize) -> Self {
         for (_, item) in &mut self.0 {
             let length = item.length();
@@ -115,13 +115,13 @@ impl Parameters {
     }
 }
 
-/// Characters that are left of a member that is too long.
+/// The number of characters that are kept of a value that is too long.
 const KEPT: usize = 256;
-/// What a shortened member takes at most.
+/// The maximum size of a shortened value.
 const SHORTENED: usize = 2048;
 
 impl Item {
-    /// Bytes of JSON.
+    /// Returns the size of the value as JSON, in bytes.
     fn length(&self) -> usize {
         let mut counted = Counted(0);
         let written = match self {
@@ -142,7 +142,7 @@ impl Item {
     }
 }
 
-/// Counts what is written to it.
+/// A writer that only counts bytes.
 struct Counted(usize);
 
 impl io::Write for Counted {

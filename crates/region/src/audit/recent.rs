@@ -1,9 +1,9 @@
-//! The latest audit records in memory, for the assertions of test suites.
+//! Keeps the latest audit records in memory, for the assertions of test suites.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Some 30,000 records.
+/// Enough for about 30,000 records.
 const MAX_BYTES: usize = 32 * 1024 * 1024;
 
 #[derive(Debug, Default)]
@@ -11,9 +11,9 @@ pub struct Recent(Mutex<Kept>);
 
 #[derive(Debug, Default, Clone)]
 pub struct Kept {
-    /// In JSON, oldest first.
+    /// The records as JSON, oldest first.
     pub lines: VecDeque<Arc<[u8]>>,
-    /// How many older ones had to make room.
+    /// The number of older records that were evicted.
     pub dropped: u64,
     bytes: usize,
 }

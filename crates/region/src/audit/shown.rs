@@ -1,11 +1,11 @@
-//! What several kinds of lines show.
+//! Fields that several kinds of audit records share.
 
 use std::fmt;
 
 use keystead_types::{AccountId, KmsArn};
 use serde::{Serialize, Serializer};
 
-/// A value that is written as its text.
+/// Serialises a value as its `Display` string.
 #[derive(Debug, Clone)]
 pub struct AsText<T>(pub T);
 
@@ -26,7 +26,7 @@ pub struct ResourceEntry {
 }
 
 impl ResourceEntry {
-    /// A key or alias; both are logged with the type of a key.
+    /// Creates the entry for a key or an alias. Both are logged with the type `AWS::KMS::Key`.
     pub fn key(account: AccountId, arn: KmsArn) -> Self {
         Self { account_id: AsText(account), kind: "AWS::KMS::Key", arn: AsText(arn) }
     }

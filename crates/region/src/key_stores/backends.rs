@@ -1,5 +1,5 @@
-//! The proxies and HSMs that the operator lets accounts use. A node calls no others: otherwise any account
-//! could make it probe its network.
+//! The XKS proxies and HSMs that the operator lets accounts use. A node calls no others: otherwise
+//! any account could make the node probe its network.
 
 use std::time::Duration;
 
@@ -20,9 +20,9 @@ pub struct Backends {
 /// An `[[xks_proxy]]` of the configuration.
 #[derive(Clone)]
 pub struct Proxy {
-    /// The host of its endpoint.
+    /// The host name in the proxy's endpoint URI.
     pub host: String,
-    /// Where it listens.
+    /// The address that the node connects to.
     pub address: Authority,
     pub vpc_service: Option<String>,
     pub client: PooledClient,
@@ -37,13 +37,13 @@ pub struct Proxy {
 pub struct Hsm {
     pub cluster_id: String,
     pub token: Token,
-    /// PEM.
+    /// The trust anchor certificate in PEM.
     pub trust_anchor: Option<String>,
     pub timeout: Duration,
     pub accounts: Accounts,
 }
 
-/// Who may use a backend. To all others, it does not exist.
+/// The accounts that may use a backend. For all other accounts, the backend does not exist.
 #[derive(Debug, Clone)]
 pub enum Accounts {
     All,
@@ -78,18 +78,18 @@ impl Backends {
 }
 
 impl Hsm {
-    /// Whether this is its trust anchor, however the text was saved. Any will do if it has none.
+    /// Returns whether `trust_anchor` is the configured one, ignoring white space, or none is set.
     pub fn accepts(&self, trust_anchor: &str) -> bool {
         let visible = |text: &str| text.bytes().filter(u8::is_ascii_graphic).collect::<Vec<_>>();
         self.trust_anchor.as_deref().is_none_or(|own| visible(own) == visible(trust_anchor))
     }
 
-    /// Checks that the token is there, without a login.
+    /// Checks that the token is present, without logging in.
     pub async fn check_present(&self, store_id: &str) -> Result<(), Fault> {
         self.ask(&Request::Check).await.map(drop).inspect_err(|fault| fault.log(store_id))
     }
 
-    /// Whether the token has seen a wrong PIN since the last login.
+    /// Returns whether the token has seen a wrong PIN since the last login.
     pub(super) async fn counts_wrong_pins(&self) -> Result<bool, Fault> {
         Ok(self.ask(&Request::CountsWrongPins).await? == [1])
     }

@@ -1,4 +1,4 @@
-//! What can go wrong with a custom key store, and what AWS's API calls it. For proxies, that follows the
+//! Failures of custom key stores, and their AWS error codes. For proxies, the mapping follows the
 //! table under "Error codes" in the XKS specification.
 
 use keystead_api::kms::ConnectionErrorCodeType as Code;
@@ -7,7 +7,7 @@ use keystead_hsm::Failure;
 use keystead_net::client::SendError;
 use keystead_xks::ErrorName;
 
-/// Callers of the API read these messages.
+/// A failure of a custom key store. API callers see these messages.
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
     #[error("No [[xks_proxy]] in this node's configuration has this endpoint for your account.")]
@@ -57,7 +57,7 @@ impl From<SendError> for Fault {
 }
 
 impl Fault {
-    /// Why a store did not connect.
+    /// Returns the `ConnectionErrorCode` for a store that failed to connect.
     pub fn connection_error(&self) -> Code {
         use ErrorName::{
             AccessDeniedException, AuthenticationFailedException, DependencyTimeoutException,
@@ -96,7 +96,7 @@ impl Fault {
         }
     }
 
-    /// The error of CreateCustomKeyStore and UpdateCustomKeyStore.
+    /// Converts to the error of CreateCustomKeyStore and UpdateCustomKeyStore.
     pub fn in_settings(self) -> Error {
         let code = match (&self, self.connection_error()) {
             (Self::UnknownHsm, _) => ErrorCode::CloudHsmClusterNotFoundException,
@@ -123,7 +123,7 @@ impl Fault {
         self.error(code)
     }
 
-    /// The error of CreateKey and GenerateRandom.
+    /// Converts to the error of CreateKey and GenerateRandom.
     pub fn in_store(self) -> Error {
         self.error(match self {
             Self::Rejected(ErrorName::KeyNotFoundException) => ErrorCode::XksKeyNotFoundException,
@@ -138,7 +138,7 @@ impl Fault {
         })
     }
 
-    /// The error of an operation that uses a key.
+    /// Converts to the error of an operation that uses a key.
     pub fn in_use(self) -> Error {
         self.error(ErrorCode::KMSInvalidStateException)
     }
@@ -151,7 +151,7 @@ impl Fault {
         }
     }
 
-    /// Tells the operator, with details that callers do not get.
+    /// Logs the failure, with details that API callers do not see.
     pub fn log(&self, store: &str) {
         let detail = match self {
             Self::Hsm(failure) => failure.detail(),

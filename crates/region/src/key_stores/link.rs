@@ -1,4 +1,4 @@
-//! The calls to one custom key store, of either kind.
+//! The client for one custom key store, backed by an XKS proxy or an HSM.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -15,20 +15,20 @@ use super::fault::Fault;
 use super::proxy::ProxyClient;
 use crate::metrics;
 
-/// Calls to one store at a time. Even if all ten stores of an account hang, the account has places left
-/// for its other keys.
+/// The maximum number of concurrent calls to one store. Even if all ten stores of an account hang,
+/// the account can still send requests for its other keys.
 const IN_FLIGHT: usize = 128;
-/// A failing store is logged once in this time.
+/// A failing store is logged at most once in this interval.
 const LOG_EVERY: Duration = Duration::from_secs(60);
 
-/// The label in an HSM of a key that this incarnation of the cluster creates. A restored cluster has other
-/// labels, so it never destroys a key that the original may still use.
+/// Returns the HSM label for a key that this incarnation of the cluster creates. A restored cluster
+/// uses other labels, so it never destroys a key that the original may still use.
 pub fn label(view: &View, store_id: &str, key: KeyId) -> String {
     format!("keystead/{store_id}/{key}/{}", view.incarnation().0)
 }
 
 pub struct Link {
-    /// That of the store which it was made for.
+    /// The revision of the store that this link was created for.
     pub(super) revision: u64,
     store_id: String,
     kind: Kind,
@@ -85,7 +85,7 @@ impl Link {
         self.call_hsm(Request::Check).await.map(drop)
     }
 
-    /// Whether the HSM has rejected the store's PIN.
+    /// Returns whether the HSM has rejected the store's PIN.
     pub(super) fn has_wrong_pin(&self) -> bool {
         matches!(&self.kind, Kind::Hsm(pool) if pool.has_wrong_pin())
     }
@@ -98,7 +98,7 @@ impl Link {
         }
     }
 
-    /// Destroys a key in the HSM. An external key stays: it belongs to its key manager.
+    /// Destroys a key in the HSM. An external key is kept, because it belongs to its key manager.
     pub async fn release_key(&self, key: &str) -> Result<(), Fault> {
         match &self.kind {
             Kind::Proxy(_) => Ok(()),
@@ -146,7 +146,7 @@ impl Link {
         self.call_hsm(Request::Find { key: key.into() }).await.map(drop)
     }
 
-    /// Random bytes from the HSM.
+    /// Returns random bytes from the HSM.
     pub async fn random(&self, count: u32) -> Result<Vec<u8>, Fault> {
         self.call_hsm(Request::Random { count }).await
     }

@@ -1,7 +1,7 @@
 //! The connections of this node to the proxies and HSMs of custom key stores.
 //!
-//! The state says which stores exist and whether they may be used. Each node connects by itself when it
-//! first needs a store.
+//! The replicated state says which stores exist and whether they may be used. Each node opens its
+//! own connection when it first needs a store.
 
 mod backends;
 mod fault;
@@ -28,11 +28,11 @@ pub use link::{Link, label};
 pub use pin_tries::Occasion;
 use pin_tries::{PinTries, PinTry};
 
-/// The links of this node, by the id of their store.
+/// This node's links to custom key stores, by store id.
 #[derive(Default)]
 pub struct Links {
     pub backends: Backends,
-    /// They outlive a connection, so that only new settings try a wrong PIN again.
+    /// The login state of each store. It outlives links, so only new settings retry a wrong PIN.
     logins: Mutex<HashMap<String, (KeyStoreSettings, Logins)>>,
     pin_tries: PinTries,
     trials: Mutex<HashMap<AccountId, Arc<Semaphore>>>,
@@ -44,7 +44,7 @@ impl Links {
         Self { backends, ..Self::default() }
     }
 
-    /// The link to a store of the state.
+    /// Returns the cached link to `store`, or creates one for the store's revision.
     pub fn to(&self, store: &KeyStore, keyring: &Keyring) -> Result<Arc<Link>, Fault> {
         let mut open = lock(&self.open);
         let known = open.get(&store.id);
@@ -58,15 +58,15 @@ impl Links {
         Ok(link)
     }
 
-    /// Limits how many settings an account tries at a time: each trial has its own connection or process.
+    /// Limits an account's concurrent trials of settings: each has its own connection or process.
     pub fn begin_trial(&self, account: AccountId) -> Result<OwnedSemaphorePermit, Fault> {
         let mut trials = lock(&self.trials);
         let new = || Arc::new(Semaphore::new(KEY_STORES_PER_ACCOUNT));
         trials.entry(account).or_insert_with(new).clone().try_acquire_owned().or(Err(Fault::Busy))
     }
 
-    /// A link that is not kept: to try settings that are not known to work. For an HSM it logs in, if the
-    /// account may try a PIN.
+    /// Creates an uncached link, to test settings that are not known to work. For an HSM, it also
+    /// logs in, if the account may try another PIN.
     pub async fn trial(
         &self,
         view: &View,
@@ -108,7 +108,7 @@ impl Links {
         let secret = secret.ok_or(Fault::Internal)?;
         let mut all = lock(&self.logins);
         let (settings, logins) = all.entry(store.id.clone()).or_default();
-        // A new name is no reason to try a PIN again.
+        // Renaming a store must not retry a wrong PIN.
         let new = KeyStoreSettings { name: String::new(), ..store.settings() };
         if *settings != new {
             (*settings, *logins) = (new, Logins::default());
@@ -116,7 +116,7 @@ impl Links {
         Link::new(&self.backends, store, secret, logins.clone())
     }
 
-    /// Closes the links to stores that have changed or are gone.
+    /// Closes the links to stores that were changed or deleted.
     pub fn close_outdated(&self, view: &View) {
         lock(&self.logins).retain(|id, _| view.key_stores().get(id).is_some());
         lock(&self.open).retain(|id, link| {
@@ -135,7 +135,7 @@ pub fn seal_secret(keyring: &Keyring, store_id: &str, secret: &str) -> Result<Ve
     sealed.map_err(|_| messages::internal())
 }
 
-/// No access key has such an id.
+/// Returns the data that binds a sealed secret to its store. It cannot equal an access key id.
 fn binding(store_id: &str) -> Vec<u8> {
     format!("key store {store_id}").into_bytes()
 }

@@ -1,8 +1,8 @@
 //! Limits the wrong PINs that an account tries on an HSM.
 //!
-//! A token counts wrong PINs for all accounts together and does not tell its limit, which may be three. A
-//! successful login resets its count. So an account may add only one wrong PIN to that count while others
-//! depend on the token, and the node then logs in with the PIN of a connected store.
+//! A token counts wrong PINs for all accounts together and does not report its limit, which may be
+//! three. A successful login resets the count. So while other accounts depend on the token, an
+//! account may add only one wrong PIN, and the node then logs in with a connected store's PIN.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,22 +15,22 @@ use super::fault::Fault;
 use super::link::Link;
 use crate::clock;
 
-/// Wrong PINs of an account on a token within `WINDOW_MS`. The node's own logins reset the token's count,
-/// so only this limits guessing.
+/// The maximum number of wrong PINs per account and token within `WINDOW_MS`. The node's own logins
+/// reset the token's count, so only this constant limits guessing.
 const WRONG_PINS: usize = 3;
 const WINDOW_MS: u64 = 3_600_000;
 
-/// Why settings are tried that are not known to work.
+/// The reason for trying settings that are not known to work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Occasion {
-    /// The store connects. Only the leader does that.
+    /// The store is being connected. Only the leader connects stores.
     Connect,
-    /// New settings are checked, as when a store moves to another token. Any node does that, and knows
-    /// only its own tries.
+    /// New settings are being checked, for example when a store moves to another token. Any node
+    /// checks settings, and each node knows only its own attempts.
     NewSettings,
 }
 
-/// The tries of this node, by the label of the token: several `[[hsm]]` may name one token.
+/// This node's wrong PIN attempts, by token label: several `[[hsm]]` entries may name one token.
 #[derive(Default)]
 pub(super) struct PinTries(Mutex<HashMap<String, Arc<tokio::sync::Mutex<Accounts>>>>);
 
@@ -38,9 +38,9 @@ type Accounts = HashMap<AccountId, WrongPins>;
 
 #[derive(Default)]
 struct WrongPins {
-    /// The times of those within the window.
+    /// The times of the wrong PINs within `WINDOW_MS`.
     recent: Vec<UnixMillis>,
-    /// Those since this node last logged in to the token.
+    /// The number of wrong PINs since this node last logged in to the token.
     since_login: usize,
 }
 
@@ -52,19 +52,19 @@ pub(super) struct PinTry {
     pub link: Link,
     /// Whether another account has a connected store or keys on the token.
     pub is_shared: bool,
-    /// A new link of a connected store on the same token.
+    /// A new link to a connected store on the same token, used to reset the token's count.
     pub connected: Option<Link>,
 }
 
 impl PinTries {
-    /// Logs in if the account may try. One try at a time reaches each token.
+    /// Logs in if the account is within its limits. Attempts on one token run one at a time.
     pub(super) async fn log_in(&self, attempt: PinTry) -> Result<Link, Fault> {
         let token = {
             let mut tokens = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             tokens.entry(attempt.hsm.token.label.clone()).or_default().clone()
         };
         let mut accounts = token.lock_owned().await;
-        // The token counts a wrong PIN even if the caller goes away.
+        // Use a separate task: the token counts a wrong PIN even if the request is cancelled.
         let tried = tokio::spawn(async move { attempt.run(&mut accounts).await });
         tried.await.unwrap_or(Err(Fault::Internal))
     }
@@ -100,8 +100,8 @@ impl PinTry {
         result.map(|()| self.link)
     }
 
-    /// How many wrong PINs the account may leave in the token's count. After these, it may try only while
-    /// the token reports none.
+    /// Returns how many wrong PINs the account may leave in the token's count. Beyond that number,
+    /// it may try only while the token reports no wrong PINs.
     fn unchecked_tries(&self) -> usize {
         match (self.is_shared, self.occasion) {
             (false, _) => WRONG_PINS,

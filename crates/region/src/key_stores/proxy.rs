@@ -15,14 +15,14 @@ use super::backends::Proxy;
 use super::fault::Fault;
 use crate::{clock, sigv4};
 
-/// IVs of one store that are remembered.
+/// The number of recent IVs that are remembered for each store.
 const RECENT_IVS: usize = 1024;
 
 pub(super) struct ProxyClient {
     proxy: Proxy,
     backend: ProxyBackend,
     secret: Zeroizing<String>,
-    /// Key, metadata and IV of recent encryptions. GCM does not survive an IV that is used twice.
+    /// The key, metadata and IV of recent encryptions. Reusing an IV breaks the security of GCM.
     recent: Cache<(String, Vec<u8>, Vec<u8>), ()>,
 }
 

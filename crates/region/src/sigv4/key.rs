@@ -1,4 +1,4 @@
-//! Signing keys: a secret narrowed down to one day, Region and service.
+//! Signing keys, which are derived from a secret access key for one day, Region and service.
 
 use std::fmt;
 
@@ -25,7 +25,7 @@ impl SigningKey {
         Self(*key)
     }
 
-    /// The signature over `text`, in lower-case hexadecimal.
+    /// Returns the signature of `text` in lower-case hexadecimal.
     pub fn sign(&self, text: &[u8]) -> String {
         lower_hex(&hmac_sha256(&self.0, text))
     }

@@ -1,8 +1,8 @@
-//! AWS Signature Version 4, header form: checking and making signatures. What needs no secret is
-//! in `keystead_api::sigv4`.
+//! Verifies and creates AWS Signature Version 4 signatures in header form. The parts that need no
+//! secret are in `keystead_api::sigv4`.
 //!
-//! No I/O and no clock of its own: the time, the Regions and the services are given. The order in
-//! which a caller learns of its mistakes follows from the order of the calls:
+//! This module does no I/O and reads no clock: the caller passes the time, Regions and services.
+//! Errors are reported in the order of these steps:
 //!
 //! 1. [`parse`]: no `Authorization`, or one that cannot be read, or no usable date;
 //! 2. [`Authorization::check`]: Region, service, scope date, clock, kind of credential;
@@ -24,19 +24,19 @@ pub use keystead_api::sigv4::{
 };
 pub use sign::{Credentials, SignError, sign};
 
-/// The text to sign: algorithm, date, credential scope and the canonical request's hash.
+/// Returns the string to sign: algorithm, date, credential scope and the canonical request's hash.
 pub fn string_to_sign(date: &AmzDate, scope: &str, canonical_request: &[u8]) -> String {
     sigv4::string_to_sign(date, scope, &lower_hex(&digest::sha256(canonical_request)))
 }
 
-/// Checks everything about a signed request: what [`Authorization::check`] does (again, it is
-/// cheap), then that all that matters was signed, and the signature over the actual body.
+/// Verifies a signed request. It repeats [`Authorization::check`], which is cheap, and then checks
+/// that all required headers are signed and that the signature covers the actual body.
 ///
 /// `key` must be derived from the secret of `authorization.access_key_id` for the scope's date,
 /// Region and service.
 ///
 /// # Errors
-/// The first thing found wrong, in the order of the module's description.
+/// The first error, in the order that the module documentation gives.
 pub fn verify(
     request: &Request<'_>,
     authorization: &Authorization<'_>,
@@ -51,11 +51,11 @@ pub fn verify(
     check_signature(request, authorization, key, &body_hash, expect.path)
 }
 
-/// The same for a request of which the body is elsewhere, and only what was signed of it is known:
-/// a hash, or the word that S3 has instead.
+/// Verifies the signature of a forwarded request without its body. Only the signed payload value is
+/// known: a hash, or S3's placeholder such as `UNSIGNED-PAYLOAD`.
 ///
 /// # Errors
-/// As [`verify`]; besides, where nothing tells what was signed, or two things do.
+/// As [`verify`]; also if the payload value is missing, or the header and `payload` disagree.
 pub fn verify_forwarded(
     request: &Request<'_>,
     authorization: &Authorization<'_>,
@@ -90,11 +90,11 @@ fn check_signature(
     }
 }
 
-/// The header that says what the body is.
+/// The header that declares the hash of the body.
 pub const CONTENT_HASH: &str = "x-amz-content-sha256";
 
-/// Host, date and every `x-amz-*` header must be signed: the target among them selects the
-/// operation, and a token the session.
+/// Checks that the host, the date and every `x-amz-*` header are signed: `x-amz-target` selects the
+/// operation, and `x-amz-security-token` selects the session.
 fn require_signed(
     request: &Request<'_>,
     authorization: &Authorization<'_>,
@@ -114,7 +114,7 @@ fn require_signed(
     }
 }
 
-/// `x-amz-content-sha256` may be there, but only to say what the body is.
+/// Checks that `x-amz-content-sha256`, if present, is the actual hash of the body.
 fn check_declared_hash(headers: &HeaderMap, body_hash: &str) -> Result<(), Rejection> {
     for declared in headers.get_all(CONTENT_HASH) {
         let declared = declared.as_bytes();

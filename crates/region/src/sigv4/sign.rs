@@ -1,4 +1,4 @@
-//! Signing our own requests, by the canonicaliser that checks others'.
+//! Signs outgoing requests, with the same canonicalisation that verification uses.
 
 use http::HeaderMap;
 use http::header::{self, AUTHORIZATION, HeaderName, HeaderValue};
@@ -11,29 +11,27 @@ use super::{
     string_to_sign,
 };
 
-/// What a client signs with.
+/// The credentials that sign a request.
 #[derive(Clone, Copy)]
 pub struct Credentials<'a> {
-    /// Access key id.
     pub access_key_id: &'a str,
-    /// Secret access key.
     pub secret_access_key: &'a str,
     /// Session token of temporary credentials.
     pub session_token: Option<&'a str>,
 }
 
-/// A request that cannot be signed.
+/// The reason why a request cannot be signed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum SignError {
-    /// It has neither a `host` header nor an authority.
+    /// The request has neither a `host` header nor an authority.
     #[error(transparent)]
     Absent(#[from] AbsentHeader),
-    /// The access key, Region, service or session token holds what no header can.
+    /// The access key, Region, service or session token is not a valid header value.
     #[error("the {0} holds characters that cannot be sent in a header")]
     NotAHeader(&'static str),
 }
 
-/// Headers that proxies and clients change on the way, and so are not signed.
+/// Headers that are not signed, because proxies and clients change them in transit.
 const UNSIGNED: [HeaderName; 6] = [
     AUTHORIZATION,
     header::CONNECTION,
@@ -47,7 +45,7 @@ const UNSIGNED: [HeaderName; 6] = [
 /// `x-amz-date`, `x-amz-security-token` when there is a token, and `authorization`.
 ///
 /// # Errors
-/// No host, or a credential that does not fit into a header.
+/// The request has no host, or a credential is not a valid header value.
 pub fn sign(
     request: &Request<'_>,
     credentials: &Credentials<'_>,

@@ -1,17 +1,17 @@
-//! A token bucket without a lock.
+//! A lock-free token bucket.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 const SECOND: u64 = 1_000_000_000;
 
-/// Holds as many tokens as flow in within a second, and is full at first. What is kept is the time,
-/// in nanoseconds, at which it is full again: taking a token puts that off by the time of one.
+/// A bucket that holds one second's worth of tokens and starts full. It stores the time, in
+/// nanoseconds, at which it is full again. Taking a token delays that time by `1 / rate` seconds.
 #[derive(Debug, Default)]
 pub(super) struct Bucket(AtomicU64);
 
 impl Bucket {
-    /// Takes a token at a time, from a bucket into which so many flow per second; `false` if there
-    /// is none.
+    /// Takes a token at time `now`, given `rate` tokens per second. Returns `false` if the bucket
+    /// is empty.
     pub(super) fn take(&self, now: u64, rate: u32) -> bool {
         let Some(one) = SECOND.checked_div(u64::from(rate)) else { return false };
         let take = |full_at: u64| {
@@ -47,7 +47,7 @@ mod tests {
     fn over_a_long_time_it_gives_what_flows_in_however_often_it_is_asked() {
         let bucket = Bucket::default();
         let asked = (0..20_000u64).filter(|at| bucket.take(START + at * SECOND / 2000, 100));
-        // Ten seconds of 2,000 requests each: what was in it, and what came.
+        // Over ten seconds, the bucket gives its initial 100 tokens and 1,000 refilled ones.
         assert!((1099..=1100).contains(&asked.count()));
     }
 

@@ -1,27 +1,25 @@
-//! The classes of requests, each with a quota of its own.
+//! Request classes. Each class has its own quota.
 
 use keystead_types::KeySpec;
 
 macro_rules! classes {
     ($($(#[$meaning:meta])* $name:ident = $text:literal, $default:literal;)+) => {
-        /// A class of requests: AWS's group, of operations or of operations on keys of a kind.
+        /// A group of requests that share a quota, as in AWS: by operation, or by type of key.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Class {
             $($(#[$meaning])* $name,)+
         }
 
         impl Class {
-            /// All of them.
             pub const ALL: &'static [Self] = &[$(Self::$name),+];
-            /// How many there are.
             pub const COUNT: usize = Self::ALL.len();
 
-            /// The name that the configuration and metrics have for it.
+            /// Returns the name of the class in the configuration and in metrics.
             pub fn name(self) -> &'static str {
                 match self { $(Self::$name => $text,)+ }
             }
 
-            /// Requests per second, unless configured.
+            /// Returns the default quota in requests per second.
             pub fn default_rate(self) -> u32 {
                 match self { $(Self::$name => $default,)+ }
             }
@@ -29,8 +27,8 @@ macro_rules! classes {
     };
 }
 
-// For cryptography and reads ten times what AWS gives in an ordinary Region. What AWS counts in
-// ones and tens, since it waits for many services there, is bounded by what a node can do at all.
+// Cryptography and reads get ten times AWS's quota in an ordinary Region. Operations that AWS
+// limits to tens per second or less, as they wait for many services there, get a node's capacity.
 classes! {
     /// Cryptography with symmetric and HMAC keys, and random bytes.
     Symmetric = "symmetric", 100_000;
@@ -44,11 +42,11 @@ classes! {
     MlKem = "ml_kem", 10_000;
     /// Data key pairs on elliptic curves.
     EccKeyPairs = "ecc_key_pairs", 1_000;
-    /// Data key pairs of 2048 bits.
+    /// RSA data key pairs of 2048 bits.
     Rsa2048KeyPairs = "rsa_2048_key_pairs", 200;
-    /// Data key pairs of 3072 bits.
+    /// RSA data key pairs of 3072 bits.
     Rsa3072KeyPairs = "rsa_3072_key_pairs", 100;
-    /// Data key pairs of 4096 bits.
+    /// RSA data key pairs of 4096 bits.
     Rsa4096KeyPairs = "rsa_4096_key_pairs", 100;
     /// DescribeKey, GetPublicKey, ListResourceTags.
     Describe = "describe", 20_000;
@@ -60,11 +58,12 @@ classes! {
     KeyLists = "key_lists", 5_000;
     /// CreateGrant, RetireGrant, RevokeGrant.
     Grants = "grants", 20_000;
-    /// The changes that AWS counts in tens: DeleteAlias, PutKeyPolicy, ScheduleKeyDeletion, …
+    /// Changes that AWS limits to tens per second: DeleteAlias, PutKeyPolicy, ScheduleKeyDeletion,
+    /// …
     Changes = "changes", 20_000;
     /// TagResource.
     Tags = "tags", 20_000;
-    /// GetParametersForImport, which makes an RSA key.
+    /// GetParametersForImport, which generates an RSA key.
     ImportParameters = "import_parameters", 100;
     /// Everything else: CreateKey, CreateAlias, DisableKey, …
     Keys = "keys", 20_000;
@@ -73,8 +72,8 @@ classes! {
 }
 
 impl Class {
-    /// The class of an operation. What its keys are decides for cryptography, what pair is asked
-    /// for decides for pairs.
+    /// Returns the class of a request. For cryptographic operations the class depends on the key
+    /// specs, and for data key pairs on the requested `pair`.
     pub fn of(operation: &str, keys: impl Iterator<Item = KeySpec>, pair: Option<KeySpec>) -> Self {
         let by_request = || match pair {
             Some(KeySpec::Rsa2048) => Self::Rsa2048KeyPairs,
@@ -82,7 +81,7 @@ impl Class {
             Some(KeySpec::Rsa4096) => Self::Rsa4096KeyPairs,
             Some(_) => Self::EccKeyPairs,
             None => {
-                // Of two keys, the one that costs more.
+                // If there are two keys, the more expensive class applies.
                 let mut classes = keys.map(Self::of_cryptography);
                 classes.find(|class| *class != Self::Symmetric).unwrap_or(Self::Symmetric)
             }
@@ -90,7 +89,7 @@ impl Class {
         Self::by_name(operation).unwrap_or_else(by_request)
     }
 
-    /// The class of an operation whose requests are all of the same one.
+    /// Returns the class of an operation, or `None` if the class depends on the request.
     pub fn by_name(operation: &str) -> Option<Self> {
         let class = match operation {
             "GenerateDataKeyPair"

@@ -1,8 +1,8 @@
-//! Admission: how many requests a Region works on at a time, and how many an account may make in a
+//! Admission control: limits a Region's concurrent requests, and each account's requests per
 //! second.
 //!
-//! Each node counts for itself what it serves. Whoever calls pays, whosever key it is. Nothing here
-//! waits: what is too much is refused at once, with `ThrottlingException`, which SDKs retry.
+//! Each node counts only its own requests. A request counts against the caller's account, not the
+//! key owner's. Excess requests fail at once with `ThrottlingException`, which SDKs retry.
 
 mod bucket;
 mod class;
@@ -24,13 +24,13 @@ pub use class::Class;
 pub use places::Places;
 pub use turns::{Connection, Turns};
 
-/// Requests inside at a time, those included that nobody has authenticated yet.
+/// The maximum number of concurrent requests, including unauthenticated ones.
 const INSIDE: usize = 10_000;
-/// Requests of known accounts worked on at a time. More only makes everybody wait: it takes a
-/// hundred to keep a node busy.
+/// The maximum number of concurrent authenticated requests. More would only add latency: a hundred
+/// keep a node busy.
 const WORKED_ON: usize = 4096;
-/// Accounts that are remembered. One that is forgotten, because so many others called since, starts
-/// with full buckets.
+/// The maximum number of accounts whose usage is tracked. An evicted account starts again with full
+/// buckets.
 const ACCOUNTS: usize = 16_384;
 
 /// How many requests per second each account may make, by class.
@@ -40,7 +40,7 @@ pub struct RequestQuotas {
     accounts: HashMap<AccountId, Rates>,
 }
 
-/// Requests per second of each class.
+/// The quota of each class, in requests per second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rates([u32; Class::COUNT]);
 
@@ -55,12 +55,11 @@ impl Default for Rates {
 }
 
 impl Rates {
-    /// Sets the rate of a class; none is let through at zero.
+    /// Sets the rate of a class. A rate of zero rejects all requests.
     pub fn set(&mut self, class: Class, rate: u32) {
         self.0[class as usize] = rate;
     }
 
-    /// The rate of a class.
     pub fn get(&self, class: Class) -> u32 {
         self.0[class as usize]
     }
@@ -73,18 +72,18 @@ impl Default for RequestQuotas {
 }
 
 impl RequestQuotas {
-    /// These for some accounts, and others for all the rest.
+    /// Creates quotas with specific rates for `accounts`, and the rates `others` for the rest.
     pub fn new(others: Rates, accounts: HashMap<AccountId, Rates>) -> Self {
         Self { others, accounts }
     }
 
-    /// What an account may ask for.
+    /// Returns the rates of an account.
     pub fn of(&self, account: AccountId) -> &Rates {
         self.accounts.get(&account).unwrap_or(&self.others)
     }
 }
 
-/// The admission of one Region.
+/// The admission control of one Region.
 #[derive(Debug)]
 pub struct Throttle {
     quotas: RequestQuotas,
@@ -94,18 +93,18 @@ pub struct Throttle {
     accounts: Cache<AccountId, Arc<Usage>>,
 }
 
-/// What an account takes of the node.
+/// An account's concurrent requests and token buckets.
 #[derive(Debug, Default)]
 struct Usage {
     worked_on: AtomicUsize,
     buckets: [Bucket; Class::COUNT],
 }
 
-/// A request that is inside, until this is dropped.
+/// A guard that counts a request as in flight until it is dropped.
 #[derive(Debug)]
 pub struct Inside<'a>(&'a Throttle);
 
-/// A request that is worked on, until this is dropped.
+/// A guard that counts a request as admitted for its account until it is dropped.
 #[derive(Debug)]
 pub struct Admitted<'a> {
     throttle: &'a Throttle,
@@ -123,8 +122,8 @@ impl Throttle {
         }
     }
 
-    /// Lets a request in that nobody has looked at, unless too many are inside. Whom it is from is
-    /// not known yet; those of one account that are too many do not stay for long.
+    /// Counts a new request as in flight, unless too many are. Its account is not known yet, but an
+    /// account's excess requests are rejected soon afterwards.
     ///
     /// # Errors
     /// `ThrottlingException`.
@@ -136,10 +135,10 @@ impl Throttle {
         Ok(inside)
     }
 
-    /// Counts a request of an account.
+    /// Counts a request against the account's quota.
     ///
     /// # Errors
-    /// `ThrottlingException`: it has made as many as it may.
+    /// `ThrottlingException` if the quota is exhausted.
     pub fn charge(&self, account: AccountId, class: Class) -> Result<(), Error> {
         let now = u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX / 2);
         let rate = self.quotas.of(account).get(class);
@@ -149,9 +148,9 @@ impl Throttle {
         Err(refused("quota", class.name()))
     }
 
-    /// Lets a request of an account be worked on. No account gets more than is left for all others
-    /// together: one alone half of the places, two a third each, so that there always is one for
-    /// another.
+    /// Admits a request of an account. No account gets more slots than remain free: one account
+    /// alone gets half of the slots, and two get a third each. So there is always a slot for
+    /// another account.
     ///
     /// # Errors
     /// `ThrottlingException`.

@@ -1,5 +1,5 @@
-//! Places that accounts get in turn. However much one of them asks for, another waits for nothing but
-//! what has begun.
+//! A semaphore that serves accounts in round-robin order. However many requests one account queues,
+//! another account waits only for work that has already started.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::oneshot;
 
-/// A number of places, and those who wait for one.
+/// A fixed number of permits, and a queue of waiters for each account.
 #[derive(Debug)]
 pub struct Places<K: Copy + Eq + Hash> {
     places: usize,
@@ -15,30 +15,30 @@ pub struct Places<K: Copy + Eq + Hash> {
     queue: Mutex<Queue<K>>,
 }
 
-/// A place that is taken, until this is dropped.
+/// A permit, which is released when it is dropped.
 #[derive(Debug)]
 pub struct Place<K: Copy + Eq + Hash>(Option<Arc<Places<K>>>);
 
 #[derive(Debug)]
 struct Queue<K: Copy + Eq + Hash> {
-    /// None as long as anybody waits.
+    /// The number of free permits. It is zero while any request waits.
     free: usize,
     waiting: usize,
-    /// Those of which some wait. Whose turn it is comes first.
+    /// Accounts with waiting requests, in round-robin order.
     order: VecDeque<K>,
     own: HashMap<K, VecDeque<oneshot::Sender<Place<K>>>>,
 }
 
 impl<K: Copy + Eq + Hash> Places<K> {
-    /// So many places, for which so many may wait.
+    /// Creates a semaphore with `permits` permits and room for `max_waiting` waiters.
     pub fn new(places: usize, most_waiting: usize) -> Arc<Self> {
         let (order, own) = (VecDeque::new(), HashMap::new());
         let queue = Queue { free: places, waiting: 0, order, own };
         Arc::new(Self { places, most_waiting, queue: Mutex::new(queue) })
     }
 
-    /// Waits for a place. There is none for an account of which more wait than could of all others: one
-    /// alone takes half of the room, two a third each.
+    /// Waits for a permit. Returns `None` if the account already has as many waiters as the queue
+    /// has room left: one account alone can fill half of the queue, and two a third each.
     pub async fn take(self: &Arc<Self>, account: K) -> Option<Place<K>> {
         let coming = {
             let mut queue = self.queue();
@@ -51,13 +51,13 @@ impl<K: Copy + Eq + Hash> Places<K> {
         coming.await.ok()
     }
 
-    /// How many are taken.
+    /// Returns the number of permits in use.
     pub fn taken(&self) -> usize {
         self.places - self.queue().free
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue<K>> {
-        // No panic leaves it half changed.
+        // No panic can leave the queue inconsistent.
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -80,7 +80,7 @@ impl<K: Copy + Eq + Hash> Queue<K> {
         Some(receiver)
     }
 
-    /// How many of an account wait.
+    /// Returns the number of waiters of an account.
     fn of(&self, account: K) -> usize {
         self.own.get(&account).map_or(0, VecDeque::len)
     }
@@ -94,7 +94,7 @@ impl<K: Copy + Eq + Hash> Queue<K> {
         self.waiting = self.own.values().map(VecDeque::len).sum();
     }
 
-    /// The next in line for a place; without one, the place is free.
+    /// Removes and returns the next waiter. If there is none, marks the permit as free.
     fn next(&mut self) -> Option<oneshot::Sender<Place<K>>> {
         let account = self.order.pop_front();
         let next = account.and_then(|account| {
@@ -124,7 +124,7 @@ impl<K: Copy + Eq + Hash> Drop for Place<K> {
             let Some(next) = next else { return };
             match next.send(Self(Some(places.clone()))) {
                 Ok(()) => return,
-                // That caller has left.
+                // This waiter was cancelled, so try the next one.
                 Err(mut place) => place.0 = None,
             }
         }

@@ -1,8 +1,8 @@
-//! Turns: while requests of several accounts need a processor, the accounts get one in turn. So what one
-//! account asks for delays another by a few steps of its requests, not by all of them.
+//! Fair scheduling: accounts that compete for processors get them in round-robin order. So one
+//! account delays another by a few steps of its requests, not by all of its requests.
 //!
-//! Whose a request is, is known when it is authenticated, and that is much of the work. A connection is
-//! therefore taken for the account that last called by it, and a new one for its address.
+//! A request's account is known only after authentication, which is much of the work. So a
+//! connection is scheduled as the account that last used it, and a new one by its IP address.
 
 use super::places::Places;
 use keystead_types::AccountId;
@@ -14,19 +14,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::thread::available_parallelism;
 
-/// Whose turn it is.
+/// Shares the processors fairly between accounts.
 #[derive(Debug)]
 pub struct Turns(Arc<Places<Caller>>);
 
-/// Who takes turns.
+/// The identity under which a request is scheduled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Caller {
     Account(AccountId),
-    /// Of IPv6, the network: one machine has all of it.
+    /// For IPv6, the /64 network, because one machine can use all of its addresses.
     Address(IpAddr),
 }
 
-/// A connection, with the account that last called by it.
+/// A connection, with the account that last sent a request on it.
 #[derive(Debug)]
 pub struct Connection {
     peer: IpAddr,
@@ -45,7 +45,7 @@ impl Connection {
         Arc::new(Self { peer, account: AtomicU64::new(NONE_YET) })
     }
 
-    /// Notes who called.
+    /// Records the account that sent the latest request.
     pub fn note(&self, account: AccountId) {
         self.account.store(account.number(), Ordering::Relaxed);
     }
@@ -63,20 +63,20 @@ impl Default for Turns {
 }
 
 impl Turns {
-    /// One for each processor.
+    /// Creates a scheduler with one permit for each processor.
     pub fn new() -> Self {
         Self(Places::new(available_parallelism().map_or(1, usize::from), usize::MAX))
     }
 
-    /// Answers a request. Each of its steps, from one wait to the next, takes a turn; what waits for the
-    /// disk, for other nodes or for slow work has none.
+    /// Runs a request. Each step, from one wait to the next, takes a turn. A request that waits for
+    /// the disk, for other nodes or for slow work holds no turn.
     pub async fn answer<T>(&self, by: &Connection, answering: impl Future<Output = T>) -> T {
         let mut answering = pin!(answering);
         loop {
             let turn = self.0.take(by.caller()).await;
             if self.0.taken() > 1 {
-                // The runtime runs whatever is ready in the order in which it came. So a step begins only
-                // when all that is ready has asked for its turn.
+                // The runtime runs ready tasks first in, first out. So yield here, to let all ready
+                // tasks queue for their turn before this step starts.
                 after_what_is_ready().await;
             }
             if let Poll::Ready(answer) = futures::poll!(&mut answering) {
