@@ -12,14 +12,14 @@ use tonic::body::Body;
 
 use crate::budget::{Exhausted, Reservation, UNLIMITED};
 
-/// What a request costs without its headers and body: its task, its stream and its audit record.
+/// The memory of a request without headers and body: its task, stream and audit record.
 const REQUEST_BYTES: usize = 8 << 10;
-/// What a header costs without its name and value.
+/// The memory of a header without its name and value.
 const HEADER_BYTES: usize = 128;
-/// What a response costs without its body.
+/// The memory of a response without its body.
 const RESPONSE_BYTES: usize = 2 << 10;
 
-/// Why a body was not read.
+/// The reason why a body was not read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BodyError {
     #[error("the body is too large")]
@@ -49,13 +49,13 @@ pub(crate) fn admit(request: &mut Request<Incoming>, reservation: Reservation) -
     reservation
 }
 
-/// A request has no reservation only if it did not come through a listener.
+/// Returns the request's reservation, or an unlimited one if it did not come through a listener.
 fn reservation_of(request: &Request<Incoming>) -> Arc<Reservation> {
     let attached = request.extensions().get::<Arc<Reservation>>().cloned();
     attached.unwrap_or_else(|| Arc::new(UNLIMITED.reservation(Arc::default())))
 }
 
-/// Reserves memory for a request that is served as a stream. It counts as waiting until it ends.
+/// Reserves memory for a streaming request, which counts as waiting until it ends.
 ///
 /// # Errors
 /// The memory for large requests is used up.
@@ -67,7 +67,7 @@ pub fn reserve_stream(request: &Request<Incoming>, bytes: usize) -> Result<(), B
 /// Reads the whole body of a request. Its memory stays reserved until the bytes are dropped.
 ///
 /// # Errors
-/// It has more than `limit` bytes, is late or broken, or does not fit into the budget.
+/// The body exceeds `limit` bytes, times out, is broken, or does not fit into the budget.
 pub async fn read(
     request: &mut Request<Incoming>,
     limit: usize,
@@ -83,8 +83,8 @@ pub async fn read(
 
 /// Copies each frame, because a frame keeps the whole buffer of its connection alive.
 ///
-/// A body that does not fit into the budget is read to its end and discarded. Otherwise a client that
-/// still sends would get a reset instead of the error.
+/// A body that does not fit into the budget is read to its end and discarded. Otherwise a client
+/// that is still sending would get a reset instead of the error.
 async fn collect(
     body: &mut Incoming,
     limit: usize,
@@ -145,7 +145,7 @@ pub(crate) struct Outgoing {
 }
 
 impl Outgoing {
-    /// Charges a response in the place of its request. A stream keeps what it reserved.
+    /// Charges the reservation for the response instead of the request. A stream keeps its amount.
     pub(crate) fn charge(
         response: Response<Body>,
         reservation: Arc<Reservation>,

@@ -1,12 +1,12 @@
 //! One memory budget for the requests and responses of all clients, authenticated or not.
 //!
-//! Three rules keep the budget, and none of them refuses a small request:
+//! Three rules enforce the budget, and none of them rejects a small request:
 //!
-//! - Large requests share a quarter of it. Further ones are refused.
-//! - Whatever waits for a client shares half of it: unfinished requests, unread responses and open
-//!   streams. Beyond that, connections are closed: the largest waiter first, then the oldest.
-//! - While all of it is used, no connection is read. The other half then belongs to requests that the
-//!   node works on, and those end without the help of a client.
+//! - Large requests share a quarter of the budget. Further large requests are rejected.
+//! - Waiters share half of the budget: unfinished requests, unread responses and open streams,
+//!   which all wait for a client. Beyond that, connections are closed: largest first, then oldest.
+//! - While the whole budget is used, no connection is read. The other half then belongs to requests
+//!   that the node is processing, which finish without help from a client.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,22 +16,22 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
-/// The budget of all listeners that accept connections from anybody.
+/// The budget of all listeners that accept unauthenticated connections.
 pub static CLIENTS: Budget = Budget::new(128 << 20);
 
-/// For listeners whose TLS handshake authenticates the caller. A flood of clients must not stop them.
+/// The budget of listeners that authenticate by TLS. A flood of clients must not block them.
 pub(crate) static UNLIMITED: Budget = Budget::new(usize::MAX);
 
 /// A reservation is large above this size: a body of 64 KiB with ordinary headers is small.
 const SMALL: usize = 80 << 10;
 
-/// After this time, a large waiter gives way to a new large request.
+/// After this time, a large waiter can be evicted for a new large request.
 const STALE_AFTER: Duration = Duration::from_secs(2);
 
-/// An amount of memory, and who holds it.
+/// A memory limit, and the reservations against it.
 pub struct Budget {
     limit: usize,
-    /// Every read checks it, so it needs no lock.
+    /// Atomic, because every socket read checks this flag.
     is_full: AtomicBool,
     ledger: Mutex<Ledger>,
 }
@@ -61,12 +61,12 @@ impl Budget {
         Self { limit, is_full: AtomicBool::new(false), ledger: Mutex::new(ledger) }
     }
 
-    /// The size of the budget in bytes.
+    /// Returns the size of the budget in bytes.
     pub fn limit(&self) -> usize {
         self.limit
     }
 
-    /// The bytes that are reserved now.
+    /// Returns the number of reserved bytes.
     pub fn used(&self) -> usize {
         lock(&self.ledger).used
     }
@@ -75,7 +75,7 @@ impl Budget {
         self.is_full.load(Ordering::Relaxed)
     }
 
-    /// An empty reservation for a connection. The connection must end when `close` is notified.
+    /// Creates an empty reservation for a connection, which must end when `close` is notified.
     pub(crate) fn reservation(&'static self, close: Arc<Notify>) -> Reservation {
         Reservation { budget: self, close, held: Mutex::default() }
     }
@@ -89,7 +89,7 @@ impl Ledger {
         }
     }
 
-    /// Evicts stale large waiters with at least this many bytes, or none if there are too few.
+    /// Evicts stale large waiters to free `needed` bytes. Evicts none if they hold too little.
     fn evict_stale(&mut self, mut needed: usize) -> bool {
         let candidates = self.waiters.iter().take_while(|((size, _), _)| size.0 >= SMALL.ilog2());
         let mut stale = Vec::new();
@@ -106,7 +106,7 @@ impl Ledger {
     }
 }
 
-/// The memory of one request and its response. It returns to the budget when this is dropped.
+/// The memory of one request and its response. Dropping it returns the memory to the budget.
 pub struct Reservation {
     budget: &'static Budget,
     close: Arc<Notify>,
@@ -116,7 +116,7 @@ pub struct Reservation {
 #[derive(Default)]
 struct Held {
     bytes: usize,
-    /// Set while it waits for the client.
+    /// Set while the reservation waits for the client.
     rank: Option<Rank>,
 }
 
@@ -133,13 +133,13 @@ impl Reservation {
         lock(&self.held).rank.is_some()
     }
 
-    /// Sets its size, and whether it waits for the client. For memory that is already in use.
+    /// Sets the size and the waiting state. This cannot fail: the memory is already in use.
     pub(crate) fn set(&self, bytes: usize, is_waiting: bool) {
         let mut held = lock(&self.held);
         self.enter(&mut held, &mut lock(&self.budget.ledger), bytes, is_waiting);
     }
 
-    /// The same for memory that is not yet in use, and so can be refused.
+    /// Like [`Self::set`], but for memory that is not yet in use, so it can fail.
     pub(crate) fn grow_to(&self, bytes: usize, is_waiting: bool) -> Result<(), Exhausted> {
         let mut held = lock(&self.held);
         let mut ledger = lock(&self.budget.ledger);
@@ -154,7 +154,7 @@ impl Reservation {
     }
 
     fn enter(&self, held: &mut Held, ledger: &mut Ledger, bytes: usize, is_waiting: bool) {
-        // An evicted reservation is no waiter any more, but its memory counts until it is dropped.
+        // An evicted reservation has left `waiters`, but its memory counts until it is dropped.
         if let Some(waiter) = held.rank.take().and_then(|rank| ledger.waiters.remove(&rank)) {
             ledger.waiting -= waiter.bytes;
         }
@@ -185,7 +185,7 @@ impl Drop for Reservation {
     }
 }
 
-/// What a reservation of this size takes from the part for large ones.
+/// Returns how much a reservation of this size counts against the limit for large requests.
 fn large(bytes: usize) -> usize {
     if bytes > SMALL { bytes } else { 0 }
 }

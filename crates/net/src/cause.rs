@@ -1,8 +1,8 @@
-//! What is at the bottom of an error.
+//! Finds the root cause of an error.
 
 use std::error::Error;
 
-/// What began it all, if there is more than the error itself.
+/// Returns the message of the innermost source of `error`, or `None` if it has no source.
 pub fn first_cause(error: &dyn Error) -> Option<String> {
     let mut cause = error.source()?;
     while let Some(deeper) = cause.source() {

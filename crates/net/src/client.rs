@@ -1,4 +1,4 @@
-//! An HTTP/1.1 client that keeps its connections. It follows no redirects and uses no proxy.
+//! An HTTP/1.1 client with a connection pool. It follows no redirects and uses no proxy.
 
 use std::error::Error;
 use std::io;
@@ -16,10 +16,10 @@ use rustls::pki_types::ServerName;
 
 use crate::cause::first_cause;
 
-/// Shorter than balancers and firewalls keep idle connections.
+/// The idle timeout of pooled connections, shorter than that of load balancers and firewalls.
 const IDLE: Duration = Duration::from_secs(30);
 
-/// Why there is no response.
+/// The reason why a request got no valid response.
 #[derive(Debug, thiserror::Error)]
 pub enum SendError {
     #[error("{0}")]
@@ -34,7 +34,7 @@ pub enum SendError {
 pub struct PooledClient(Client<HttpsConnector<HttpConnector>, Full<Bytes>>);
 
 impl PooledClient {
-    /// With a `name`, certificates must have that one instead of the host of the URL.
+    /// Creates a client. If `name` is set, certificates must match it instead of the URL's host.
     pub fn new(tls: ClientConfig, name: Option<ServerName<'static>>) -> Self {
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
@@ -48,8 +48,8 @@ impl PooledClient {
         Self(builder.build(connector.enable_http1().wrap_connector(tcp)))
     }
 
-    /// Returns the status and a body of at most `limit` bytes. The request must be safe to repeat: it is
-    /// sent once more if its connection breaks, because the server may just have closed that as idle.
+    /// Returns the status and a body of at most `limit` bytes. The request must be safe to repeat:
+    /// it is retried once if the connection breaks, as the server may have closed an idle one.
     pub async fn send(
         &self,
         request: Request<Full<Bytes>>,
@@ -77,7 +77,7 @@ fn classify(error: &legacy::Error) -> SendError {
         if cause.downcast_ref().is_some_and(hyper::Error::is_parse) {
             return SendError::Malformed;
         }
-        // The source of an I/O error skips the error that it wraps.
+        // `io::Error::source` skips the wrapped error, so use `get_ref`.
         next = match cause.downcast_ref().and_then(io::Error::get_ref) {
             Some(wrapped) => Some(wrapped),
             None => cause.source(),

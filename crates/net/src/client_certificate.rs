@@ -1,5 +1,5 @@
-//! Who a gRPC caller is by its certificate: the principal or the role in its URI SAN, if an
-//! authority signed it that may speak for the account.
+//! Identifies a gRPC caller by the principal or role in its certificate's URI SAN. The certificate
+//! must be signed by a CA that is trusted for the account.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,18 +21,18 @@ use x509_parser::extensions::GeneralName;
 use crate::tls_error::TlsError;
 use crate::workloads::{self, SpiffeId, Workload};
 
-/// An authority of callers, as it is configured.
+/// The configuration of a CA for client certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientAuthority {
-    /// PEM file with its certificates.
+    /// The PEM file with the CA's certificates.
     pub file: PathBuf,
-    /// The accounts that it speaks for.
+    /// The accounts that the CA is trusted for.
     pub accounts: Vec<AccountId>,
-    /// The workloads that it vouches for, whose roles are of those accounts.
+    /// The workloads that the CA may certify. Their roles belong to `accounts`.
     pub workloads: Vec<Workload>,
 }
 
-/// The authorities whose certificates callers may show.
+/// Verifies client certificates against the configured CAs.
 #[derive(Debug)]
 pub struct ClientAuthorities {
     authorities: Vec<Authority>,
@@ -48,8 +48,8 @@ struct Authority {
 }
 
 impl Authority {
-    /// Whether it may say of somebody what a certificate says. `all` are the workloads of all
-    /// authorities: one does not vouch for a workload that another one's setting is nearer to.
+    /// Returns whether this CA may certify `named`. `all` holds the workloads of all CAs: a CA may
+    /// not certify a workload for which another CA has a more specific entry.
     fn speaks_for<'w>(&self, named: &Certified, all: impl Iterator<Item = &'w Workload>) -> bool {
         match named {
             Certified::Principal(principal) => self.accounts.contains(&principal.account()),
@@ -64,10 +64,10 @@ impl Authority {
 }
 
 impl ClientAuthorities {
-    /// Reads the authorities' certificates (PEM), each with the accounts that it speaks for.
+    /// Loads the PEM certificates of the configured CAs.
     ///
     /// # Errors
-    /// A file that cannot be read or holds no certificate of an authority.
+    /// A file cannot be read, or contains no CA certificate.
     pub fn load(
         configured: &[ClientAuthority],
         provider: &Arc<CryptoProvider>,
@@ -93,7 +93,7 @@ impl ClientAuthorities {
     }
 }
 
-/// The certificates of the authorities in a file (PEM), at least one.
+/// Reads the CA certificates from a PEM file, which must contain at least one.
 pub fn read_roots(file: &Path) -> Result<RootCertStore, TlsError> {
     let refused = |cause: String| TlsError::Authority { path: file.to_owned(), cause };
     let bytes =
@@ -106,18 +106,17 @@ pub fn read_roots(file: &Path) -> Result<RootCertStore, TlsError> {
     if roots.is_empty() { Err(refused("it holds no certificate".into())) } else { Ok(roots) }
 }
 
-/// Whom a certificate names.
+/// The identity in a client certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Certified {
-    /// A root or a user, who calls as itself.
+    /// A root user or an IAM user.
     Principal(PrincipalArn),
-    /// A role, which the caller takes on if its trust policy allows that.
+    /// A role, which the caller assumes if the trust policy allows it.
     Role(CertifiedRole),
-    /// A workload, whose role the configuration tells.
+    /// A SPIFFE workload, which the configuration maps to a role.
     Workload {
-        /// Its SPIFFE id.
         id: SpiffeId,
-        /// As of a role.
+        /// The serial number of the certificate in hexadecimal, used as the session name.
         session: SessionName,
     },
 }
@@ -125,16 +124,15 @@ pub enum Certified {
 /// A role that a certificate names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertifiedRole {
-    /// Its ARN.
     pub role: IamArn,
-    /// The serial number of the certificate in hexadecimal digits, as the name of the session.
+    /// The serial number of the certificate in hexadecimal, used as the session name.
     pub session: SessionName,
-    /// The URI that names it.
+    /// The URI SAN that names the role.
     pub uri: String,
 }
 
-/// Whom a certificate names: its only URI that is an ARN or, if none is, its only URI at all, which
-/// is a SPIFFE id.
+/// Returns the identity in a certificate: its only URI that is an ARN or, if there is no ARN, its
+/// only URI, which must be a SPIFFE id.
 pub fn certified(certificate: &CertificateDer<'_>) -> Option<Certified> {
     let (_, extensions) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let certificate = webpki::EndEntityCert::try_from(certificate).ok()?;
@@ -159,7 +157,7 @@ pub fn certified(certificate: &CertificateDer<'_>) -> Option<Certified> {
     }
 }
 
-/// All URIs of a certificate, in whatever form they are; none where its names cannot be read.
+/// Returns all URI SANs without validating them, or `None` if the extension cannot be parsed.
 fn uris<'a>(certificate: &'a X509Certificate<'_>) -> Option<Vec<&'a str>> {
     let Some(names) = certificate.subject_alternative_name().ok()? else { return Some(Vec::new()) };
     let uri = |name: &GeneralName<'a>| match name {
@@ -173,8 +171,8 @@ fn is_spiffe(uri: &str) -> bool {
     uri.get(..7).is_some_and(|scheme| scheme.eq_ignore_ascii_case("spiffe:"))
 }
 
-/// Whether a certificate with a SPIFFE id is a workload's, and not that of an authority: by the
-/// standard X509-SVID it has one URI (section 2) and signs no certificates or revocations (4.3, 5.2).
+/// Returns whether a certificate with a SPIFFE id belongs to a workload, not to a CA. By X509-SVID,
+/// it has one URI (section 2) and cannot sign certificates or CRLs (sections 4.3 and 5.2).
 fn is_workloads(certificate: &X509Certificate<'_>, uris: &[&str]) -> bool {
     let signs = match certificate.key_usage() {
         Ok(usage) => {
@@ -187,7 +185,7 @@ fn is_workloads(certificate: &X509Certificate<'_>, uris: &[&str]) -> bool {
 
 impl ClientCertVerifier for ClientAuthorities {
     fn client_auth_mandatory(&self) -> bool {
-        // Whoever signs its requests needs no certificate.
+        // A client that signs its requests needs no certificate.
         false
     }
 

@@ -1,4 +1,4 @@
-//! Connections: listeners, TLS, and who is at the other end.
+//! Connections: listeners, TLS, and the identification of clients.
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "only the crates of this workspace use it")]
 

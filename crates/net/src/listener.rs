@@ -1,4 +1,4 @@
-//! Accepts connections, secures them, and bounds what each may cost.
+//! Accepts connections, terminates TLS, and limits the resources of each connection.
 
 use std::convert::Infallible;
 use std::io;
@@ -28,78 +28,73 @@ use crate::patient::{Patient, Progress};
 use crate::proxies::{Proxies, ProxyOptions};
 use crate::tls::TlsIdentity;
 
-/// Connections of clients at a time.
+/// The maximum number of concurrent client connections.
 const MAX_CONNECTIONS: usize = 10_000;
-/// How long a proxy may take to say who its client is; a client, for its TLS handshake, to say which
-/// HTTP it speaks, and for the headers of a request once they have begun.
+/// Timeouts for the PROXY header, the TLS handshake, the first bytes that show the HTTP version,
+/// and the headers of a request after their first byte.
 const PROXY_TIMEOUT: Duration = Duration::from_secs(5);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const OPENING_TIMEOUT: Duration = Duration::from_secs(5);
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a connection of HTTP/1.1 may be idle: longer than balancers keep theirs, which would send
-/// a request to one that is being closed.
+/// The idle timeout of HTTP/1.1 connections. It is longer than that of load balancers, which would
+/// otherwise send requests on a connection that is being closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// How long an HTTP/2 connection stays open after a response with [`CloseConnection`].
 const LINGER: Duration = Duration::from_millis(100);
-/// Requests at a time on one HTTP/2 connection.
+/// The maximum number of concurrent requests on one HTTP/2 connection.
 const MAX_STREAMS: u32 = 128;
-/// Bytes of bodies that a client may send ahead on one HTTP/2 connection, and that an authenticated
-/// caller may.
+/// The HTTP/2 connection windows in bytes: for clients, and for callers authenticated by TLS.
 pub const CLIENT_WINDOW: u32 = 256 * 1024;
 const TRUSTED_WINDOW: u32 = 1024 * 1024;
-/// Bytes of headers in one request.
+/// The maximum size of the headers of one request.
 const MAX_HEADER_BYTES: u32 = 16 * 1024;
 const MAX_HTTP1_BUFFER: usize = 64 * 1024;
 const MAX_HTTP1_HEADERS: usize = 100;
-/// How long clients wait for a node whose seal opens by itself, before they are told that it is
-/// sealed: a node that merely starts turns nobody away.
+/// How long clients wait for an automatic seal to open before they get the "sealed" error, so that
+/// a node that is only starting rejects no requests.
 const OPENING_SEAL: Duration = Duration::from_secs(1);
-/// How long those who were told that the node is sealed may keep their connections.
+/// How long connections that got the "sealed" error may stay open after unsealing.
 const CLOSED_GRACE: Duration = Duration::from_millis(500);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(20);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What kept a listener from listening.
+/// The reason why a listener could not start.
 #[derive(Debug, thiserror::Error)]
 pub enum ListenerError {
-    /// The address cannot be listened on.
     #[error("cannot listen on {address}: {cause}")]
     Bind {
-        /// The address.
         address: SocketAddr,
-        /// Why.
         cause: io::Error,
     },
 }
 
-/// The answer to plain HTTP where TLS is spoken.
+/// The response to plain HTTP on a TLS port.
 const WITHOUT_TLS: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\n\
     Content-Length: 47\r\nConnection: close\r\n\r\nThis port uses TLS: write https:// in the URL.\n";
 
-/// Answers the requests that come by a listener.
+/// Handles the requests that a listener receives.
 pub trait Service: Send + Sync + 'static {
-    /// What is known of a connection for as long as it lasts.
+    /// The data about a connection that all its requests share.
     type Caller: Clone + Send + 'static;
 
-    /// Who is at the other end of a connection, by its TLS where it has any.
+    /// Identifies the client of a new connection, from its address and its TLS session, if any.
     fn caller(&self, peer: IpAddr, session: Option<&ServerConnection>) -> Self::Caller;
 
-    /// Answers one request.
+    /// Handles one request.
     fn answer(self: Arc<Self>, request: Request<Incoming>, caller: Self::Caller) -> Answering;
 }
 
-/// In the extensions of a response: the connection ends after it, so that the client's next request can
-/// reach another node.
+/// A response extension that closes the connection after the response, so that the client's next
+/// request can reach another node.
 #[derive(Debug, Clone, Copy)]
 pub struct CloseConnection;
 
-/// A response on its way.
 pub type Answering = BoxFuture<'static, Response<Body>>;
 
-/// Answers the requests of one connection.
+/// Handles the requests of one connection.
 type Answerer = Box<dyn Fn(Request<Incoming>) -> Answering + Send>;
 
-/// A service without its type. Otherwise the program would have a copy of hyper for each service.
+/// A type-erased service. Generics would compile a copy of hyper for each service.
 type AnyService = Arc<dyn Fn(IpAddr, Option<&ServerConnection>) -> Answerer + Send + Sync>;
 
 fn any(service: Arc<impl Service>) -> AnyService {
@@ -118,7 +113,7 @@ pub struct Listener {
     proxies: Proxies,
 }
 
-/// What the connections of a listener may cost.
+/// The resource limits of a listener's connections.
 #[derive(Clone, Copy)]
 struct Limits {
     connections: usize,
@@ -126,7 +121,7 @@ struct Limits {
     budget: &'static Budget,
 }
 
-/// What the layers of one connection share.
+/// The state that the layers of one connection share.
 struct Shared {
     peer: IpAddr,
     limits: Limits,
@@ -136,10 +131,10 @@ struct Shared {
 }
 
 impl Listener {
-    /// Binds an address for clients; with an identity it speaks TLS, without one plain HTTP.
+    /// Binds an address for clients. The listener uses TLS if `tls` is set, and plain HTTP if not.
     ///
     /// # Errors
-    /// The address is taken or not this machine's.
+    /// The address is in use or does not belong to this machine.
     pub async fn bind(
         address: SocketAddr,
         tls: Option<TlsIdentity>,
@@ -149,8 +144,8 @@ impl Listener {
         Self::bind_with(address, tls, limits).await
     }
 
-    /// Binds an address for so many connections at a time, whose TLS handshake authenticates the
-    /// caller. They are outside the memory budget of clients.
+    /// Binds an address for callers that the TLS handshake authenticates, with a limit of
+    /// `connections` at a time. They do not count against the memory budget of clients.
     pub async fn bind_for(
         address: SocketAddr,
         tls: Option<TlsIdentity>,
@@ -171,18 +166,18 @@ impl Listener {
         Ok(Self { listener, address, tls, limits, proxies: Proxies::default() })
     }
 
-    /// The same behind these proxies.
+    /// Sets the trusted proxies.
     #[must_use]
     pub fn behind(self, proxies: ProxyOptions) -> Self {
         Self { proxies: Proxies::new(proxies), ..self }
     }
 
-    /// The address it listens on, its port chosen.
+    /// Returns the bound address, with the actual port.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Serves until `stop` resolves, then finishes what was begun, for at most `grace`.
+    /// Serves until `stop` resolves, then waits up to `grace` for requests in flight.
     pub async fn serve(self, service: Arc<impl Service>, stop: BoxFuture<'_, ()>, grace: Duration) {
         let watching = self.tls.as_ref().map(|tls| tokio::spawn(tls.watch()));
         let begun = self.accept_all(any(service), stop).await;
@@ -195,8 +190,8 @@ impl Listener {
         }
     }
 
-    /// Waits until something has happened. If that takes more than a moment, `meanwhile` answers
-    /// everybody until then.
+    /// Waits for `event`. If that takes longer than `UNSEAL_WAIT`, serves all requests with
+    /// `meanwhile` until the event occurs.
     pub async fn answered_until<T: Send>(
         self,
         meanwhile: Arc<impl Service>,
@@ -209,14 +204,14 @@ impl Listener {
         let mut happened = None;
         let stop = async { happened = Some(event.await) };
         let begun = self.accept_all(any(meanwhile), Box::pin(stop)).await;
-        // Whoever keeps a connection would be told the same for ever.
+        // Close the connections: they would otherwise be served by `meanwhile` for ever.
         if tokio::time::timeout(CLOSED_GRACE, begun.shutdown()).await.is_err() {
             tracing::debug!("somebody is still being told that the node is sealed");
         }
         (self, happened.expect("invariant: connections are taken until the event has happened"))
     }
 
-    /// Accepts connections until `stop` resolves; what is left are those that were begun.
+    /// Accepts connections until `stop` resolves. Returns a handle to shut down the open ones.
     fn accept_all<'a>(
         &'a self,
         service: AnyService,
@@ -275,7 +270,7 @@ async fn accept(
     }
 }
 
-/// A connection and who is behind it, told by a proxy or not.
+/// Returns the stream and the client's address, which a trusted proxy's header may supply.
 async fn opened(
     mut stream: TcpStream,
     peer: SocketAddr,
@@ -322,7 +317,7 @@ async fn connection(
     }
 }
 
-/// Accepts TLS. Plain HTTP gets an error that names the cause, and no connection.
+/// Performs the TLS handshake. For plain HTTP, sends an explanatory error and returns `None`.
 async fn handshake(
     mut stream: Metered,
     acceptor: &TlsAcceptor,
@@ -362,7 +357,7 @@ where
         .http1()
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE_TIMEOUT)
-        // Some clients look for `Content-Length` as it is written, not by its meaning.
+        // Some clients match `Content-Length` case-sensitively.
         .title_case_headers(true)
         .max_buf_size(MAX_HTTP1_BUFFER)
         .max_headers(MAX_HTTP1_HEADERS);
@@ -389,7 +384,7 @@ where
     }
 }
 
-/// HTTP/1 has a header for it. An HTTP/2 connection is dropped when the response has had time to leave.
+/// Closes the connection after this response: by a header in HTTP/1, after `LINGER` in HTTP/2.
 fn close_after(response: &mut Response<Body>, version: Version, closing: &Notify) {
     if version < Version::HTTP_2 {
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));

@@ -13,12 +13,12 @@ use tokio::time::Sleep;
 use crate::budget::{Budget, Reservation};
 use crate::patient::Progress;
 
-/// Bytes that a connection reads before other tasks run. HTTP/2 buffers them until the tasks of its
-/// streams take them.
+/// The bytes that a connection reads before it yields to other tasks. HTTP/2 buffers these bytes
+/// until the tasks of its streams consume them.
 const STEP: usize = 12 << 10;
-/// Bytes of a TLS handshake and headers that cost nothing. A TLS record of the body may come with them.
+/// Handshake and header bytes that are not charged. They may include one TLS record of the body.
 const FREE_HEAD: usize = 24 << 10;
-/// How long a connection is not read when the budget is used up.
+/// How long reading pauses when the budget is used up.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// A socket that is read in steps, and only while the budget has room.
@@ -26,11 +26,11 @@ pub(crate) struct Metered {
     stream: TcpStream,
     budget: &'static Budget,
     progress: Arc<Progress>,
-    /// Bytes since the task last yielded.
+    /// The bytes read since the task last yielded.
     burst: usize,
-    /// Bytes since the last request began, and the number of that request.
+    /// The bytes read since the last request began, and the number of that request.
     head: (usize, u64),
-    /// For a buffer that long headers have enlarged. It does not shrink again.
+    /// The reservation for a read buffer that long headers have enlarged. The buffer never shrinks.
     buffer: Reservation,
     pause: Option<Pin<Box<Sleep>>>,
 }
@@ -62,7 +62,7 @@ impl Metered {
     fn count(&mut self, bytes: usize) {
         self.burst += bytes;
         if self.progress.is_http2() {
-            // Its frames are small, and each request pays for its own headers.
+            // HTTP/2 frames are small, and each request is charged for its own headers.
             if self.buffer.is_waiting() {
                 self.buffer.set(0, false);
             }

@@ -1,8 +1,8 @@
-//! Deadlines for a client that has begun to say something.
+//! Read timeouts for the first bytes of a connection and for request headers.
 //!
-//! The deadlines of either HTTP begin when it is known which one is spoken: a client that says nothing,
-//! or half a preface of HTTP/2, would be listened to for ever. And hyper has one for a whole HTTP/1.1
-//! request, the time before its first byte included, so that it is as long as a connection may be idle.
+//! hyper's timeouts start only when the HTTP version is known, so a client that sends nothing, or
+//! half an HTTP/2 preface, would never time out. Also, hyper's HTTP/1.1 timeout includes the time
+//! before a request's first byte, so it has to be as long as the idle timeout.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -15,16 +15,16 @@ use http::Version;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
-/// The length of the HTTP/2 preface. No request of HTTP/1.1 that is for us is shorter.
+/// The length of the HTTP/2 preface. No HTTP/1.1 request for this server is shorter.
 const PREFACE: usize = 24;
 
-/// How that preface begins, and no request of HTTP/1.1.
+/// The start of the HTTP/2 preface. No HTTP/1.1 request starts with these bytes.
 const HTTP2: &[u8] = b"PRI";
 
-/// The most bytes of one read. hyper doubles the buffer of a connection whenever a read fills it.
+/// The maximum size of one read. hyper doubles a connection's buffer whenever a read fills it.
 const MAX_READ: usize = 8 * 1024;
 
-/// How many requests of a connection have begun, and how many were answered.
+/// Counts the started and the answered requests of a connection.
 #[derive(Default)]
 pub(super) struct Progress {
     begun: AtomicU64,
@@ -32,11 +32,11 @@ pub(super) struct Progress {
     is_http2: AtomicBool,
 }
 
-/// A request that is being answered.
+/// A guard that counts a request as answered when it is dropped.
 pub(super) struct Begun(Arc<Progress>);
 
 impl Progress {
-    /// Notes that the headers of a request are there.
+    /// Records that the headers of a request have arrived.
     pub(super) fn begin(self: Arc<Self>, version: Version) -> Begun {
         self.is_http2.store(version == Version::HTTP_2, Ordering::Relaxed);
         self.begun.fetch_add(1, Ordering::Relaxed);
@@ -62,15 +62,15 @@ impl Drop for Begun {
     }
 }
 
-/// A stream whose reads fail when its first bytes take too long, or the headers of a request that has
-/// begun.
+/// A stream whose reads fail if its first bytes, or the rest of a request's headers, arrive too
+/// late.
 pub(super) struct Patient<S> {
     stream: S,
-    /// The first bytes.
+    /// The first bytes of the connection, up to `PREFACE`.
     opening: Vec<u8>,
-    /// For the first bytes, then for headers.
+    /// The deadline for the first bytes, and later for request headers.
     deadline: Option<Pin<Box<Sleep>>>,
-    /// When the first byte of headers came, after how many requests.
+    /// When the first byte of the current headers arrived, and the number of earlier requests.
     headers: Option<(Instant, u64)>,
     patience: Duration,
     progress: Arc<Progress>,
@@ -87,7 +87,7 @@ impl<S> Patient<S> {
         Self { stream, opening: Vec::new(), deadline, headers: None, patience, progress }
     }
 
-    /// Notes what was read.
+    /// Updates the timeouts after a read.
     fn note(&mut self, bytes: &[u8]) {
         let missing = PREFACE - self.opening.len();
         if missing > 0 {
@@ -101,7 +101,7 @@ impl<S> Patient<S> {
         }
     }
 
-    /// Whether a client that says nothing has taken too long.
+    /// Returns `Ready` if the current deadline has passed.
     fn poll_deadline(&mut self, context: &mut Context<'_>) -> Poll<()> {
         if self.opening.len() == PREFACE {
             let (progress, patience) = (&self.progress, self.patience);

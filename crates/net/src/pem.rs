@@ -1,8 +1,8 @@
-//! PEM files as people save them: with a byte order mark, or joined without a line break between two parts.
+//! Accepts hand-edited PEM files: with a byte order mark, or with no line break between sections.
 
 use rustls::pki_types::pem::Error;
 
-/// What is wrong with a file. The parser's own text lists the bytes of a line, which may be a whole key.
+/// Describes a PEM error. The parser's own message would print a line, which may be a whole key.
 pub fn problem(error: &Error) -> String {
     match error {
         Error::IllegalSectionStart { .. } | Error::MissingSectionEnd { .. } => {
@@ -12,7 +12,7 @@ pub fn problem(error: &Error) -> String {
     }
 }
 
-/// The text with each part on lines of its own.
+/// Removes a byte order mark, and inserts missing line breaks between sections.
 pub fn tidy(text: &[u8]) -> Vec<u8> {
     const JOINED: &[u8] = b"----------BEGIN ";
     const END: usize = b"-----".len();

@@ -10,14 +10,14 @@ use rustls::{ClientConfig, RootCertStore};
 use crate::pem::tidy;
 use crate::tls::provider;
 
-/// Those of the operating system.
+/// Returns the CAs of the operating system.
 pub fn of_system() -> RootCertStore {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     roots
 }
 
-/// Those of a PEM file; `None` if it cannot be read or has none.
+/// Returns the CAs in a PEM file, or `None` if the file is unreadable or contains none.
 pub fn of_file(path: &Path) -> Option<RootCertStore> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(&tidy(&std::fs::read(path).ok()?)) {
@@ -26,7 +26,7 @@ pub fn of_file(path: &Path) -> Option<RootCertStore> {
     (!roots.is_empty()).then_some(roots)
 }
 
-/// A client that trusts them and has no certificate.
+/// Returns a TLS client configuration that trusts `roots` and has no client certificate.
 pub fn trusting(roots: RootCertStore) -> Result<ClientConfig, rustls::Error> {
     Ok(ClientConfig::builder_with_provider(Arc::new(provider()))
         .with_safe_default_protocol_versions()?

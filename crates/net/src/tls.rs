@@ -1,5 +1,5 @@
-//! TLS on the listeners of clients and operators: a certificate and key from PEM files, replaced
-//! while running.
+//! TLS for the client and admin listeners. The certificate and key come from PEM files, and are
+//! reloaded when the files change.
 
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
@@ -23,26 +23,26 @@ use crate::client_certificate::{ClientAuthorities, ClientAuthority};
 use crate::pem::tidy;
 use crate::tls_error::TlsError;
 
-/// How often the files are looked at.
+/// How often the files are checked for changes.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A server's certificate chain and key, and the TLS configuration that presents them.
 ///
-/// Connections made after a replacement get the new certificate; those that are open stay.
+/// After a reload, new connections get the new certificate. Open connections are not affected.
 #[derive(Debug)]
 pub struct TlsIdentity {
     config: Arc<ServerConfig>,
-    /// Where it comes from, unless it stays as it is.
+    /// The files to watch; `None` for a fixed identity.
     files: Option<Arc<Files>>,
     loaded_from: Option<Stamp>,
 }
 
 impl TlsIdentity {
-    /// Reads the certificate chain (the server's own first), the private key (PKCS#8, PKCS#1 or
-    /// SEC 1), and the authorities of callers with the accounts that each speaks for; all PEM.
+    /// Loads the certificate chain (the server's certificate first), the private key (PKCS#8,
+    /// PKCS#1 or SEC 1) and the CAs for client certificates. All files are PEM.
     ///
     /// # Errors
-    /// A file that cannot be read or understood, or a key that is not the certificate's.
+    /// A file cannot be read or parsed, or the key does not match the certificate.
     pub fn load(
         cert: &Path,
         key: &Path,
@@ -57,8 +57,8 @@ impl TlsIdentity {
         Self::verifying((cert, key), verifier, &versions, &[b"h2", b"http/1.1"])
     }
 
-    /// Reads the certificate chain and the key, for connections of these versions and protocols
-    /// on which `verifier` decides who may come in.
+    /// Loads the certificate chain and the key, for these TLS versions and ALPN protocols.
+    /// `verifier` checks client certificates.
     pub fn verifying(
         (cert, key): (&Path, &Path),
         verifier: Arc<dyn ClientCertVerifier>,
@@ -83,25 +83,25 @@ impl TlsIdentity {
             .with_cert_resolver(resolver);
         config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
         if asks_for_certificates {
-            // A resumed session shows no certificate again, and that one may have expired since.
+            // A resumed session does not present its certificate, which may have expired since.
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
         }
         Ok(Self { config: Arc::new(config), files: Some(files), loaded_from })
     }
 
-    /// One that stays as it is.
+    /// Creates an identity that is never reloaded.
     pub fn fixed(config: Arc<ServerConfig>) -> Self {
         Self { config, files: None, loaded_from: None }
     }
 
-    /// The configuration to accept connections with.
+    /// Returns the configuration for accepting connections.
     pub fn server_config(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.config)
     }
 
-    /// Looks at the files once a second, for ever, and takes up a replacement as soon as it is
-    /// whole. As long as it is not, the last good pair stays and the error is logged once.
+    /// Checks the files once a second, for ever, and loads a new pair as soon as it is valid. Until
+    /// then, the last valid pair stays in use, and the error is logged once.
     pub fn watch(&self) -> impl Future<Output = ()> + Send + use<> {
         let files = self.files.clone();
         let watcher = files.map(|files| Watcher { files, seen: self.loaded_from, failure: None });
@@ -118,7 +118,7 @@ impl TlsIdentity {
                 });
                 match looked.await {
                     Ok(back) => watcher = back,
-                    // Only when the runtime is shutting down.
+                    // This fails only when the runtime is shutting down.
                     Err(_) => return,
                 }
             }
@@ -126,7 +126,7 @@ impl TlsIdentity {
     }
 }
 
-/// The two files and what they last held.
+/// The certificate and key files, and the last valid pair loaded from them.
 #[derive(Debug)]
 struct Files {
     cert: PathBuf,
@@ -136,7 +136,8 @@ struct Files {
 }
 
 impl Files {
-    /// Of the certificate that is served, which is not that of the file if a replacement failed.
+    /// Sets the expiry metric from the served certificate, which after a failed reload is not the
+    /// file's.
     fn report_expiry(&self) {
         let current = self.current.load();
         let own = current.cert.first().map(|own| x509_parser::parse_x509_certificate(own));
@@ -154,7 +155,7 @@ impl ResolvesServerCert for Files {
     }
 }
 
-/// What tells one version of the files from another.
+/// The metadata of both files, for detecting changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Stamp([FileStamp; 2]);
 
@@ -167,7 +168,7 @@ struct FileStamp {
 }
 
 impl Stamp {
-    /// Follows symbolic links; `None` while a file is absent.
+    /// Reads the metadata, following symbolic links. Returns `None` if a file is missing.
     fn of(cert: &Path, key: &Path) -> Option<Self> {
         let stamp = |path: &Path| fs::metadata(path).ok().map(|found| FileStamp::from(&found));
         Some(Self([stamp(cert)?, stamp(key)?]))
@@ -192,9 +193,9 @@ struct Watcher {
 }
 
 impl Watcher {
-    /// Loads the files if they changed, or if they were not whole at the last look: the two are
-    /// not replaced at the same instant. Their stamp is taken first, so that a change during the
-    /// load is seen at the next look.
+    /// Reloads the files if they changed or if the last load failed, because the two files are not
+    /// replaced atomically. The stamp is taken first, so that the next check sees a change that
+    /// happens during the load.
     fn look(&mut self) {
         let files = &self.files;
         let stamp = Stamp::of(&files.cert, &files.key);
@@ -223,7 +224,7 @@ impl Watcher {
     }
 }
 
-/// aws-lc-rs with the post-quantum hybrid before all other key exchanges.
+/// Returns the aws-lc-rs provider, with the post-quantum hybrid as the preferred key exchange.
 pub fn provider() -> CryptoProvider {
     CryptoProvider {
         kx_groups: vec![
@@ -261,11 +262,11 @@ fn key_text(path: &Path) -> Result<Zeroizing<Vec<u8>>, TlsError> {
     Ok(Zeroizing::new(tidy(&text)))
 }
 
-/// What will keep clients from accepting a certificate file that can be read: it has expired, or its
-/// certificates are not in order.
+/// Returns the reasons why clients may reject a readable certificate file: the certificate has
+/// expired or is a CA's, or the chain is out of order.
 ///
 /// # Errors
-/// It cannot be read.
+/// The file cannot be read.
 pub fn doubts(cert: &Path) -> Result<Vec<String>, TlsError> {
     let text = tidy(&read(cert)?);
     let chain: Vec<_> = CertificateDer::pem_slice_iter(&text).filter_map(Result::ok).collect();
@@ -342,7 +343,7 @@ mod tests {
         }
     }
 
-    /// Connects over TLS inside the process, trusting `trusted` alone.
+    /// Connects over TLS inside the process, and trusts only `trusted`.
     async fn connect(
         identity: &TlsIdentity,
         trusted: &Pair,

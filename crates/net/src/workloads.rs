@@ -1,4 +1,4 @@
-//! Workloads that are known by SPIFFE ids, and the roles that they take on.
+//! SPIFFE ids of workloads, and their mapping to roles.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,9 +6,9 @@ use std::str::FromStr;
 use keystead_types::IamArn;
 
 const SCHEME: &str = "spiffe://";
-/// What ends an id that stands for all below it.
+/// The suffix of a pattern that matches all ids below a path.
 const BELOW: &str = "/*";
-/// The longest SPIFFE id, in bytes, and its longest trust domain.
+/// The maximum lengths of a SPIFFE id and of its trust domain, in bytes.
 const MAX_ID: usize = 2048;
 const MAX_TRUST_DOMAIN: usize = 255;
 
@@ -16,13 +16,12 @@ const MAX_TRUST_DOMAIN: usize = 255;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SpiffeId(String);
 
-/// What is no SPIFFE id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a SPIFFE id such as spiffe://example.org/ns/shop/sa/web")]
 pub struct InvalidSpiffeId(String);
 
 impl SpiffeId {
-    /// Whose authority vouches for it: `example.org`.
+    /// Returns the trust domain, such as `example.org`.
     pub fn trust_domain(&self) -> &str {
         let rest = self.0.strip_prefix(SCHEME).unwrap_or_default();
         rest.split_once('/').map_or(rest, |(domain, _)| domain)
@@ -58,7 +57,7 @@ impl FromStr for SpiffeId {
     }
 }
 
-/// One SPIFFE id, or all below it, and the role of whoever has such an id.
+/// Maps one SPIFFE id, or all ids below it, to a role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Workload {
     id: SpiffeId,
@@ -67,10 +66,10 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// The workload of an id or, where it ends in `/*`, all that are below that.
+    /// Creates a mapping for `id` or, if `id` ends in `/*`, for all ids below it.
     ///
     /// # Errors
-    /// What stands before that is no SPIFFE id.
+    /// `id`, without that suffix, is not a SPIFFE id.
     pub fn new(id: &str, role: IamArn) -> Result<Self, InvalidSpiffeId> {
         let invalid = || InvalidSpiffeId(id.to_owned());
         let (plain, below) = match id.strip_suffix(BELOW) {
@@ -80,12 +79,10 @@ impl Workload {
         Ok(Self { id: plain.parse().map_err(|_| invalid())?, below, role })
     }
 
-    /// Whose authority vouches for it.
     pub fn trust_domain(&self) -> &str {
         self.id.trust_domain()
     }
 
-    /// The role.
     pub fn role(&self) -> &IamArn {
         &self.role
     }
@@ -99,7 +96,7 @@ impl Workload {
     }
 }
 
-/// The role of a SPIFFE id: that of the id itself, else that of the nearest above it.
+/// Returns the role for a SPIFFE id: from an exact match, or else from the longest wildcard match.
 pub fn role_of<'w>(
     workloads: impl IntoIterator<Item = &'w Workload>,
     id: &SpiffeId,
@@ -159,7 +156,7 @@ mod tests {
         assert_eq!(role("spiffe://a/ns/other").as_deref(), Some("all"));
         assert_eq!(role("spiffe://a/ns/shop/db").as_deref(), Some("shop"));
         assert_eq!(role("spiffe://a/ns/shop/web").as_deref(), Some("web"));
-        // Not the one that it is below of, nor one whose name begins alike.
+        // A wildcard matches neither its own prefix nor a name that only starts with the prefix.
         for other in ["spiffe://a/ns", "spiffe://a/nsx/y", "spiffe://b/ns/shop/web", "spiffe://a"] {
             assert_eq!(role(other), None, "{other}");
         }

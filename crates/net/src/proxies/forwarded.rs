@@ -1,4 +1,4 @@
-//! `X-Forwarded-For`: whom each proxy saw, appended on the right.
+//! Parses `X-Forwarded-For`, to which each proxy appends the address of its client.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -6,9 +6,9 @@ use http::HeaderMap;
 
 const HEADER: &str = "x-forwarded-for";
 
-/// The last address of the chain that is not a trusted proxy's. What stands left of it was written
-/// by whoever is there. Where all are trusted, it is the first; where a trusted proxy wrote what is
-/// no address, it is that proxy.
+/// Returns the last address in the chain that is not a trusted proxy. Entries to its left are
+/// untrusted. If all addresses are trusted, returns the first. If a trusted proxy wrote an invalid
+/// entry, returns the address of that proxy.
 pub(super) fn source(
     connected: IpAddr,
     headers: &HeaderMap,
@@ -26,7 +26,7 @@ pub(super) fn source(
     source
 }
 
-/// An address, as proxies write them: bare, in brackets, or with a port.
+/// Parses an address as proxies write it: bare, in brackets, or with a port.
 fn address(entry: &[u8]) -> Option<IpAddr> {
     let text = std::str::from_utf8(entry).ok()?.trim();
     let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
@@ -38,7 +38,7 @@ fn address(entry: &[u8]) -> Option<IpAddr> {
 mod tests {
     use super::*;
 
-    /// The source of a request from a proxy of 10.0.0.0/8.
+    /// Returns the source of a request that came from a proxy in 10.0.0.0/8.
     fn source(lines: &[&'static str]) -> String {
         let mut headers = HeaderMap::new();
         for line in lines {

@@ -1,7 +1,7 @@
-//! Where a request comes from, when proxies stand before this node.
+//! Determines the client's address when the node is behind proxies.
 //!
-//! What a proxy says of its client is believed of listed proxies only: of anybody else it is what a
-//! client wrote, and `aws:SourceIp` and the audit trail must not follow that.
+//! Only the listed proxies are trusted to report their client. Any other sender could forge that
+//! report, which must not affect `aws:SourceIp` or the audit trail.
 
 mod forwarded;
 mod protocol;
@@ -14,26 +14,26 @@ use http::HeaderMap;
 use keystead_types::Network;
 use tokio::io::AsyncRead;
 
-/// The proxies that are trusted, and how they tell for whom they speak.
+/// The trusted proxies, and how they report the client's address.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ProxyOptions {
-    /// Where they are.
+    /// The networks of the trusted proxies.
     pub trusted: Vec<Network>,
-    /// Each of their connections begins with a header of the PROXY protocol, version 2.
+    /// Whether proxy connections start with a header of the PROXY protocol, version 2.
     pub protocol: bool,
-    /// Their requests carry `X-Forwarded-For`, and `X-Forwarded-Proto` if they end TLS.
+    /// Whether proxies send `X-Forwarded-For`, and `X-Forwarded-Proto` if they terminate TLS.
     pub forwarded: bool,
 }
 
-/// Who sent a request.
+/// The sender of a request.
 #[derive(Debug, Clone, Copy)]
 pub struct Client {
     pub address: IpAddr,
-    /// Whether it came over TLS, where a proxy says so; else the connection tells.
+    /// Whether the request used TLS, if a proxy reports it. If `None`, the connection decides.
     pub secure: Option<bool>,
 }
 
-/// The same, shared by all connections.
+/// The [`ProxyOptions`] that all connections share.
 #[derive(Debug, Clone, Default)]
 pub struct Proxies(Arc<ProxyOptions>);
 
@@ -42,7 +42,7 @@ impl Proxies {
         Self(Arc::new(options))
     }
 
-    /// Who is behind a connection: its peer or, where that is a proxy which says so first, another.
+    /// Returns the client's address: `peer`, or the address in a trusted proxy's PROXY header.
     ///
     /// # Errors
     /// A trusted proxy's connection does not begin with a well-formed header.
@@ -57,7 +57,7 @@ impl Proxies {
         Ok(protocol::read(stream).await?.unwrap_or(peer))
     }
 
-    /// For whom a request was sent, on a connection from there, and how it came to the outermost proxy.
+    /// Returns the client of a request on a connection from `connected`, and whether it used TLS.
     pub fn client(&self, connected: IpAddr, headers: &HeaderMap) -> Client {
         Client { address: self.source(connected, headers), secure: self.secure(connected, headers) }
     }
@@ -69,7 +69,7 @@ impl Proxies {
         forwarded::source(connected, headers, |address| self.trusts(address))
     }
 
-    /// Whether a request came to the outermost of the proxies over TLS, where they say so.
+    /// Returns whether the request reached the outermost proxy over TLS, if the proxies report it.
     fn secure(&self, connected: IpAddr, headers: &HeaderMap) -> Option<bool> {
         if !self.0.forwarded || !self.trusts(connected) {
             return None;

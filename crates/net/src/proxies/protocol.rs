@@ -6,23 +6,23 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-/// What every header begins with.
+/// The first bytes of every header.
 const SIGNATURE: [u8; 12] = *b"\r\n\r\n\0\r\nQUIT\n";
 
-/// The signature, version and command, family and transport, and the length of what follows.
+/// The size of the fixed part: signature, version and command, family and transport, and length.
 const FIXED: usize = 16;
-/// The most that may follow; what proxies add to addresses is a few hundred bytes.
+/// The maximum size of the variable part. Proxies add a few hundred bytes to the addresses.
 const MOST: usize = 4096;
 const VERSION: u8 = 2;
-/// Commands: a connection of the proxy's own, such as a health check, or one for a client.
+/// Commands: the proxy's own connection, such as a health check, or a client's connection.
 const LOCAL: u8 = 0;
 const PROXY: u8 = 1;
 /// TCP over IPv4 and over IPv6.
 const TCP4: u8 = 0x11;
 const TCP6: u8 = 0x21;
 
-/// Reads a header, and no byte more: the address of the client, or none if the connection is for
-/// none that has an address.
+/// Reads exactly one header. Returns the client's address, or `None` if the connection has no
+/// client with an IP address.
 pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<IpAddr>> {
     let mut fixed = [0; FIXED];
     stream.read_exact(&mut fixed).await?;
@@ -42,7 +42,7 @@ pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Op
     }
 }
 
-/// The source address, which stands before the destination and both ports: `all` bytes together.
+/// Returns the source address: the first `N` of the `all` bytes of both addresses and both ports.
 fn first<const N: usize>(addresses: &[u8], all: usize) -> io::Result<[u8; N]> {
     let whole = addresses.get(..all).ok_or_else(malformed)?;
     whole.first_chunk().copied().ok_or_else(malformed)
