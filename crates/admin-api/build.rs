@@ -2,7 +2,7 @@
 
 const INCLUDE: &str = "../../proto";
 
-/// Messages with secrets in them; `secret` says how they are shown.
+/// Messages that contain secrets. `src/secret.rs` implements `Debug` for them.
 const SECRET: [&str; 14] = [
     "keystead.admin.v1.CreateAccountResponse",
     "keystead.admin.v1.IssueNodeCertificateResponse",

@@ -25,83 +25,75 @@ use crate::heard::Heard;
 use crate::proto;
 use crate::proto::root_of_trust_client::RootOfTrustClient;
 
-/// How long it may take to connect.
+/// The timeout for connecting.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a node may take to answer: the longest that it waits for others, and a little more.
+/// The timeout for a response: slightly longer than a node waits for other nodes.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
-/// The longest answer that is taken.
+/// The maximum size of a response.
 const MAX_ANSWER: usize = 256 * 1024 * 1024;
 
-/// Why a node told nothing.
+/// The reason why an admin call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum AdminClientError {
-    /// Nobody listens.
+    /// No node listens on the socket.
     #[error(
         "cannot connect to the node at {path} ({cause}); check that a node is running with this \
         data directory; while it waits to join a cluster, only its log says why"
     )]
     NoNode {
-        /// The socket.
         path: PathBuf,
-        /// Why it cannot be reached.
         cause: io::Error,
     },
-    /// The socket belongs to others.
+    /// The socket belongs to another user.
     #[error("permission denied for {0}: run this command as the node's user or as root")]
     NotPermitted(PathBuf),
-    /// The connection broke before anything was said.
+    /// The connection failed before the first call.
     #[error("the node at {at} closed the connection: {cause}")]
     Connection {
-        /// The socket or the address.
+        /// The socket path or the address.
         at: String,
-        /// How.
         cause: tonic::transport::Error,
     },
-    /// The certificate, the key or the authority cannot be used.
+    /// The certificate, the key or the CA cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The address is none.
     #[error("invalid node address {0:?}: expected HOST:PORT, such as kms-0.example:9473")]
     Address(String),
-    /// Nobody listens there, or it is not the node that was meant.
+    /// No node listens at the address, or its certificate is not the expected one.
     #[error("cannot connect to {address}: {cause}")]
     Unreachable {
-        /// The address.
         address: String,
-        /// Why.
         cause: io::Error,
     },
-    /// It said nothing, as it does where it does not accept the operator's certificate.
+    /// The node sent nothing, which happens when it rejects the operator's certificate.
     #[error(
         "the node at {address} closed the connection ({cause}); it may not accept this \
         certificate: check admin.client_ca in its configuration"
     )]
     NotLetIn {
-        /// The address.
         address: String,
-        /// How it was closed.
         cause: io::Error,
     },
-    /// The connection broke before the answer came.
+    /// The connection failed before the response arrived.
     #[error("the node did not answer: {0}")]
     NoAnswer(String),
-    /// What was asked for rests on what has changed meanwhile.
+    /// The request was based on state that has changed since.
     #[error("the node refused: {0}")]
     Outdated(String),
-    /// It answered with an error.
+    /// The node returned an error.
     #[error("the node refused: {0}")]
     Refused(String),
 }
 
-/// An answer that comes in several messages.
+/// A streaming response.
 pub type Answers<T> = tonic::Streaming<T>;
 
-/// A node on another machine, and what an operator shows and trusts there.
+/// A node on another machine, and the operator's TLS files for connecting to it.
 #[derive(Debug, Clone)]
 pub struct RemoteNode {
-    /// Host and port of its admin listener.
+    /// The host and port of the node's admin listener.
     pub address: String,
-    /// PEM file with the authority of the node's certificate.
+    /// PEM file with the CA of the node's certificate.
     pub authority: PathBuf,
     /// PEM file with the operator's certificate chain.
     pub certificate: PathBuf,
@@ -188,39 +180,39 @@ impl AdminClient {
     {
         let mut stream = Some(stream);
         let connector = service_fn(move |_| {
-            // One connection is all there is: a node that went away is not the same node again.
+            // Never reconnect: after a disconnect, a different node might respond.
             let stream = stream.take().map(TokioIo::new);
             async move { stream.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)) }
         });
-        // The address is for the `:authority` header alone.
+        // The URL is used only for the `:authority` header.
         let endpoint = Endpoint::from_static("http://admin").timeout(ANSWER_TIMEOUT);
         let channel = endpoint
             .connect_with_connector(connector)
             .await
             .map_err(|cause| AdminClientError::Connection { at, cause })?;
-        // An answer may be about all principals of a Region, or about all grants on a key.
+        // A response may list all principals of a Region, or all grants on a key.
         let inner = proto::admin_client::AdminClient::new(channel.clone())
             .max_decoding_message_size(MAX_ANSWER);
         Ok(Self { inner, root_of_trust: RootOfTrustClient::new(channel) })
     }
 
-    /// The calls of the API.
+    /// Returns the client of the `Admin` service.
     ///
     /// # Errors
-    /// Each is told by way of [`AdminClient::told`].
+    /// Convert the result of each call with [`AdminClient::into_message`].
     pub fn api(&mut self) -> &mut proto::admin_client::AdminClient<Channel> {
         &mut self.inner
     }
 
-    /// The calls about seals and backups.
+    /// Returns the client of the `RootOfTrust` service, for seals and backups.
     ///
     /// # Errors
-    /// Each is told by way of [`AdminClient::told`].
+    /// Convert the result of each call with [`AdminClient::into_message`].
     pub fn root_of_trust(&mut self) -> &mut RootOfTrustClient<Channel> {
         &mut self.root_of_trust
     }
 
-    /// What a call gave, or what the node said against it.
+    /// Returns the message of a response, or converts its gRPC status to an error.
     ///
     /// # Errors
     /// [`AdminClientError::Outdated`], [`AdminClientError::Refused`], or
@@ -231,25 +223,25 @@ impl AdminClient {
         Ok(answer.map_err(|status| failed(&status))?.into_inner())
     }
 
-    /// The next message of an answer that has several.
+    /// Returns the next message of a streaming response.
     ///
     /// # Errors
-    /// Those of [`AdminClient::told`].
+    /// See [`AdminClient::into_message`].
     pub async fn next<T>(answers: &mut Answers<T>) -> Result<Option<T>, AdminClientError> {
         answers.message().await.map_err(|status| failed(&status))
     }
 
-    /// How the node and its Regions are.
+    /// Returns the status of the node and its Regions.
     ///
     /// # Errors
-    /// Those of [`AdminClient::told`].
+    /// See [`AdminClient::into_message`].
     pub async fn status(&mut self) -> Result<proto::StatusResponse, AdminClientError> {
         Self::told(self.inner.status(proto::StatusRequest {}).await)
     }
 }
 
 fn failed(status: &tonic::Status) -> AdminClientError {
-    // A status with a cause was made on this side: it is the connection that failed.
+    // A status with a source was created locally, which means that the connection failed.
     match (first_cause(status), status.code()) {
         (Some(cause), _) => AdminClientError::NoAnswer(cause),
         (None, tonic::Code::Aborted) => AdminClientError::Outdated(status.message().into()),

@@ -1,7 +1,7 @@
-//! A stream that tells when the other end first says something, or that it never does.
+//! A stream that reports whether its first read returned data.
 //!
-//! In TLS 1.3 a node refuses an operator's certificate after the operator's handshake is done. What
-//! then comes is an alert or nothing but a reset, and a gRPC channel tells neither of them.
+//! In TLS 1.3, a node rejects an operator's certificate after the operator has finished the
+//! handshake. The operator then gets an alert or only a reset, and a gRPC channel reports neither.
 
 use std::io;
 use std::pin::Pin;
@@ -10,15 +10,15 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::oneshot;
 
-/// A stream, and whom to tell what its first read gave.
+/// A stream that sends the result of its first read to a channel.
 pub struct Heard<S> {
     stream: S,
     first: Option<oneshot::Sender<io::Result<()>>>,
 }
 
 impl<S> Heard<S> {
-    /// The stream, and what will tell of its first read. An error there means that it never came
-    /// to one.
+    /// Wraps `stream`, and returns the receiver for the result of its first read. A `RecvError`
+    /// means that no read completed.
     pub fn new(stream: S) -> (Self, oneshot::Receiver<io::Result<()>>) {
         let (first, told) = oneshot::channel();
         (Self { stream, first: Some(first) }, told)
@@ -39,7 +39,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Heard<S> {
                 Ok(()) => Err(io::ErrorKind::UnexpectedEof.into()),
                 Err(error) => Err(io::Error::new(error.kind(), error.to_string())),
             };
-            // Where nobody waits for it any more, nobody needs it.
+            // The receiver may have been dropped.
             let _ = first.send(told);
         }
         Poll::Ready(read)

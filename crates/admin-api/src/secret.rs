@@ -1,5 +1,5 @@
-//! Messages with secrets in them: they show their names alone. The build script makes them without a
-//! `Debug` of their own.
+//! Implements `Debug` for messages that contain secrets, printing only the type name. The build
+//! script does not derive `Debug` for them.
 
 use std::fmt;
 
