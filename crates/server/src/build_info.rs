@@ -13,7 +13,7 @@ pub fn set_commit(commit: &'static str) {
     COMMIT.get_or_init(|| commit);
 }
 
-/// The first 12 digits of the commit, or `unknown`.
+/// Returns the first 12 digits of the commit, or `unknown`.
 pub fn commit() -> &'static str {
     COMMIT.get().copied().unwrap_or("unknown")
 }

@@ -1,4 +1,4 @@
-//! Gauges that are read from the state of a node, for which no event would set them.
+//! Gauges that are polled from the node's state, because no event updates them.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use metrics::{counter, gauge};
 use crate::build_info;
 use crate::readiness::{NotReady, Readiness};
 
-/// Sets them to what is true now. It may wait for a disk.
+/// Sets the gauges to their current values. It may block on a disk.
 pub(crate) fn refresh(readiness: &Readiness) {
     gauge!("keystead_build_info", "version" => build_info::VERSION, "commit" => build_info::commit()).set(1);
     let is_sealed = matches!(readiness.not_started(), NotReady::Sealed);
@@ -23,7 +23,7 @@ pub(crate) fn refresh(readiness: &Readiness) {
     }
     match readiness.regions() {
         Some(regions) => regions.iter().for_each(|server| region(server)),
-        // Each check of readiness sets it, but none runs before the node has started.
+        // Readiness checks set this gauge, but none runs before the node has started.
         None => gauge!("keystead_ready").set(0),
     }
 }
@@ -56,7 +56,7 @@ fn region(server: &RegionServer) {
     }
     if let Some(schedule) = &server.backups {
         gauge!("keystead_backup_interval_seconds").set(schedule.every);
-        // Prometheus sees no increase in a counter that begins with 1.
+        // Start at 0: Prometheus sees no increase in a counter that first appears as 1.
         counter!("keystead_backup_failures_total").increment(0);
     }
 }

@@ -1,7 +1,7 @@
 //! The server: listeners, the request pipeline, the operations.
 //!
-//! A [`Front`] takes requests of all wires and hands each to the pipeline of one
-//! [`RegionServer`]. Only [`build_info`] is process-wide: a Region is a value.
+//! A [`Front`] accepts requests in all protocols and passes each to the pipeline of one
+//! [`RegionServer`]. Only [`build_info`] is process-wide: Regions use no global state.
 #![forbid(unsafe_code)]
 
 pub mod admin;
@@ -13,7 +13,7 @@ mod operations_port;
 mod readiness;
 pub mod upkeep;
 
-/// What a process needs that holds secrets.
+/// Process hardening, random numbers and seals, for programs that hold secrets.
 pub mod process {
     pub use keystead_crypto::memory::harden_process;
     pub use keystead_crypto::random;

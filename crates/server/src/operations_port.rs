@@ -22,24 +22,24 @@ use crate::readiness::Readiness;
 /// How often metrics are refreshed without a scrape: for OTLP, and to sum up histograms.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How long a scrape waits for fresh values before it takes the last ones.
+/// How long a scrape waits for fresh values before it uses the previous ones.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Connections at a time, and the bytes that each may buffer. No body is read.
+/// The maximum number of connections, and the buffer size of each. No request body is read.
 const MAX_CONNECTIONS: usize = 512;
 const MAX_BUFFER: usize = 64 * 1024;
 
-/// What the operations listener tells of.
+/// Serves `/healthz`, `/readyz` and `/metrics`.
 pub struct OperationsPort {
-    /// A reset of a development node replaces it.
+    /// The current readiness. Resetting a development node replaces it.
     readiness: watch::Receiver<Arc<Readiness>>,
     metrics: Option<Metrics>,
-    /// Held during a refresh, so that a disk that hangs costs one thread.
+    /// Held during a refresh, so that a hanging disk blocks only one thread.
     refreshing: Arc<Mutex<()>>,
 }
 
 impl OperationsPort {
-    /// For this process, with the recorder's metrics if there is one.
+    /// Creates the service. `metrics` is `None` if metrics are disabled.
     pub fn new(readiness: watch::Receiver<Arc<Readiness>>, metrics: Option<Metrics>) -> Self {
         Self { readiness, metrics, refreshing: Arc::default() }
     }
@@ -81,7 +81,7 @@ impl OperationsPort {
             gauges::refresh(&self.readiness());
             drop(turn);
         });
-        // It fails only while the runtime shuts down.
+        // This fails only while the runtime shuts down.
         let _ = refreshing.await;
     }
 
@@ -102,7 +102,7 @@ impl OperationsPort {
 
     async fn answer(self: Arc<Self>, path: &str) -> Response<Full<Bytes>> {
         match path {
-            // Alive means that this answers; it never depends on a quorum.
+            // Liveness means only that the process responds. It never depends on a quorum.
             "/healthz" => text(StatusCode::OK, "ok\n".into()),
             "/readyz" => match self.readiness().check().await {
                 Ok(()) => text(StatusCode::OK, "ready\n".into()),

@@ -1,5 +1,5 @@
-//! Readiness: whether this process should be sent requests. The operations port and the gRPC
-//! health service tell the same.
+//! Readiness: whether this process should receive requests. Both the operations port and the gRPC
+//! health service report it.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -16,55 +16,52 @@ use tokio::sync::watch;
 /// How long to wait for the barrier of each Region.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How often to look again on behalf of those who watch.
+/// How often readiness is checked for watchers.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often to look for the log.
+/// How often readiness is checked to log changes.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Whether the Regions of a process can be served, until it drains.
+/// Tracks whether the process can serve its Regions, from startup until it drains.
 pub struct Readiness {
-    /// Nothing, as long as the process is starting.
+    /// Unset while the process is starting.
     regions: OnceLock<Vec<Arc<RegionServer>>>,
     gate: Option<Arc<Gate>>,
     audit: Option<Arc<AuditTrail>>,
     draining: watch::Sender<bool>,
 }
 
-/// Why a process is not ready.
+/// The reason why a process is not ready.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotReady {
-    /// It has nothing to serve yet.
     #[error("starting")]
     Starting,
-    /// It waits for somebody to open its root key.
+    /// The node is waiting to be unsealed.
     #[error("sealed")]
     Sealed,
-    /// A Region's node is still on its way to a full member of its cluster.
+    /// A Region's node is still joining its cluster.
     #[error("{0} is not a full member of its cluster yet")]
     NoMember(Region),
-    /// A Region's node belongs to no cluster any more.
     #[error("{0}'s node was removed from its cluster")]
     Removed(Region),
-    /// A Region's node has another state than the majority.
+    /// The state of a Region's node differs from the majority's.
     #[error("{0}'s state on this node differs from the majority's; run `keystead cluster repair`")]
     Diverged(Region),
-    /// It takes no new requests any more, and never will again.
+    /// The process is shutting down, and will never accept new requests again.
     #[error("shutting down")]
     Draining,
-    /// The barrier of a Region does not let requests pass.
+    /// The barrier of a Region failed.
     #[error(transparent)]
     Barrier(#[from] Error),
-    /// Requests that cannot be recorded fail.
+    /// Requests would fail, because they cannot be audited.
     #[error("the disk of the audit trail is full")]
     AuditFull,
-    /// A Region has nothing to serve yet.
     #[error("{0} is not initialised")]
     NotInitialised(Region),
 }
 
 impl Readiness {
-    /// Of a process that has nothing to serve yet.
+    /// Creates the readiness of a process that is still starting.
     pub fn starting() -> Self {
         Self {
             regions: OnceLock::new(),
@@ -74,24 +71,24 @@ impl Readiness {
         }
     }
 
-    /// Of a process that serves these Regions.
+    /// Creates the readiness of a process that serves these Regions.
     pub fn new(regions: Vec<Arc<RegionServer>>) -> Self {
         Self { regions: OnceLock::from(regions), ..Self::starting() }
     }
 
-    /// The same of a process whose node may be sealed.
+    /// Sets the gate of a node that may be sealed.
     #[must_use]
     pub fn behind(self, gate: Arc<Gate>) -> Self {
         Self { gate: Some(gate), ..self }
     }
 
-    /// The same of a process that records its requests here.
+    /// Sets the audit trail, whose disk must have free space.
     #[must_use]
     pub fn recorded_in(self, audit: Arc<AuditTrail>) -> Self {
         Self { audit: Some(audit), ..self }
     }
 
-    /// The Regions that it serves; `None` as long as it is starting or sealed.
+    /// Returns the served Regions, or `None` while the process is starting or sealed.
     pub(crate) fn regions(&self) -> Option<&[Arc<RegionServer>]> {
         self.regions.get().map(Vec::as_slice)
     }
@@ -100,12 +97,12 @@ impl Readiness {
         self.audit.as_deref()
     }
 
-    /// Where its node gets its root key.
+    /// Returns the gate through which the node gets its root key.
     pub(crate) fn gate(&self) -> Option<&Arc<Gate>> {
         self.gate.as_ref()
     }
 
-    /// Why it serves nothing yet.
+    /// Returns why the process serves no Regions yet: it is sealed or starting.
     pub(crate) fn not_started(&self) -> NotReady {
         match &self.gate {
             Some(gate) if gate.is_waiting() => NotReady::Sealed,
@@ -113,18 +110,18 @@ impl Readiness {
         }
     }
 
-    /// The process has started and serves these Regions. What it serves never changes.
+    /// Marks the process as started with these Regions, which never change afterwards.
     pub fn started(&self, regions: Vec<Arc<RegionServer>>) {
-        // Whoever says it twice says the same.
+        // A second call would pass the same Regions.
         let _ = self.regions.set(regions);
     }
 
-    /// From now on the process is not ready.
+    /// Marks the process as permanently not ready.
     pub fn drain(&self) {
         self.draining.send_replace(true);
     }
 
-    /// Whether it is ready now.
+    /// Checks whether the process is ready, and updates the gauge `keystead_ready`.
     pub(crate) async fn check(&self) -> Result<(), NotReady> {
         let checked = self.probe().await;
         metrics::gauge!("keystead_ready").set(u8::from(checked.is_ok()));
@@ -171,15 +168,15 @@ impl Readiness {
                     was_ready = Some(true);
                 }
                 Ok(()) => was_ready = Some(true),
-                // It has not been ready before.
+                // The process was never ready, or the failure is already logged.
                 Err(_) => {}
             }
             tokio::time::sleep(REPORT_INTERVAL).await;
         }
     }
 
-    /// Whether it is ready, now and after each change. Ends when it drains, so that nobody who
-    /// watches keeps the process from ending.
+    /// Streams the current readiness and each change. The stream ends when the process drains, so
+    /// that watchers do not delay shutdown.
     pub(crate) fn watch(self: Arc<Self>) -> impl Stream<Item = bool> + Send + use<> {
         unfold((self, None), |(readiness, told)| async move {
             let ready = readiness.other_than(told).await?;
@@ -187,7 +184,7 @@ impl Readiness {
         })
     }
 
-    /// Waits for something new to tell; `None` when there never will be.
+    /// Waits until the readiness differs from `reported`. Returns `None` if it never will.
     async fn other_than(&self, told: Option<bool>) -> Option<bool> {
         let mut draining = self.draining.subscribe();
         loop {
@@ -198,7 +195,7 @@ impl Readiness {
             if matches!(now, Err(NotReady::Draining)) {
                 return None;
             }
-            // Whichever comes first: either is a reason to look again.
+            // Check again after the interval, or as soon as the process drains.
             let _ = tokio::time::timeout(WATCH_INTERVAL, draining.wait_for(|drains| *drains)).await;
         }
     }
@@ -229,7 +226,7 @@ mod tests {
         region.node().shutdown().await.unwrap();
         assert!(matches!(readiness.check().await, Err(NotReady::Barrier(_))));
         assert_eq!(watching.next().await, Some(false));
-        // It was told already that the process is not ready.
+        // The stream has already reported that the process is not ready.
         readiness.drain();
         assert_eq!(watching.next().await, None);
     }

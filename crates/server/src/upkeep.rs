@@ -1,4 +1,4 @@
-//! What a region has to do without being asked.
+//! The background tasks of a Region.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use keystead_peers::Exchange;
 use keystead_region::audit::AuditTrail;
 use keystead_region::issuer_keys::IssuerKeys;
 
-/// Does it, for ever.
+/// Runs all background tasks of a Region, for ever.
 pub async fn run(exchange: Arc<Exchange>, audit: Arc<AuditTrail>) {
     let server = exchange.region().clone();
     let kept = IssuerKeys(&server);

@@ -1,8 +1,8 @@
-//! Letting somebody in again who locked everybody out: a key whose policy allows nobody to change it, an
-//! account whose root key is lost.
+//! Restores access after a lockout: to a key whose policy lets no principal change it, or to an
+//! account whose root access key is lost.
 //!
-//! An operator alone cannot do it. It takes what opens a seal that people have: a passphrase, or as many
-//! shares as are needed.
+//! Operator access is not enough. The call also needs the secret of a manual seal: a passphrase, or
+//! enough shares.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -21,10 +21,10 @@ use zeroize::Zeroizing;
 
 use crate::admin::refusal::refused;
 
-/// More shares than a seal can have.
+/// The maximum number of secrets in one call. No seal has more shares.
 const MAX_SECRETS: usize = 255;
 
-/// Refuses a caller whose secrets open none of these seals.
+/// Rejects the call unless `secrets` open one of the manual seals in `roots`.
 pub(super) async fn authorise(
     cluster: Option<ClusterId>,
     roots: &[SealedRoot],
@@ -38,7 +38,7 @@ pub(super) async fn authorise(
             let text = "too many wrong passphrases or shares; try again in one minute";
             return Err(Status::resource_exhausted(text));
         }
-        // Wrong until it is right, so that many at once do not get past the limit.
+        // Count the attempt as wrong until it succeeds, so that parallel calls obey the limit.
         wrong.note();
     }
     let secrets: Vec<_> = secrets.into_iter().map(Zeroizing::new).collect();
@@ -63,7 +63,7 @@ pub(super) async fn authorise(
     }
 }
 
-/// Does it, once `record` has written it down.
+/// Restores access to the key or account, after `record` has written the audit record.
 pub(super) async fn run(
     region: &RegionServer,
     view: &View,
@@ -94,8 +94,8 @@ pub(super) async fn run(
     }
 }
 
-/// A new access key of an account's root. Where there are two, it takes the place of one that is not active
-/// or, if both are, of the older one.
+/// Creates a new root access key. If the account already has two, first deletes an inactive key or,
+/// if both are active, the older one.
 async fn new_root_key(
     region: &RegionServer,
     view: &View,
@@ -121,7 +121,7 @@ async fn new_root_key(
     Ok(proto::BreakGlassResponse { access_key_id, secret_access_key })
 }
 
-/// A key by its id or ARN.
+/// Parses a key id or a key ARN.
 pub(super) fn key_id(text: &str) -> Result<KeyId, Status> {
     let by_arn = text.parse::<KeyArn>().map(|arn| arn.id).ok();
     let found = by_arn.or_else(|| text.parse().ok());

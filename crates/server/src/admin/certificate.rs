@@ -1,4 +1,4 @@
-//! Who an operator is by a certificate: the only name in it, if the operators' authority signed it.
+//! Identifies an operator by the only name in a certificate that the operators' CA signed.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,22 +15,21 @@ use rustls::{
     SignatureScheme, version,
 };
 
-/// The longest name of an operator in bytes.
+/// The maximum length of an operator's name in bytes.
 const MAX_NAME: usize = 255;
 
-/// How a node shows itself to operators, and which operators it lets in: TLS 1.3 alone, by a
-/// certificate of the operators' authority that names one operator.
+/// The TLS configuration of the admin listener. It accepts only TLS 1.3, and requires a client
+/// certificate from the operators' CA that names one operator.
 #[derive(Debug)]
 pub struct OperatorTls(TlsIdentity);
 
 impl OperatorTls {
-    /// Reads the node's certificate chain and key, and the certificates of the operators'
-    /// authority; all PEM. `callers` are the authorities of callers, none of which may be among
-    /// them.
+    /// Loads the node's certificate chain and key, and the operators' CA certificates, from PEM
+    /// files. `callers` are the CAs for clients, which must differ from the operators' CAs.
     ///
     /// # Errors
-    /// A file that cannot be read or understood, a key that is not the certificate's, or an
-    /// authority that signs for callers too.
+    /// A file cannot be read or parsed, the key does not match the certificate, or a CA is also
+    /// configured for clients.
     pub fn load(
         (certificate, key): (&Path, &Path),
         authority: &Path,
@@ -67,10 +66,10 @@ fn shares_a_key(one: &RootCertStore, other: &RootCertStore) -> bool {
     keys(one).iter().any(|key| known.contains(key))
 }
 
-/// The operator that a certificate names: by its only DNS name or URI.
+/// Returns the operator's name: the only DNS name or URI in the certificate.
 ///
-/// A user's number is no name, for so are those called who use the socket; a principal's ARN is
-/// none either, for it is a caller's.
+/// A number is rejected, because operators on the Unix socket are named by user id. An ARN is
+/// rejected, because ARNs name clients.
 pub(super) fn operator_name(certificate: &CertificateDer<'_>) -> Option<String> {
     let certificate = webpki::EndEntityCert::try_from(certificate).ok()?;
     let mut names = certificate.valid_dns_names().chain(certificate.valid_uri_names());
@@ -88,7 +87,7 @@ fn is_name(name: &str) -> bool {
         && !name.starts_with("arn:")
 }
 
-/// Lets in whom the authority signed for and who has a name.
+/// Accepts certificates that the operators' CA signed and that contain a valid operator name.
 #[derive(Debug)]
 struct NamedOperators(Arc<dyn ClientCertVerifier>);
 

@@ -1,4 +1,4 @@
-//! A region is lost: the others go on without it.
+//! Failover: the remaining Regions continue without a lost Region.
 
 use keystead_admin_api::proto::region_incident::What;
 use keystead_admin_api::proto::{self, FailOverKey};
@@ -12,7 +12,7 @@ use tonic::Status;
 
 use crate::admin::refusal::refused;
 
-/// Says which keys go on without the region that is lost, and sees to it if that is asked for.
+/// Lists the keys that a failover affects, and performs the failover if the request asks for it.
 pub(super) async fn answer(
     region: &RegionServer,
     view: &View,
@@ -65,7 +65,7 @@ fn affected_by_name(view: &View, id: KeyId, lost: &Region) -> Result<FailOverKey
     })
 }
 
-/// What becomes of a key without the region, if anything does.
+/// Returns the effect of the failover on `key`, or `None` if the key is not affected.
 fn affected(key: &Key, lost: &Region) -> Option<FailOverKey> {
     let relatives = key.multi_region.as_deref()?;
     let of_key = FailOverKey { key_id: key.id.to_string(), ..FailOverKey::default() };
@@ -84,7 +84,7 @@ fn affected(key: &Key, lost: &Region) -> Option<FailOverKey> {
     (relatives.primary == *lost).then_some(key)
 }
 
-/// What went wrong with the keys that are shared with other regions.
+/// Returns the incidents of all multi-Region keys, oldest first.
 pub(super) fn report(view: &View) -> proto::ReportRegionsResponse {
     let keys = view.multi_region_keys().filter_map(|id| view.key(&id));
     let mut incidents: Vec<_> = keys.flat_map(|key| incidents(key)).collect();

@@ -1,4 +1,4 @@
-//! The admin API for operators on other machines: a listener of its own, under mutual TLS.
+//! The admin API for remote operators, on a separate listener with mutual TLS.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use super::certificate::{OperatorTls, operator_name};
 use super::service::AdminService;
 use crate::readiness::Readiness;
 
-/// Connections at a time: operators are few.
+/// The maximum number of concurrent connections. There are few operators.
 const MAX_CONNECTIONS: usize = 64;
 
 /// A bound listener for operators.
@@ -29,18 +29,18 @@ impl AdminListener {
     /// Binds an address.
     ///
     /// # Errors
-    /// The address is taken or not this machine's.
+    /// The address is in use or does not belong to this machine.
     pub async fn bind(address: SocketAddr, tls: OperatorTls) -> Result<Self, ListenerError> {
         Listener::bind_for(address, Some(tls.into_identity()), MAX_CONNECTIONS).await.map(Self)
     }
 
-    /// The address it listens on, its port chosen.
+    /// Returns the bound address, with the actual port.
     pub fn address(&self) -> SocketAddr {
         self.0.address()
     }
 
-    /// Answers for what the process serves until `stop` resolves, then finishes what was begun, for at
-    /// most `grace`. A call that cannot be written to the audit trail is not answered.
+    /// Serves the admin API until `stop` resolves, then waits up to `grace` for calls in flight. A
+    /// call that cannot be written to the audit trail fails.
     pub fn serve(
         self,
         served: Arc<Readiness>,
@@ -55,13 +55,13 @@ impl AdminListener {
     }
 }
 
-/// The calls, for those who are named by their connection.
+/// Serves the admin API to operators that a client certificate identifies.
 struct Remote {
     calls: Routes,
 }
 
 impl Service for Remote {
-    /// `None` is let in by no handshake, and would be answered by no call.
+    /// The handshake rules out `None`, and every call would reject it.
     type Caller = Option<Operator>;
 
     fn caller(&self, peer: IpAddr, session: Option<&ServerConnection>) -> Self::Caller {

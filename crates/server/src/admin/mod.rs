@@ -1,9 +1,9 @@
-//! The admin API: gRPC for the operators of a node, on a Unix socket in its data folder and,
-//! where that is configured, on a listener of its own.
+//! The admin API: gRPC for operators, on a Unix socket in the data directory and, if configured, on
+//! a separate listener.
 //!
-//! Who may open the socket decides the file system (mode 0600) and, once more, the kernel's word
-//! on who is at the other end: only this process's own user and root are served. Who may call from
-//! elsewhere decides an authority that signs for operators and for nobody else.
+//! The socket is protected twice, by its mode 0600 and by the kernel's peer credentials: only the
+//! process's own user and root are served. Remote operators need a certificate from a CA that signs
+//! only for operators.
 
 mod break_glass;
 mod certificate;
@@ -39,45 +39,45 @@ pub use keystead_admin_api::client::{AdminClient, AdminClientError, Answers, Rem
 pub use keystead_admin_api::proto;
 pub use listener::AdminListener;
 
-/// Connections that may wait to be accepted.
+/// The number of connections that may wait to be accepted.
 const BACKLOG: u32 = 16;
 
-/// The longest call that is taken: declared state is a file of policies.
+/// The maximum size of a request. Declared state can contain many policies.
 const MAX_CALL: usize = 32 * 1024 * 1024;
 
 /// How long a call may take.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long calls may take to finish once the server is told to stop.
+/// How long calls may take to finish during shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long another process may take to accept a connection.
+/// The timeout for checking whether another process serves the socket.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What kept the admin socket from being opened.
+/// The reason why the admin socket could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum AdminSocketError {
-    /// Another process serves it.
+    /// Another process serves the socket.
     #[error("another process serves {0}: stop it first")]
     Served(PathBuf),
     /// The node runs as another user.
     #[error("{0} belongs to user {1}: run this command as that user")]
     OtherOwner(PathBuf, u32),
-    /// Something else has its name.
+    /// The path exists and is not a socket.
     #[error("cannot create the admin socket: {0} exists and is not a socket")]
     NotASocket(PathBuf),
-    /// The system refused.
-    // `cause` is told by the message, so it is not called `source`, which would tell it twice.
+    /// An I/O operation failed.
+    // The message includes `cause`. If the field were named `source`, it would be printed twice.
     #[error("cannot open the admin socket {path}: {cause}")]
     Io {
-        /// Where it should be.
+        /// The path of the socket or directory.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         cause: io::Error,
     },
 }
 
-/// The admin socket of a node, bound. Dropping it removes it.
+/// The bound admin socket of a node. Dropping it removes the socket file.
 pub struct AdminSocket {
     listener: UnixListener,
     file: SocketFile,
@@ -85,31 +85,31 @@ pub struct AdminSocket {
 }
 
 impl AdminSocket {
-    /// The name of the socket in a data folder.
+    /// The name of the socket in a data directory.
     pub const NAME: &'static str = "admin.sock";
 
-    /// Opens the socket at this path with mode 0600. What a process that is gone left behind is
-    /// replaced; a socket that somebody serves is not.
+    /// Binds the socket at `path` with mode 0600. It replaces a socket that a dead process left
+    /// behind, but not a socket that is being served.
     ///
     /// # Errors
     /// See [`AdminSocketError`].
     pub async fn bind(path: &Path) -> Result<Self, AdminSocketError> {
         let failed = |cause| AdminSocketError::Io { path: path.to_owned(), cause };
-        // Held for as long as the socket is, so that two processes never both find it abandoned.
+        // The lock lives as long as the socket, so two processes never both find it abandoned.
         let lock = lock(path)?;
         remove_abandoned(path).await?;
         let socket = UnixSocket::new_stream().map_err(failed)?;
         socket.bind(path).map_err(failed)?;
         let file = SocketFile { path: path.to_owned(), _lock: lock };
-        // Nobody can connect before `listen`, and by then the mode is right whatever the umask is.
+        // No client can connect before `listen`, so the mode is set in time whatever the umask is.
         std::fs::set_permissions(path, Permissions::from_mode(0o600)).map_err(failed)?;
         let listener = socket.listen(BACKLOG).map_err(failed)?;
         let own_user = own_user().map_err(failed)?;
         Ok(Self { listener, file, own_user })
     }
 
-    /// Answers for what the process serves until `stop` resolves. A call that cannot be written to the
-    /// audit trail is not answered.
+    /// Serves the admin API until `stop` resolves. A call that cannot be written to the audit trail
+    /// fails.
     pub fn serve(
         self,
         served: Arc<Readiness>,
@@ -128,7 +128,7 @@ impl AdminSocket {
                 .timeout(CALL_TIMEOUT)
                 .add_routes(calls)
                 .serve_with_incoming_shutdown(incoming, async move {
-                    // An error means that the sender is gone, which is as good a reason to stop.
+                    // An error means that the sender was dropped, which also stops the server.
                     let _ = stopped.wait_for(|stopped| *stopped).await;
                 });
             let bounded = async {
@@ -147,7 +147,7 @@ impl AdminSocket {
     }
 }
 
-/// The calls, as the socket and the listener take them.
+/// Builds the gRPC routes that the socket and the listener share.
 fn calls(service: service::AdminService) -> Routes {
     let service = Arc::new(service);
     let root_of_trust = RootOfTrustServer::from_arc(Arc::clone(&service));
@@ -155,13 +155,13 @@ fn calls(service: service::AdminService) -> Routes {
     Routes::new(admin).add_service(root_of_trust).prepare()
 }
 
-/// Keeps nodes off a data folder, for as long as it is there.
+/// A lock that prevents nodes from starting on a data directory until it is dropped.
 pub struct FolderHold {
     _lock: File,
 }
 
 impl FolderHold {
-    /// Takes a data folder whose node does not run.
+    /// Locks a data directory whose node is not running.
     ///
     /// # Errors
     /// See [`AdminSocketError`].
@@ -170,11 +170,11 @@ impl FolderHold {
         let owner = std::fs::metadata(folder).map_err(failed)?.uid();
         let own = own_user().map_err(failed)?;
         let other_owner = || AdminSocketError::OtherOwner(folder.to_owned(), owner);
-        // What root writes the node could not read.
+        // The node could not read the files that root would write.
         if own == 0 && owner != 0 {
             return Err(other_owner());
         }
-        // A volume of Kubernetes belongs to root, and the node writes to it by its group.
+        // A Kubernetes volume belongs to root, and the node writes to it through its group.
         let lock = lock(&folder.join(AdminSocket::NAME)).map_err(|error| match error {
             AdminSocketError::Io { cause, .. }
                 if owner != own && cause.kind() == io::ErrorKind::PermissionDenied =>
@@ -187,7 +187,7 @@ impl FolderHold {
     }
 }
 
-/// The name of a bound socket, and the right to it.
+/// The path of a bound socket, and the lock that reserves the path.
 struct SocketFile {
     path: PathBuf,
     _lock: File,
@@ -201,8 +201,8 @@ impl Drop for SocketFile {
     }
 }
 
-/// The lock file beside the socket, locked. It stays when the socket goes: removing it would let
-/// two processes lock two files of one name.
+/// Locks the lock file next to the socket. The file is never removed: otherwise two processes could
+/// lock two different files of the same name.
 fn lock(path: &Path) -> Result<File, AdminSocketError> {
     let failed = |cause| AdminSocketError::Io { path: path.to_owned(), cause };
     let mut options = OpenOptions::new();
@@ -215,7 +215,7 @@ fn lock(path: &Path) -> Result<File, AdminSocketError> {
     }
 }
 
-/// Makes way for a socket, if what is there is a socket that nobody serves.
+/// Removes the socket at `path` if no process serves it.
 async fn remove_abandoned(path: &Path) -> Result<(), AdminSocketError> {
     let failed = |cause| AdminSocketError::Io { path: path.to_owned(), cause };
     match std::fs::symlink_metadata(path) {
@@ -231,18 +231,18 @@ async fn remove_abandoned(path: &Path) -> Result<(), AdminSocketError> {
             std::fs::remove_file(path).map_err(failed)
         }
         Ok(Err(error)) if error.kind() != io::ErrorKind::WouldBlock => Err(failed(error)),
-        // It was accepted, or waits in a queue that somebody holds.
+        // The connection was accepted, or is queued in another process's backlog.
         _ => Err(AdminSocketError::Served(path.to_owned())),
     }
 }
 
-/// The user this process acts as: what the kernel tells the other end of a socket of ours.
+/// Returns this process's user id, as the kernel reports it in the peer credentials of a socket.
 fn own_user() -> io::Result<u32> {
     let (_, other) = UnixStream::pair()?;
     Ok(other.peer_cred()?.uid())
 }
 
-/// The next connection of somebody who may connect.
+/// Accepts the next connection from a permitted user.
 async fn accept(listener: &UnixListener, own_user: u32) -> UnixStream {
     loop {
         let stream = match listener.accept().await {
@@ -264,7 +264,7 @@ async fn accept(listener: &UnixListener, own_user: u32) -> UnixStream {
     }
 }
 
-/// Only the user that the node runs as, and root.
+/// Returns whether `user` is root or the user that the node runs as.
 fn is_operator(user: u32, own_user: u32) -> bool {
     user == own_user || user == 0
 }

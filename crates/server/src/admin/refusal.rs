@@ -1,4 +1,4 @@
-//! How it is answered that a region refuses something.
+//! Converts a Region's errors to a gRPC status.
 
 use std::fmt::Display;
 

@@ -1,4 +1,4 @@
-//! Regions that operators connect with each other.
+//! The admin calls that connect peer Regions.
 
 use keystead_admin_api::proto;
 use keystead_lifecycle::cluster;
@@ -11,10 +11,10 @@ use tonic::Status;
 
 use crate::admin::refusal::refused;
 
-/// Endpoints that a peer may have.
+/// The maximum number of endpoints of a peer.
 const MAX_ENDPOINTS: usize = 16;
 
-/// What peers have to know of a region, which gets an identity if it has none.
+/// Returns the card that peers need to connect to this Region. Creates an identity if it has none.
 pub(super) async fn card(region: &RegionServer) -> Result<proto::RegionCard, Status> {
     let cluster = region.view().cluster_id();
     let cluster = cluster.ok_or_else(|| Status::unavailable("the region has no id yet"))?;
@@ -29,7 +29,7 @@ pub(super) async fn card(region: &RegionServer) -> Result<proto::RegionCard, Sta
     })
 }
 
-/// Connects a region with the one whose card this is.
+/// Adds the Region on the request's card as a peer.
 pub(super) async fn add(
     region: &RegionServer,
     request: &proto::AddRegionPeerRequest,
@@ -48,7 +48,7 @@ pub(super) async fn add(
         let text = format!("{name} is connected, and another cluster than the card's");
         return Err(Status::already_exists(text));
     }
-    // What is told is signed by it.
+    // This Region needs an identity to sign its messages to the peer.
     keystead_peers::ensure_identity(region).await.map_err(refused)?;
     let peer = NewRegionPeer {
         region: name,
@@ -60,13 +60,13 @@ pub(super) async fn add(
     keystead_peers::add_peer(region, peer).await.map_err(refused)
 }
 
-/// Tells a region nothing more.
+/// Removes a peer, which stops replication to it.
 pub(super) async fn remove(region: &RegionServer, peer: &str) -> Result<(), Status> {
     let remove = state::RemoveRegionPeer { region: peer.to_owned() };
     region.carry_out(command::Operation::RemoveRegionPeer(remove)).await.map_err(refused)
 }
 
-/// The regions that are connected, as this node knows them.
+/// Lists the peer Regions, with their status as this node sees it.
 pub(super) fn list(region: &RegionServer) -> proto::ListRegionPeersResponse {
     let (view, status) = (region.view(), region.node().status());
     let peers = view.region_peers().map(|peer| {

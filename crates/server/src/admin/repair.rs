@@ -1,4 +1,4 @@
-//! `keystead cluster repair`, on the node.
+//! The node's side of `keystead cluster repair`.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use keystead_region::region::RegionServer;
 use keystead_types::NodeId;
 use tonic::Status;
 
-/// The result, when the repair has ended.
+/// A stream that yields the result when the repair has ended.
 pub(super) type Answer = BoxStream<'static, Result<RepairResponse, Status>>;
 
 /// Starts a repair. It runs to its end even if the operator disconnects.

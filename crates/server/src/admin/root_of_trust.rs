@@ -25,7 +25,7 @@ use super::break_glass;
 use super::service::AdminService;
 use crate::admin::refusal::refused;
 
-/// How long the seals may take to be tried when something else was asked for.
+/// The timeout for testing the seals when a call needs only their warnings.
 const WARNINGS_TIME: Duration = Duration::from_secs(2);
 
 #[tonic::async_trait]
@@ -73,7 +73,7 @@ impl RootOfTrust for AdminService {
             let progress = gate.ask_members(&ticket).await.map_err(|error| not_opened(&error))?;
             return Ok(Response::new(proto::UnsealResponse { progress: Some(told(progress)) }));
         }
-        // A passphrase takes its time.
+        // Deriving a key from a passphrase is slow.
         let offered = tokio::task::spawn_blocking(move || gate.offer(&secret)).await;
         let offered = offered.map_err(|_| Status::internal("The secret was not tried."))?;
         let progress = offered.map_err(|error| not_opened(&error))?;
@@ -87,7 +87,7 @@ impl RootOfTrust for AdminService {
         self.note(&request, "SealNode")?;
         for region in self.served.regions().unwrap_or_default() {
             let view = region.view();
-            // What keeps the other seals may be away, and a node that has to be sealed must not wait for it.
+            // Check for a manual seal first: an unreachable token or KMS must not delay sealing.
             if !have_people(view.sealed_roots())
                 && !self.seal_states(view.sealed_roots()).await?.iter().any(|seal| seal.opens)
             {
@@ -157,7 +157,7 @@ impl RootOfTrust for AdminService {
         self.note(&request, "DomainKeyStatus")?;
         let region = Arc::clone(self.region(&request.get_ref().region)?);
         let root_epoch = region.keyring().root_epoch();
-        // It looks at every key.
+        // This scans every key, so run it on a blocking thread.
         let looking = tokio::task::spawn_blocking(move || rewrap::rewrapping(&region)).await;
         let found = looking.map_err(|_| Status::internal("The answer was not found."))?;
         let found = found.ok_or_else(|| Status::unavailable("the Region has no domain key yet"))?;
@@ -271,15 +271,15 @@ impl RootOfTrust for AdminService {
 }
 
 impl AdminService {
-    /// These seals, as this node sees them.
+    /// Tests which of these seals this node can open.
     async fn seal_states(&self, roots: &[SealedRoot]) -> Result<Vec<SealState>, Status> {
         let (automatic, roots) = (self.automatic_seals(), roots.to_vec());
         let looking = tokio::task::spawn_blocking(move || states(&roots, &automatic));
         looking.await.map_err(|_| Status::internal("The seals were not tried."))
     }
 
-    /// What an operator should do about the seals, as far as it is known soon: an answer with new shares must
-    /// not be late for it.
+    /// Returns warnings about the seals. It waits at most `WARNINGS_TIME`, so that a response with
+    /// new shares is not delayed.
     async fn seal_warnings(&self, region: &RegionServer) -> Result<Vec<String>, Status> {
         let view = region.view();
         let found = match timeout(WARNINGS_TIME, self.seal_states(view.sealed_roots())).await {
@@ -291,7 +291,7 @@ impl AdminService {
         Ok(found.into_iter().map(str::to_owned).collect())
     }
 
-    /// Those that the node opens by itself.
+    /// Returns the seals that the node opens without an operator.
     fn automatic_seals(&self) -> AutomaticSeals {
         self.gate().map(|gate| gate.automatic().clone()).unwrap_or_default()
     }
@@ -310,7 +310,7 @@ fn new_seal(kind: Option<Kind>) -> Result<NewSeal, Status> {
     }
 }
 
-/// How many shares are needed, of how many.
+/// Returns the number of shares that are needed, and the total number.
 fn division(shares: proto::Division) -> Result<(u8, u8), Status> {
     let [needed, count] = [shares.needed, shares.count].map(u8::try_from);
     let too_many = |_| Status::invalid_argument("there are at most 255 shares");
@@ -331,7 +331,6 @@ fn not_opened(error: &GateError) -> Status {
     }
 }
 
-/// How far the people are, as it is answered.
 fn told(progress: Progress) -> proto::UnsealProgress {
     let number = |count| u32::try_from(count).unwrap_or(u32::MAX);
     let (given, needed) = (number(progress.given), number(progress.needed));

@@ -27,17 +27,17 @@ use crate::admin::refusal::refused;
 use crate::explain::{Explainer, NoAnswer};
 use crate::readiness::Readiness;
 
-/// How long it may take to learn of the newest state.
+/// The timeout of the barrier.
 const BARRIER_TIME: Duration = Duration::from_secs(5);
 
-/// The longest that a join token is good for.
+/// The maximum lifetime of a join token.
 const MAX_JOIN_TOKEN_MS: u64 = UnixMillis::DAY;
 
-/// Answers operators.
+/// Implements the admin API.
 pub(super) struct AdminService {
     pub(super) served: Arc<Readiness>,
     audit: Arc<AuditTrail>,
-    /// What was said for `keystead break-glass`.
+    /// Recent wrong passphrases and shares, to limit guessing with `keystead break-glass`.
     pub(super) wrong: Mutex<Wrong>,
 }
 
@@ -46,12 +46,12 @@ impl AdminService {
         Self { served, audit, wrong: Mutex::default() }
     }
 
-    /// Where the node gets its root key; one for development has no such place.
+    /// Returns the gate through which the node gets its root key. A development node has none.
     pub(super) fn gate(&self) -> Option<&Arc<Gate>> {
         self.served.gate()
     }
 
-    /// Writes down who calls what, and tells who it is. Every call begins with it.
+    /// Writes the audit record of a call, and returns the operator. Every call starts with this.
     pub(super) fn note<T>(
         &self,
         request: &Request<T>,
@@ -64,7 +64,7 @@ impl AdminService {
         Ok(operator)
     }
 
-    /// Writes down what a call is about to do, where that is more than its name says.
+    /// Writes an additional audit record with the account and parameters of an intended change.
     pub(super) fn record(
         &self,
         operator: &Operator,
@@ -89,7 +89,7 @@ impl AdminService {
         })
     }
 
-    /// The Region that a call is about.
+    /// Finds a served Region by name. An empty name selects the only Region.
     pub(super) fn region(&self, name: &str) -> Result<&Arc<RegionServer>, Status> {
         let not_started =
             || Status::unavailable(format!("the node is not ready: {}", self.served.not_started()));
@@ -105,7 +105,7 @@ impl AdminService {
         found.ok_or_else(unknown)
     }
 
-    /// An answer from a Region's newest state, which may take long to look through.
+    /// Runs `answer` on a Region's latest View, on a blocking thread because it may be slow.
     async fn look<T: Send + 'static>(
         &self,
         region: &str,
@@ -121,7 +121,7 @@ impl AdminService {
         })
     }
 
-    /// A Region, and its newest state.
+    /// Finds a Region, and waits at its barrier for the latest View.
     pub(super) async fn newest(
         &self,
         region: &str,
@@ -133,7 +133,7 @@ impl AdminService {
         Ok((region, view))
     }
 
-    /// How a Region's newest state becomes what is declared.
+    /// Plans the steps from a Region's latest state to the declared state.
     async fn plan(
         &self,
         region: &str,
@@ -167,7 +167,7 @@ impl AdminService {
     }
 }
 
-/// Who calls: the listener found it out, or the kernel knows it of whoever has the socket open.
+/// Returns the operator that the TLS listener or the socket's peer credentials identify.
 fn operator<T>(request: &Request<T>) -> Option<Operator> {
     if let Some(remote) = request.extensions().get::<Operator>() {
         return Some(remote.clone());
@@ -176,7 +176,7 @@ fn operator<T>(request: &Request<T>) -> Option<Operator> {
     Some(Operator::Local { user: peer.uid(), process: peer.pid() })
 }
 
-/// The member that an operator means: by its node id or, where only one has it, its name.
+/// Finds a member by its node id, or by its name if the name is unique.
 fn member(region: &RegionServer, named: &str) -> Result<NodeId, Status> {
     let members = region.node().status().members;
     let by_id = members.iter().find(|known| known.id.to_string() == named);
@@ -613,7 +613,7 @@ impl Admin for AdminService {
     }
 }
 
-/// Takes a step for each one that is asked for, until one fails.
+/// Streams the steps of a run. Each step runs when the stream is polled; an error ends the stream.
 fn steps(run: Run) -> impl Stream<Item = Result<proto::AppliedStep, Status>> {
     stream::unfold(Some(run), async |run| {
         let mut run = run?;

@@ -1,7 +1,7 @@
 //! Services and their access keys.
 //!
-//! A service is an account of its own, in which nobody else is; its access keys are those of the
-//! account's root.
+//! Each service has its own account, with no other principals. The service's access keys are the
+//! root access keys of that account.
 
 use keystead_access::certificate_session::SERVICE as CERTIFICATES;
 use keystead_admin_api::proto;
@@ -19,7 +19,7 @@ use crate::admin::refusal::refused;
 /// Registers a service.
 pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::ServiceKey, Status> {
     let name = service(name)?;
-    // Trust policies let certificates in by this name, and nobody else shall pass for them.
+    // Trust policies admit client certificates by this name, so no service may use it.
     if name.as_str() == CERTIFICATES {
         let why = format!("{name} stands for the certificates of gRPC callers");
         return Err(Status::invalid_argument(why));
@@ -30,7 +30,7 @@ pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::Serv
     let view = region.view();
     let mut others = view.accounts().filter_map(|account| account.service.as_ref());
     if let Some(other) = others.find(|other| other.scope() == name.scope()) {
-        // Requests that users signed for one could be shown by the other.
+        // Otherwise one service could present requests that users signed for the other.
         let scope = name.scope();
         let why =
             format!("requests to {name} and to {other} are both signed for the service {scope}");
@@ -41,7 +41,7 @@ pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::Serv
     Ok(shown(&new.access_key_id, &new.secret))
 }
 
-/// All services, by account.
+/// Lists all services, in order of their accounts.
 pub(super) fn list(view: &View) -> proto::ListServicesResponse {
     let services = view.accounts().filter_map(|account| {
         let keys = view.access_keys_of(account.id, None);
@@ -56,7 +56,7 @@ pub(super) fn list(view: &View) -> proto::ListServicesResponse {
     proto::ListServicesResponse { services: services.collect() }
 }
 
-/// Refuses a service, or takes it again.
+/// Suspends or resumes a service.
 pub(super) async fn suspend(
     region: &RegionServer,
     name: &str,
@@ -66,7 +66,7 @@ pub(super) async fn suspend(
     accounts::suspend_account(region, account, suspended).await.map_err(refused)
 }
 
-/// Gives a service one more access key.
+/// Creates an additional access key for a service.
 pub(super) async fn create_key(
     region: &RegionServer,
     name: &str,
@@ -86,7 +86,7 @@ pub(super) async fn create_key(
     Ok(shown(&id, &secret))
 }
 
-/// Takes an access key away from a service.
+/// Deletes an access key of a service.
 pub(super) async fn delete_key(region: &RegionServer, name: &str, id: &str) -> Result<(), Status> {
     let account = account(&region.view(), name)?.id;
     let command = state::DeleteAccessKey {

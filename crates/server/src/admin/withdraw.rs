@@ -1,4 +1,4 @@
-//! An operator withdraws a published key.
+//! The admin call that withdraws a published key.
 
 use keystead_admin_api::proto::WithdrawKeyResponse;
 use keystead_kms::published;
@@ -13,7 +13,7 @@ use tonic::Status;
 use super::break_glass::key_id;
 use super::refusal::refused;
 
-/// Deletes the aliases that publish a key, once `record` has written them down.
+/// Deletes the aliases that publish a key, after `record` has written the audit record.
 pub(super) async fn run(
     region: &RegionServer,
     view: &View,

@@ -1,5 +1,5 @@
-//! Policies that this software reads otherwise than the first release did. Who relied on what one did may
-//! be locked out, or let in no more.
+//! Finds policies that this release evaluates differently from the first release. Principals that
+//! relied on the old behaviour may lose access.
 
 use std::collections::BTreeMap;
 
@@ -10,18 +10,18 @@ use keystead_types::{KeyArn, Principal, Region};
 
 use super::told;
 
-/// A statement that is read otherwise.
+/// A policy statement whose meaning has changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CorrectedStatement {
-    /// The ARN of a key, or the name of a policy as explanations have it.
+    /// The ARN of a key, or the name of a policy as it appears in explanations.
     pub policy: String,
-    /// Its number, counted from 1.
+    /// The number of the statement, counted from 1.
     pub statement: u32,
-    /// Its own name.
+    /// The `Sid` of the statement.
     pub sid: Option<String>,
-    /// What is different.
+    /// A description of the change.
     pub change: &'static str,
-    /// For whom, by ARN.
+    /// The ARNs of the affected principals.
     pub principals: Vec<String>,
 }
 
@@ -29,7 +29,7 @@ const NO_VALUE: &str = "a variable has no value: the statement may apply now";
 
 const OTHER_ACCOUNT: &str = "other accounts can only use keys, and not manage them";
 
-/// All statements that are read otherwise, of all policies that a region has.
+/// Returns all statements in a Region's policies whose meaning has changed.
 pub fn corrected_statements(view: &View) -> Vec<CorrectedStatement> {
     let Some(region) = view.region() else { return Vec::new() };
     let everybody: Vec<_> = everybody(view)
@@ -46,7 +46,7 @@ pub fn corrected_statements(view: &View) -> Vec<CorrectedStatement> {
     for key in view.all_keys(None) {
         let arn = KeyArn { region: region.clone(), account: key.account, id: key.id }.to_string();
         all.extend(foreign(view, key, &arn));
-        // Most policies compare nothing with anything.
+        // Most policies have no affected statement, so skip the check for each principal.
         if key.policy.document.read_otherwise(&Context::new()).is_empty() {
             continue;
         }
@@ -63,11 +63,11 @@ pub fn corrected_statements(view: &View) -> Vec<CorrectedStatement> {
     all
 }
 
-/// Every key policy is read for every principal. After so many names, a statement names only its first
-/// principal and counts the others.
+/// Bounds the output, as every key policy is checked for every principal. After this many names in
+/// total, a statement lists only its first principal and counts the others.
 const MAX_NAMES: usize = 100_000;
 
-/// The principals for whom a statement is read otherwise, by its policy, number and own name.
+/// The affected principals of each statement, by policy, statement number and `Sid`.
 #[derive(Default)]
 struct Found {
     statements: BTreeMap<(String, u32, Option<String>), Affected>,
@@ -118,7 +118,7 @@ fn shown(view: &View, named: &NamedPrincipal) -> String {
     }
 }
 
-/// The roots, users and roles of all accounts; a role by a session that has nothing of its own.
+/// Returns the root users, users and roles of all accounts. A plain session represents each role.
 fn everybody(view: &View) -> impl Iterator<Item = Principal> {
     let roles = view.accounts().flat_map(|account| {
         view.roles_of(account.id, None).map(|role| Principal::Session {
@@ -131,7 +131,7 @@ fn everybody(view: &View) -> impl Iterator<Item = Principal> {
     super::roles::principals(view).chain(roles)
 }
 
-/// What conditions know of a principal, whatever it asks for.
+/// Returns the condition keys that describe a principal, independent of any request.
 fn about(view: &View, region: &Region, principal: &Principal) -> Context {
     let supposed = Supposed::default();
     let (principal, sent) = (Some(principal), Sent::Supposed(&supposed));

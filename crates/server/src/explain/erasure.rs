@@ -1,4 +1,4 @@
-//! Where copies of material may still be that a key has lost.
+//! Reports where copies of deleted key material may remain.
 
 use keystead_admin_api::proto;
 use keystead_types::{KeyArn, KeyId};
@@ -6,10 +6,10 @@ use keystead_types::{KeyArn, KeyId};
 use super::{Explainer, NoAnswer};
 
 impl Explainer<'_> {
-    /// When a key lost material, and when each member had taken it off its disk.
+    /// Returns when a key's material was deleted, and when each member erased it from disk.
     ///
     /// # Errors
-    /// There is no such key, and none is known to have been there.
+    /// The key does not exist, and there is no record of its deletion.
     pub(crate) fn erasure_status(
         &self,
         key: &str,
@@ -43,7 +43,7 @@ impl Explainer<'_> {
         })
     }
 
-    /// The key of an id or of an ARN of this Region.
+    /// Parses a key id, or a key ARN of this Region.
     fn key_id(&self, text: &str) -> Result<KeyId, NoAnswer> {
         let invalid =
             || NoAnswer::Invalid(format!("{text:?} is neither a key id nor a key's ARN."));

@@ -1,5 +1,5 @@
-//! Why something is allowed or denied, and who may: for operators, by the very question that
-//! requests are asked ([`keystead_access::question`]).
+//! Explains to operators why a request is allowed or denied, and who may use a key. It runs the
+//! same authorisation query in `keystead_access` as real requests do.
 
 mod corrected;
 mod erasure;
@@ -24,18 +24,18 @@ use supposition::Supposition;
 
 pub use corrected::{CorrectedStatement, corrected_statements};
 
-/// Why there is no answer.
+/// The reason why a query failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NoAnswer {
-    /// What is asked cannot be.
+    /// The query is invalid.
     #[error("{0}")]
     Invalid(String),
-    /// What it is about does not exist.
+    /// The principal, account or key does not exist.
     #[error("{0}")]
     Absent(String),
 }
 
-/// One state of a Region, to be asked about.
+/// Answers operators' queries about one View of a Region.
 #[derive(Clone, Copy)]
 pub(crate) struct Explainer<'a> {
     pub(crate) region: &'a RegionServer,
@@ -43,7 +43,7 @@ pub(crate) struct Explainer<'a> {
 }
 
 impl Explainer<'_> {
-    /// Whether a principal may do something to a key, and what everything has to do with it.
+    /// Returns whether a principal may perform an action on a key, and how each policy contributes.
     ///
     /// # Errors
     /// There is no such principal, key, action or context.
@@ -60,7 +60,7 @@ impl Explainer<'_> {
         let asker = Asker::new(&principal, self.circumstances(&supposition.supposed));
         let suspended = self.is_suspended(&principal).then(|| principal.account());
         let answer = asker.ask(&resource, |question| self.answer(question, key, suspended));
-        // A key that exists has an owner.
+        // An existing key always has an owner.
         let (decision, others) =
             answer.ok_or_else(|| NoAnswer::Absent("Nobody owns the key.".into()))?;
         let mut notes = notes(supposition.action, key);
@@ -76,7 +76,7 @@ impl Explainer<'_> {
         })
     }
 
-    /// A request of this moment, of which nothing else is supposed.
+    /// Returns a simulated request context with the current time and no other values.
     fn now(&self) -> Supposed {
         Supposed { time: keystead_region::clock::now(), given: Vec::new() }
     }
@@ -91,12 +91,13 @@ impl Explainer<'_> {
         }
     }
 
-    /// Whether no request of a principal is let in, whatever the policies say.
+    /// Returns whether the principal's account is suspended or missing, which overrides all
+    /// policies.
     fn is_suspended(&self, principal: &Principal) -> bool {
         self.view.account(principal.account()).is_none_or(|account| account.suspended)
     }
 
-    /// The principal of an ARN, as authentication makes it.
+    /// Resolves an ARN to the principal that authentication would produce.
     fn principal(&self, arn: &str) -> Result<Principal, NoAnswer> {
         if let Ok(session) = arn.parse() {
             return self.session(&session);
@@ -121,7 +122,7 @@ impl Explainer<'_> {
         Ok(Principal::User { account, name, id: id.to_string().into() })
     }
 
-    /// A session of a role that is there, made without tags and policies of its own.
+    /// Returns a session of an existing role, without session tags or session policies.
     fn session(&self, arn: &SessionArn) -> Result<Principal, NoAnswer> {
         let role = self.view.role_named(arn.account, &arn.role).ok_or_else(|| {
             NoAnswer::Absent(format!("There is no role {} in account {}.", arn.role, arn.account))
@@ -134,8 +135,8 @@ impl Explainer<'_> {
         })
     }
 
-    /// The decision, and all that did not decide: the statements, the grants to the asker, and
-    /// those to others or for something else, which a request does not look at.
+    /// Returns the decision, and the steps that did not decide it: statements, the caller's grants,
+    /// and the grants for other principals or operations, which a real request skips.
     fn answer(
         &self,
         question: &Question<'_, '_>,
@@ -160,14 +161,14 @@ impl Explainer<'_> {
     }
 }
 
-/// A session of the role that an ARN names: what a role may do is what its sessions may.
+/// Returns a session of the role that `arn` names. A role has the permissions of its sessions.
 fn any_session(arn: &str) -> Option<SessionArn> {
     let role: IamArn = arn.parse().ok()?;
     let session = "explain".parse().ok()?;
     Some(SessionArn { account: role.account, role: role.role_name()?.clone(), session })
 }
 
-/// What a request that policies let in, or not, meets besides.
+/// Returns notes about other obstacles to the request, such as the key state.
 fn notes(action: &Action, key: &Key) -> Vec<String> {
     let mut notes = Vec::new();
     if let Some(error) = &key.policy.error {
@@ -183,7 +184,7 @@ fn notes(action: &Action, key: &Key) -> Vec<String> {
     notes
 }
 
-/// What CreateGrant checks besides, where a grant alone lets it in.
+/// Returns a note about CreateGrant's additional check when only a grant allows the request.
 fn note_of_child(action: &str, decision: &proto::Decision) -> Option<String> {
     let by_grant = decision.by.first().is_some_and(|by| by.kind == told::GRANT);
     let text = "A grant that is made by right of another one may allow no more than that.";

@@ -1,5 +1,5 @@
-//! What is worth a look: keys that are published or open to everybody, access keys that are old or a
-//! root's, and unsafe settings.
+//! The security report: published keys, keys open to any account, old access keys, root access
+//! keys, and unsafe settings.
 
 use keystead_admin_api::proto;
 use keystead_kms::published;
@@ -11,7 +11,7 @@ use keystead_types::{AccountId, KeyArn, Principal, UnixMillis};
 use super::{CorrectedStatement, Explainer, corrected_statements, told};
 
 impl Explainer<'_> {
-    /// The report, with access keys that are older than this many milliseconds.
+    /// Builds the report. Access keys older than `older_than_ms` count as old.
     pub(crate) fn report(&self, older_than_ms: u64) -> proto::ReportResponse {
         let now = UnixMillis(clock::now().0.max(self.view.clock().0));
         let mut report = proto::ReportResponse { index: self.view.applied(), ..Default::default() };
@@ -50,8 +50,8 @@ impl Explainer<'_> {
             .collect()
     }
 
-    /// The statements of a key's policy by which a stranger may use it, as far as it matters who
-    /// and from where a stranger is.
+    /// Returns the statements of a key policy that let an outsider use the key. Only the outsider's
+    /// identity and address are simulated.
     fn open(&self, key: &Key) -> Vec<proto::OpenKey> {
         let region = self.region.name().clone();
         let arn = KeyArn { region, account: key.account, id: key.id }.to_string();
@@ -67,7 +67,7 @@ impl Explainer<'_> {
         open.collect()
     }
 
-    /// An account that is none of the Region's.
+    /// Returns an account id that does not exist in this Region.
     fn stranger(&self) -> AccountId {
         let mut numbers = (1..).filter_map(AccountId::from_number);
         let free = numbers.find(|id| self.view.account(*id).is_none());
@@ -109,10 +109,10 @@ fn access_key(credential: &Credential, owner: String, now: UnixMillis) -> proto:
     }
 }
 
-/// Of ranges for documentation: whoever allows them allows about everybody.
+/// Addresses reserved for documentation. A policy that allows them allows almost any address.
 const STRANGE_ADDRESSES: [&str; 2] = ["203.0.113.77", "2001:db8::77"];
 
-/// What there is to know of a stranger who asks for a key.
+/// Returns the condition keys of an outsider's request for a key of `owner`.
 fn strangers_context(account: AccountId, address: &str, owner: AccountId) -> Context {
     let mut context = Context::new();
     context.add("aws:PrincipalArn", Principal::Root(account).to_string());

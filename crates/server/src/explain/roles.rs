@@ -1,4 +1,4 @@
-//! Who may take on a role, and which roles the sessions of another one may have taken on.
+//! Finds who may assume a role, and which roles a role's sessions may have assumed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,15 +14,15 @@ use super::Explainer;
 
 const ASSUME: &str = "sts:AssumeRole";
 
-/// The name of a session that does not exist yet.
+/// The name of simulated sessions.
 const ANY_SESSION: &str = "any";
 
-/// Every role of all accounts.
+/// Returns the roles of all accounts.
 pub(super) fn all(view: &View) -> impl Iterator<Item = &Arc<Role>> {
     view.accounts().flat_map(|account| view.roles_of(account.id, None))
 }
 
-/// A session of a role.
+/// Returns a simulated session of a role.
 pub(super) fn session(role: &Role) -> Principal {
     Principal::Session {
         account: role.account,
@@ -33,10 +33,10 @@ pub(super) fn session(role: &Role) -> Principal {
 }
 
 impl Explainer<'_> {
-    /// Who may take on a role: users and roles by ARN, services and identity providers as its trust policy
-    /// names them.
+    /// Returns who may assume a role: users and roles by ARN, and services and identity providers
+    /// by their names in the trust policy.
     pub(super) fn takers(&self, role: &Arc<Role>) -> Vec<String> {
-        // A root takes on no role.
+        // A root user cannot assume a role.
         let users = principals(self.view).filter(|principal| principal.user_id().is_some());
         let users = users.filter(|user| self.may_assume(user, role)).map(|user| user.to_string());
         let others = all(self.view).filter(|other| other.id != role.id);
@@ -48,7 +48,7 @@ impl Explainer<'_> {
         users.chain(others.map(|other| other.arn().to_string())).chain(named).collect()
     }
 
-    /// The roles that sessions of a role may have assumed, directly or by role chaining.
+    /// Returns the roles that sessions of `role` may have assumed, directly or by role chaining.
     pub(crate) fn reached_from(&self, role: &Arc<Role>) -> Vec<Arc<Role>> {
         let mut reached = BTreeMap::<RoleId, Arc<Role>>::new();
         let mut next = vec![role.clone()];
@@ -82,7 +82,7 @@ impl Explainer<'_> {
     }
 }
 
-/// The roots and users of all accounts.
+/// Returns the root users and IAM users of all accounts.
 pub(super) fn principals(view: &View) -> impl Iterator<Item = Principal> {
     view.accounts().flat_map(|account| {
         let users = view.users_of(account.id, None).map(|user| Principal::User {

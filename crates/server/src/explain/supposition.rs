@@ -1,4 +1,4 @@
-//! What is asked, read: the action, the key, and what a request would say of itself.
+//! Parses the request that an operator wants to simulate: its action, key and condition keys.
 
 use std::collections::BTreeMap;
 
@@ -14,28 +14,28 @@ use keystead_types::{AccountId, KeyArn};
 
 use super::{Explainer, NoAnswer};
 
-/// The part of a condition key's name that stands before a key of the encryption context.
+/// The prefix of condition keys that refer to the encryption context.
 const ENCRYPTION_CONTEXT: &str = "kms:EncryptionContext:";
 
-/// The most values of a context, and their bytes. `who_can` copies it for every principal.
+/// Limits on the values and bytes of a context, because `who_can` copies it for every principal.
 const MAX_VALUES: usize = 1000;
 const MAX_CONTEXT_BYTES: usize = 64 * 1024;
 
-/// A request for an action on a key that nobody sent.
+/// A simulated request for an action on a key.
 pub(super) struct Supposition<'a> {
     pub(super) action: &'static Action,
     pub(super) key: &'a str,
-    /// Whose key, where the key's name does not say it.
+    /// The account of the key, for key names that include no account.
     pub(super) account: Option<AccountId>,
     pub(super) supposed: Supposed,
     encryption_context: BTreeMap<String, String>,
 }
 
 impl<'a> Supposition<'a> {
-    /// Reads what is asked.
+    /// Parses and validates the operator's query.
     ///
     /// # Errors
-    /// There is no such action, account or condition key, or a key has more values than it can.
+    /// The action, account or condition key is invalid, or a condition key has too many values.
     pub(super) fn read(asked: &'a proto::Supposition) -> Result<Self, NoAnswer> {
         let action = actions::action(&asked.action).ok_or_else(|| {
             let text = format!(
@@ -73,7 +73,7 @@ impl<'a> Supposition<'a> {
         Ok(Self { action, key: &asked.key, account, supposed, encryption_context })
     }
 
-    /// The key, with what such a request says of it.
+    /// Resolves the key, and attaches the facts that a real request would supply.
     ///
     /// # Errors
     /// There is no such key.
@@ -109,7 +109,7 @@ fn invalid(text: String) -> NoAnswer {
     NoAnswer::Invalid(text)
 }
 
-/// What a request would be told.
+/// Returns the error message that a real request would get.
 fn text(error: &Error) -> String {
     error.message().unwrap_or(error.code().as_str()).to_owned()
 }
@@ -119,7 +119,7 @@ fn after<'t>(text: &'t str, start: &str) -> Option<&'t str> {
     (found.eq_ignore_ascii_case(start) && !rest.is_empty()).then_some(rest)
 }
 
-/// A slip in one of our condition keys would be a condition about nothing.
+/// Rejects extra values, and unknown `kms:` and `aws:` keys: a misspelt key would have no effect.
 fn check(key: &str, values: &[String]) -> Result<(), NoAnswer> {
     let service = key.split_once(':').map_or("", |(service, _)| service);
     let ours = ["kms", "aws"].iter().any(|known| service.eq_ignore_ascii_case(known));

@@ -1,13 +1,13 @@
-//! Decisions as the admin API tells them.
+//! Converts policy decisions to messages of the admin API.
 
 use keystead_admin_api::proto;
 use keystead_policy::{By, Context, Effect, Miss, Step, Verdict};
 use keystead_types::AccountId;
 
-/// What a grant is called among sources.
+/// The `kind` of a source that is a grant.
 pub(super) const GRANT: &str = "grant";
 
-/// What gave a verdict.
+/// Returns the sources that decided a verdict, such as statements and grants.
 pub(super) fn deciding<'a>(verdict: &Verdict<'a>) -> Vec<By<'a>> {
     match *verdict {
         Verdict::Allow { by, and } => [Some(by), and].into_iter().flatten().collect(),
@@ -24,13 +24,13 @@ pub(super) fn decision(verdict: &Verdict<'_>) -> proto::Decision {
     }
 }
 
-/// What becomes of all requests of an account that is suspended.
+/// Returns the decision for any request of a suspended account.
 pub(super) fn suspended(account: AccountId) -> proto::Decision {
     let reason = format!("denied: account {account} is suspended");
     proto::Decision { allowed: false, reason, by: Vec::new() }
 }
 
-/// A statement or grant that did not decide.
+/// Converts a statement or grant that did not decide the verdict.
 pub(super) fn step(step: &Step<'_>, context: &Context) -> proto::Step {
     proto::Step {
         source: Some(source(&step.by)),
@@ -61,7 +61,7 @@ fn named(kind: &str, name: &str) -> proto::Source {
     proto::Source { kind: kind.to_owned(), name: name.to_owned(), ..proto::Source::default() }
 }
 
-/// A statement's number, counted from 1.
+/// Converts a statement's index to its number, counted from 1.
 pub(super) fn number(index: usize) -> u32 {
     u32::try_from(index + 1).unwrap_or(u32::MAX)
 }

@@ -1,5 +1,5 @@
-//! Everybody who may do something to a key: the roots, users and roles of all accounts, and the services
-//! that the key's policy or a grant names.
+//! Lists the principals that may perform an action on a key. It checks the root users, users and
+//! roles of all accounts, and the services that the key policy or a grant names.
 
 use std::collections::BTreeSet;
 
@@ -14,13 +14,13 @@ use super::roles::{self, principals};
 use super::supposition::Supposition;
 use super::{Explainer, NoAnswer, notes, told};
 
-/// Who may assume a role is a question for every user and role, asked for every role that is listed.
-/// It is asked for no further role after so many questions, or after so many names.
+/// Finding who may assume a listed role takes one query for every user and role. After this many
+/// queries, or this many names, the remaining roles are listed without that information.
 const MAX_QUESTIONS: usize = 2_000_000;
 const MAX_NAMES: usize = 100_000;
 
 impl Explainer<'_> {
-    /// Everybody who may do something to a key, and what lets them.
+    /// Returns the principals that may perform an action on a key, and why each is allowed.
     ///
     /// # Errors
     /// There is no such key, action or context.
@@ -85,12 +85,12 @@ impl Explainer<'_> {
         })
     }
 
-    /// Whose key or alias a name that does not say it can only be.
+    /// Infers the account for a key name: the key's owner, or else the Region's only account.
     fn owner(&self, name: &str) -> Option<AccountId> {
         let key = name.parse::<KeyId>().ok().and_then(|id| self.view.key(&id));
         let mut accounts = self.view.accounts();
         let only = accounts.next().filter(|_| accounts.next().is_none());
-        // An ARN says it itself.
+        // An ARN includes its account, so any account will do.
         let first = || self.view.accounts().next().filter(|_| name.starts_with("arn:"));
         key.map(|key| key.account).or_else(|| only.or_else(first).map(|account| account.id))
     }
@@ -101,8 +101,8 @@ fn able_one(principal: &str, kind: &str, decision: proto::Decision) -> proto::Ab
     proto::Able { principal, kind, decision: Some(decision), taken_by: Vec::new() }
 }
 
-/// The services that the key's policy or one of its grants names. Nobody else who belongs to no
-/// account may do anything: an identity provider has no policies of its own, which it would need.
+/// Returns the services that the key policy or a grant names. No other principal without an account
+/// can be allowed: an identity provider would need its own policies, and has none.
 fn services<'a>(view: &'a View, key: &'a Key) -> BTreeSet<&'a str> {
     let grantees = view.grants_on(key.id, None).map(|grant| &grant.grantee.named);
     let named = key.policy.document.principals().chain(grantees);
@@ -114,7 +114,7 @@ fn services<'a>(view: &'a View, key: &'a Key) -> BTreeSet<&'a str> {
         .collect()
 }
 
-/// What is supposed of a service's request: what services say, unless something else is given.
+/// Returns the simulated context of a service's request. Values in `given` override the defaults.
 fn of_service(name: &str, given: &Supposed) -> Supposed {
     let facts = [("aws:PrincipalIsAWSService", "true"), ("aws:PrincipalServiceName", name)];
     let facts = facts.map(|(key, value)| (key.to_owned(), vec![value.to_owned()]));

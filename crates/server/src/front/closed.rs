@@ -1,4 +1,4 @@
-//! Answers for a node that is sealed, so that SDKs try another one, or the same one again.
+//! The responses of a sealed node, which make SDKs retry on this node or another one.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use rustls::ServerConnection;
 use super::{grpc, is_form, is_grpc, json, query};
 use crate::front::Service;
 
-/// A node that can do nothing for anybody.
+/// Rejects every request with the "sealed" error.
 pub(super) struct Closed;
 
 impl Service for Closed {
@@ -37,8 +37,8 @@ impl Service for Closed {
     }
 }
 
-/// Waits until something has happened; if that takes more than a moment, tells everybody meanwhile
-/// that the node is sealed.
+/// Waits for `event`. If that takes more than a second, rejects all requests with the "sealed"
+/// error until the event occurs.
 pub async fn closed_until<T: Send>(
     listener: Listener,
     event: impl Future<Output = T> + Send,

@@ -1,8 +1,9 @@
-//! gRPC: the same operations by the same pipeline; the messages are the protos' own.
+//! The gRPC front end. It runs the same operations and pipeline as AWS JSON, with protobuf
+//! messages.
 //!
-//! Every operation is unary: one frame in, one frame out, and the status in the trailers. The
-//! frames are read here, so that what is wrong with one is told like any other mistake of a
-//! caller, and recorded. Reflection and health are services of their own, for tonic to serve.
+//! Every operation is unary: one frame in, one frame out, and the status in the trailers. This
+//! module parses the frames itself, so that a framing error is reported and audited like any other
+//! client error. tonic serves reflection and health.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -30,22 +31,22 @@ use super::{Front, grpc_sts, health, is_grpc, note_state, refuse, serialization,
 use crate::front::health::SERVICE;
 use crate::readiness::Readiness;
 
-/// The services that are not ours.
+/// The path prefixes of the standard gRPC services.
 const HEALTH: &str = "/grpc.health.";
 const REFLECTION: &str = "/grpc.reflection.";
 
-/// The largest message for them: it has the name of a service, a symbol or a file.
+/// The maximum size of a health or reflection request, which names a service, symbol or file.
 const MAX_NAME_MESSAGE: usize = 4096;
 
-/// What a reflection call holds if its client reads nothing: its questions, and a few descriptors.
+/// The memory of a reflection call whose client reads nothing: its requests and a few descriptors.
 const REFLECTION_BYTES: usize = 2 * CLIENT_WINDOW as usize;
 
-/// The descriptors of all that is served.
+/// The descriptors of all served services.
 const DESCRIPTORS: [&[u8]; 6] = [
     keystead_api::FILE_DESCRIPTOR_SET,
     keystead_api::STS_FILE_DESCRIPTOR_SET,
     tonic_health::pb::FILE_DESCRIPTOR_SET,
-    // Of the details of errors.
+    // For the error details.
     tonic_types::pb::FILE_DESCRIPTOR_SET,
     tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET,
     tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET,
@@ -54,22 +55,22 @@ const DESCRIPTORS: [&[u8]; 6] = [
 /// `ErrorInfo.domain` of every error.
 const ERROR_DOMAIN: &str = "keystead";
 
-/// Metadata that names the Region, where there are several.
+/// The metadata key that selects the Region if the node serves several.
 const REGION: &str = "keystead-region";
 
 const ENCODING: &str = "grpc-encoding";
-/// The encodings that are accepted.
+/// The header that lists the accepted encodings.
 const ACCEPTED: &str = "grpc-accept-encoding";
 const TIMEOUT: &str = "grpc-timeout";
 
-/// The most bytes of an error's text. It travels in headers twice, percent-encoded and in base64, and
-/// clients take 16 KiB of headers by default.
+/// The maximum size of an error message. It is sent in headers twice, percent-encoded and in
+/// base64, and clients accept 16 KiB of headers by default.
 const MAX_TEXT: usize = 2400;
 
-/// A flag for compression and the length of the message, before each message.
+/// The size of the prefix of each message: a compression flag and the length.
 const FRAME_HEADER: usize = 5;
 
-/// Reflection and health. They are built for their first call: reflection would delay the start.
+/// Reflection and health. They are built on the first call, because reflection would delay startup.
 pub(super) struct Services {
     readiness: Arc<Readiness>,
     routes: OnceLock<Routes>,
@@ -80,7 +81,7 @@ impl Services {
         Self { readiness, routes: OnceLock::new() }
     }
 
-    /// Answers a call for which [`is_standard_service`] holds.
+    /// Handles a call for which [`is_standard_service`] returns `true`.
     pub(super) async fn serve(&self, request: http::Request<Incoming>) -> Response<Body> {
         let is_reflection = request.uri().path().starts_with(REFLECTION);
         let bytes = if is_reflection { REFLECTION_BYTES } else { MAX_NAME_MESSAGE };
@@ -113,7 +114,7 @@ impl Services {
     }
 }
 
-/// Whether a request is a call of health or reflection, which read their own bodies.
+/// Returns whether a request is for health or reflection, which read their own bodies.
 pub(super) fn is_standard_service(request: &http::Request<Incoming>) -> bool {
     let path = request.uri().path();
     is_grpc(request.headers()) && (path.starts_with(HEALTH) || path.starts_with(REFLECTION))
@@ -126,7 +127,7 @@ pub(super) async fn serve(
     source: Client,
     (connection, tls): (Arc<Connection>, Option<Secured>),
 ) -> Response<Body> {
-    // A token on a connection that others can read would be theirs, too.
+    // Accept tokens only over TLS: an eavesdropper could reuse them.
     let is_secure = source.secure.unwrap_or(tls.is_some());
     let has_token = is_secure && request.headers().contains_key(header::AUTHORIZATION);
     let method = method_of(grpc_sts::SERVICE, request.uri().path());
@@ -145,7 +146,7 @@ pub(super) async fn serve(
     respond(answer(front, request).await)
 }
 
-/// The answer to a call whose deadline has passed.
+/// Returns the response for a call whose deadline has passed.
 pub(super) fn too_late() -> Response<Body> {
     Status::deadline_exceeded("The deadline of the call has passed.").into_http()
 }
@@ -179,12 +180,12 @@ async fn answer(front: &Front, mut request: WireRequest) -> Reply {
     }
 }
 
-/// The method of a service that a path names.
+/// Returns the method name if `path` belongs to `service`.
 fn method_of<'a>(service: &str, path: &'a str) -> Option<&'a str> {
     path.strip_prefix('/')?.strip_prefix(service)?.strip_prefix('/')
 }
 
-/// How long the caller waits for the answer: up to eight digits and a unit.
+/// Parses `grpc-timeout`: up to eight digits and a unit.
 pub(super) fn deadline(headers: &HeaderMap) -> Option<Duration> {
     let text = headers.get(TIMEOUT)?.to_str().ok()?;
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
@@ -200,7 +201,7 @@ pub(super) fn deadline(headers: &HeaderMap) -> Option<Duration> {
     })
 }
 
-/// Compression would let a small request become a large one.
+/// Rejects compressed requests, because a small one could expand to a large one.
 fn refuse_compression(headers: &HeaderMap) -> Result<(), Error> {
     match headers.get(ENCODING) {
         Some(encoding) if encoding != "identity" => {
@@ -211,7 +212,7 @@ fn refuse_compression(headers: &HeaderMap) -> Result<(), Error> {
     }
 }
 
-/// The one message of a body: flag, length, message (the gRPC protocol's Length-Prefixed-Message).
+/// Extracts the only message of a body, which is a gRPC Length-Prefixed-Message.
 fn unframe(mut body: Bytes) -> Result<Bytes, Error> {
     if body.len() < FRAME_HEADER {
         return Err(serialization("The request holds no message."));
@@ -256,7 +257,7 @@ fn message(framed: Bytes, request_id: RequestId) -> Response<Body> {
     response
 }
 
-/// An error as a status with `google.rpc.ErrorInfo`: the reason is AWS's code.
+/// Converts an error to a status with `google.rpc.ErrorInfo`, whose reason is the AWS error code.
 pub(super) fn status(error: &Error, request_id: Option<RequestId>) -> Status {
     let id = request_id.map(|id| id.to_string()).unwrap_or_default();
     let metadata = std::collections::HashMap::from([("request_id".to_owned(), id.clone())]);
@@ -269,7 +270,7 @@ pub(super) fn status(error: &Error, request_id: Option<RequestId>) -> Status {
     status
 }
 
-/// A text about violations with the names that members have in the protos: `key_id` for `keyId`.
+/// Rewrites the field names in a validation message to protobuf style: `keyId` becomes `key_id`.
 fn as_in_protos(text: &str) -> String {
     let mut parts = text.split(" at '");
     let mut named = parts.next().unwrap_or_default().to_owned();

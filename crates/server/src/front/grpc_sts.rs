@@ -1,4 +1,5 @@
-//! STS over gRPC: its messages go the way of the query protocol, from a form to a reply in JSON.
+//! STS over gRPC. Requests are converted to query protocol forms, and JSON responses back to
+//! protobuf.
 
 use std::time::Instant;
 
@@ -12,17 +13,15 @@ use serde_json::Value;
 use super::Front;
 use super::query::{STS, answer};
 
-/// The service.
 pub(super) const SERVICE: &str = "keystead.sts.v1.SecurityTokenService";
 
-/// The most fields of a message, as a form has at most so many parameters. A message is converted before
-/// its caller is known, and each field of a few bytes then takes several hundred.
+/// The maximum number of fields in a message, as for the parameters of a form. Messages are
+/// converted before authentication, and a field of a few bytes then takes several hundred.
 const MAX_FIELDS: usize = 1000;
 
-/// An operation: its name, and both conversions.
+/// An operation's name, and the conversions of its request and its response.
 type Operation = (&'static str, fn(&[u8]) -> Result<Params, Error>, fn(&Value) -> Option<Bytes>);
 
-/// Each operation with its messages.
 const OPERATIONS: &[Operation] = &[
     operation::<sts::AssumeRoleRequest, sts::AssumeRoleResponse>("AssumeRole"),
     operation::<sts::AssumeRoleWithWebIdentityRequest, sts::AssumeRoleWithWebIdentityResponse>(
@@ -46,12 +45,12 @@ const fn operation<I: Message, O: Message>(name: &'static str) -> Operation {
     (name, form::<I>, reply::<O>)
 }
 
-/// Whether an operation needs no credentials.
+/// Returns whether an operation needs no credentials.
 pub(super) fn is_open(method: &str) -> bool {
     method == "AssumeRoleWithWebIdentity"
 }
 
-/// Carries out one call, whose request has its message as its body.
+/// Executes one call. The body of `request` is the protobuf message.
 pub(super) async fn serve(
     front: &Front,
     mut request: WireRequest,
@@ -78,7 +77,7 @@ pub(super) async fn serve(
     result.ok_or_else(messages::internal)
 }
 
-/// A message as the form that says the same.
+/// Converts a protobuf message to the equivalent form.
 fn form<M: Message>(body: &[u8]) -> Result<Params, Error> {
     if has_too_many_fields(body) {
         let text = format!("The request has more than {MAX_FIELDS} fields and list items.");
@@ -92,7 +91,7 @@ fn form<M: Message>(body: &[u8]) -> Result<Params, Error> {
     Ok(form)
 }
 
-/// Counts without decoding. The structures inside the messages of STS have no lists.
+/// Counts the top-level fields without decoding them. Nested STS structures have no lists.
 fn has_too_many_fields(mut body: &[u8]) -> bool {
     let mut fields = std::iter::from_fn(|| {
         let (tag, kind) = decode_key(&mut body).ok()?;
@@ -101,7 +100,7 @@ fn has_too_many_fields(mut body: &[u8]) -> bool {
     fields.nth(MAX_FIELDS).is_some()
 }
 
-/// The parameters of a value: `Tags.member.1.Key` is the member `Key` of the first item of `Tags`.
+/// Adds a value to a form: `Tags.member.1.Key` is the field `Key` of the first item of `Tags`.
 fn flatten(form: &mut Params, name: &str, value: &Value) {
     let below =
         |part: &str| if name.is_empty() { part.to_owned() } else { format!("{name}.{part}") };
@@ -120,14 +119,14 @@ fn flatten(form: &mut Params, name: &str, value: &Value) {
     }
 }
 
-/// The message that a reply says.
+/// Converts a JSON result to a protobuf message.
 fn reply<M: Message>(result: &Value) -> Option<Bytes> {
     let text = if result.is_null() { "{}".to_owned() } else { result.to_string() };
     let message: M = keystead_api::decode(Wire::AwsJson, text.as_bytes()).ok()?;
     Some(keystead_api::encode(Wire::Proto, &message))
 }
 
-/// The error of STS as one of those that gRPC callers get.
+/// Converts an STS error to the error that gRPC callers get.
 fn status_of(fault: &Fault) -> Error {
     let code = match fault.code() {
         FaultCode::AccessDenied => ErrorCode::AccessDeniedException,

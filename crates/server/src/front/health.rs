@@ -1,4 +1,4 @@
-//! gRPC health: readiness, in the words of `grpc.health.v1`.
+//! Reports readiness through `grpc.health.v1`.
 
 use std::sync::Arc;
 
@@ -12,10 +12,10 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 use super::grpc_sts;
 use crate::readiness::Readiness;
 
-/// The service that is ours.
+/// The name of the KMS gRPC service.
 pub(super) const SERVICE: &str = "keystead.kms.v1.KeyManagementService";
 
-/// Health of the whole process, and of its one service, which is the same.
+/// Returns the health service. The process and each of its services have the same status.
 pub(super) fn service(readiness: Arc<Readiness>) -> HealthServer<impl Health> {
     HealthServer::new(ReadinessHealth(readiness))
 }
@@ -47,7 +47,7 @@ impl Health for ReadinessHealth {
     }
 }
 
-/// Whether a service is one of this process; no name stands for the process.
+/// Returns whether this process serves the named service. An empty name means the whole process.
 fn is_served(request: &Request<HealthCheckRequest>) -> bool {
     matches!(request.get_ref().service.as_str(), "" | SERVICE | grpc_sts::SERVICE)
 }

@@ -1,4 +1,4 @@
-//! AWS JSON 1.1: the target names the operation, errors carry `__type`.
+//! AWS JSON 1.1: `x-amz-target` names the operation, and errors carry `__type`.
 
 use http::{Response, StatusCode};
 use keystead_access::request::WireRequest;
@@ -48,7 +48,7 @@ fn respond(reply: Reply) -> Response<Body> {
     response
 }
 
-/// An error in AWS JSON.
+/// Builds an AWS JSON error response.
 pub(super) fn error(error: &Error, request_id: Option<RequestId>) -> Response<Body> {
     let status = StatusCode::from_u16(error.http_status());
     let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

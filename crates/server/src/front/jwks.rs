@@ -1,6 +1,6 @@
-//! `GET /.well-known/jwks.json`: published keys, for everybody.
+//! `GET /.well-known/jwks.json`: serves published keys without authentication.
 //!
-//! A verifier trusts every key of a set. So each account has a set of its own: in a common one, any
+//! A verifier trusts every key in a set, so each account has its own set. With a shared set, any
 //! account could sign the tokens of all others.
 
 use http::{HeaderValue, Method, Response, StatusCode, header};
@@ -11,10 +11,10 @@ use super::{Front, full, json, plain};
 
 pub(super) const PATH: &str = "/.well-known/jwks.json";
 
-/// For so long a cache may show a key that was withdrawn, or lack a new one.
+/// For up to `max-age`, a cache may serve a withdrawn key or lack a new one.
 const CACHING: &str = "public, max-age=60";
 
-/// `prefix` is the part of the path before [`PATH`].
+/// Serves an account's key set. `prefix` is the part of the path before [`PATH`].
 pub(super) async fn serve(front: &Front, method: &Method, prefix: &str) -> Response<Body> {
     if method != Method::GET && method != Method::HEAD {
         let mut response = plain(StatusCode::METHOD_NOT_ALLOWED, "Use GET.\n");

@@ -1,4 +1,4 @@
-//! The client listener: one way in for AWS JSON, the query protocol and gRPC.
+//! The client listener, which routes AWS JSON, the query protocol and gRPC.
 
 mod browser;
 mod closed;
@@ -48,21 +48,22 @@ const MAX_BODY: usize = 1024 * 1024;
 /// How long a client may take to send its body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Requests of one connection that run at a time, those included for which the caller no longer waits.
+/// The maximum number of concurrent requests per connection, including cancelled ones still
+/// running.
 const RUNNING: usize = 128;
 
-/// How requests are taken.
+/// Options for handling client requests.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct FrontOptions {
-    /// Take gRPC with `authorization: Bearer ACCESS_KEY:SECRET`.
+    /// Accept gRPC calls with `authorization: Bearer ACCESS_KEY:SECRET`.
     pub bearer_tokens: bool,
-    /// Refuse requests that a browser sent on behalf of a page.
+    /// Reject requests that a browser sent on behalf of a page.
     pub refuse_origin: bool,
     /// The account whose published keys are at `/.well-known/jwks.json`.
     pub jwks_account: Option<AccountId>,
 }
 
-/// All Regions behind one listener.
+/// Serves client requests for all Regions on one listener.
 pub struct Front {
     regions: Vec<Arc<RegionServer>>,
     audit: Arc<AuditTrail>,
@@ -71,12 +72,12 @@ pub struct Front {
     proxies: Proxies,
     grpc: grpc::Services,
     turns: Turns,
-    /// Requests whose callers have gone.
+    /// Requests that are still running after their caller cancelled or disconnected.
     left: TaskTracker,
 }
 
 impl Front {
-    /// A front for these Regions, of which the first one is the default.
+    /// Creates a front for these Regions. The first Region is the default.
     pub fn new(
         regions: Vec<Arc<RegionServer>>,
         audit: Arc<AuditTrail>,
@@ -90,23 +91,23 @@ impl Front {
         Self { regions, audit, registry, options, proxies, grpc, turns, left }
     }
 
-    /// The same, asked through these proxies.
+    /// Sets the trusted proxies.
     #[must_use]
     pub fn behind(self, proxies: ProxyOptions) -> Self {
         Self { proxies: Proxies::new(proxies), ..self }
     }
 
-    /// The Regions that are served.
+    /// Returns the served Regions.
     pub fn regions(&self) -> &[Arc<RegionServer>] {
         &self.regions
     }
 
-    /// Where what happens is written down.
+    /// Returns the audit trail.
     pub fn audit(&self) -> &Arc<AuditTrail> {
         &self.audit
     }
 
-    /// Waits for the requests whose callers have gone, for at most `grace`.
+    /// Waits up to `grace` for the requests whose callers cancelled or disconnected.
     pub async fn finish(&self, grace: Duration) {
         self.left.close();
         if tokio::time::timeout(grace, self.left.wait()).await.is_err() {
@@ -118,13 +119,13 @@ impl Front {
         self.regions.iter().find(|region| region.name().as_str() == name)
     }
 
-    /// The Region that answers where a request names none.
+    /// Returns the Region for requests that name none.
     fn default_region(&self) -> Option<&Arc<RegionServer>> {
         self.regions.first()
     }
 }
 
-/// What is known of the client of a connection.
+/// The state of one client connection.
 #[derive(Clone)]
 pub struct Caller {
     peer: IpAddr,
@@ -150,8 +151,8 @@ impl Service for Front {
             let deadline = is_grpc(request.headers()).then(|| grpc::deadline(request.headers()));
             let left = self.left.clone();
             let answering = async move {
-                // What waits for the client takes no place and no turn: the buffers of the connection
-                // would fill up meanwhile.
+                // Read from the client before taking a permit or a turn. Otherwise the connection's
+                // buffers would fill up while the request waits.
                 if grpc::is_standard_service(&request) && !self.is_refused_page(&request) {
                     return Box::pin(self.grpc.serve(request)).await;
                 }
@@ -161,7 +162,7 @@ impl Service for Front {
                     let _place = place;
                     let answering = self.answer_now(request, body, peer, (connection.clone(), tls));
                     let mut response = self.turns.answer(&connection, answering).await;
-                    // A balancer sends new connections elsewhere, but does not move this one.
+                    // A load balancer avoids a diverged node only for new connections.
                     if self.regions.iter().any(|region| region.node().has_diverged()) {
                         response.extensions_mut().insert(CloseConnection);
                     }
@@ -226,7 +227,7 @@ impl Front {
     }
 }
 
-/// Answers before there is anybody to answer; the audit trail has it all the same.
+/// Rejects a request before it reaches a handler, and writes its audit record.
 async fn refuse(front: &Front, request: &WireRequest, region: &Region, error: Error) -> Reply {
     let record = request.record("Unknown", region);
     let refused = Err::<Bytes, _>(error);
@@ -269,7 +270,7 @@ fn content_type(headers: &HeaderMap) -> &str {
     headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
-/// Tells at which log index a request was evaluated, and who leads.
+/// Adds headers with the log index at which the request was evaluated, and with the leader.
 fn note_state(headers: &mut HeaderMap, index: Option<u64>, leader: Option<&str>) {
     if let Some(index) = index {
         headers.insert("x-keystead-index", HeaderValue::from(index));
@@ -279,7 +280,7 @@ fn note_state(headers: &mut HeaderMap, index: Option<u64>, leader: Option<&str>)
     }
 }
 
-/// Sets what every reply carries: nothing may be cached, and the request has an id.
+/// Adds the headers that every response has: no caching, and the request id.
 fn stamp(response: &mut Response<Body>, request_id: Option<RequestId>) {
     let headers = response.headers_mut();
     let no_cache = "no-cache, no-store, must-revalidate, private";
@@ -304,7 +305,7 @@ fn plain(status: StatusCode, text: &'static str) -> Response<Body> {
     full(status, "text/plain; charset=utf-8", Bytes::from_static(text.as_bytes()))
 }
 
-/// The Region that a signature is scoped to, where it can be read and is served.
+/// Returns the Region in the signature's credential scope, if this node serves it.
 fn scoped_region<'a>(front: &'a Front, request: &WireRequest) -> Option<&'a Arc<RegionServer>> {
     let presigned = request.presigned.as_ref().and_then(|presigned| presigned.scope_part(2));
     front.region(presigned.or_else(|| keystead_region::sigv4::scoped_region(&request.headers))?)

@@ -1,5 +1,5 @@
-//! The query protocol: a form in the body or in the URL, and replies in XML or JSON. The credential
-//! scope names the service, the parameter `Action` what it is to do.
+//! The query protocol: a form in the body or URL, and a response in XML or JSON. The credential
+//! scope names the service, and the parameter `Action` names the operation.
 
 use std::time::Instant;
 
@@ -27,30 +27,30 @@ use tonic::body::Body;
 
 use super::{Front, full, scoped_region, stamp};
 
-/// How to carry an action out.
+/// The handler of an action.
 #[derive(Clone, Copy)]
 enum Built {
-    /// Once it is known who asks.
+    /// Runs after the caller is authenticated.
     Signed(Handler),
-    /// Whoever asks.
+    /// Runs without authentication.
     Open(OpenHandler),
 }
 
-/// An action by the name that AWS gives it, and how to carry it out.
+/// The AWS name of an action, and its handler.
 type Action = (&'static str, Built);
 
-/// A service that speaks this protocol.
+/// A service that uses the query protocol.
 pub(super) struct Service {
     /// The name in credential scopes.
     scope: &'static str,
     /// The name in the audit trail.
     source: &'static str,
     namespace: &'static str,
-    /// The actions that are built.
+    /// The implemented actions that need a signature.
     built: &'static [(&'static str, Handler)],
-    /// Those of them that nobody signs.
+    /// The implemented actions that need no signature.
     open: &'static [(&'static str, OpenHandler)],
-    /// What AWS has besides, and how to say that it is not here.
+    /// Finds the handler that rejects an AWS action that Keystead does not support.
     absent: fn(&str) -> Option<(&'static str, Handler)>,
 }
 
@@ -73,7 +73,7 @@ static IAM: Service = Service {
 };
 
 impl Service {
-    /// The service that a request is signed for; where that tells nothing, the one with the action.
+    /// Selects the service by the credential scope or, failing that, by the action.
     fn of(scope: Option<&str>, action: &str) -> &'static Self {
         match scope {
             Some("sts") => &STS,
@@ -83,10 +83,10 @@ impl Service {
         }
     }
 
-    /// Temporary credentials of a user or a root are for all services but IAM, as long as nobody
-    /// has a second factor.
+    /// Rejects callers that may not use this service. Temporary credentials of a user or root user
+    /// cannot call IAM, because there is no multi-factor authentication.
     ///
-    /// A service is no account that could have entities, and who acts through one uses keys alone.
+    /// A service has no IAM entities, and a caller that acts through a service may only use keys.
     fn refuse_session(&self, caller: &Caller) -> Result<(), Denied> {
         let service = caller.principal.service().is_some();
         if (service && self.scope == IAM.scope) || caller.via().is_some() {
@@ -109,7 +109,7 @@ impl Service {
     }
 }
 
-/// Whether a request has its form in the URL.
+/// Returns whether a request has its form in the URL.
 pub(super) fn is_in_url<T>(request: &Request<T>) -> bool {
     let query = request.uri().query().unwrap_or_default();
     request.method() == Method::GET && query.split('&').any(|pair| pair.starts_with("Action="))
@@ -136,7 +136,7 @@ pub(super) async fn serve(front: &Front, mut request: WireRequest) -> Response<B
     response
 }
 
-/// The parameters of a request. In a URL a `+` is a plus sign, as the signature has it.
+/// Parses the parameters of a request. In a URL, `+` is a plus sign, as in the signature.
 fn form(request: &mut WireRequest) -> Result<Params, Fault> {
     if let Some(broken) = request.broken.take() {
         return Err(broken.into());
@@ -160,7 +160,7 @@ fn format(headers: &HeaderMap) -> Format {
     if is_json { Format::Json } else { Format::Xml }
 }
 
-/// Says that nobody is there to answer.
+/// Builds the error response of a node that cannot serve requests.
 pub(super) fn unavailable(
     headers: &HeaderMap,
     error: Error,
@@ -189,7 +189,7 @@ fn respond(
     response
 }
 
-/// Answers, and puts into the audit trail what was answered.
+/// Executes an action and writes its audit record.
 pub(super) async fn answer(
     front: &Front,
     request: &WireRequest,
@@ -197,7 +197,7 @@ pub(super) async fn answer(
     form: Result<Params, Fault>,
     (id, begun): (&str, Instant),
 ) -> Result<String, Fault> {
-    // Global services are signed for us-east-1, which need not be served.
+    // Global services are signed for us-east-1, which this node may not serve.
     let region = scoped_region(front, request).or_else(|| front.default_region());
     let region = region.ok_or_else(messages::internal)?;
     let found = form.and_then(|form| {
@@ -217,7 +217,7 @@ pub(super) async fn answer(
     pipeline::conclude(&front.audit, request, begun, record, result).await
 }
 
-/// The way of an action.
+/// One IAM or STS request in the request pipeline.
 struct Query<'a> {
     region: &'a RegionServer,
     request: &'a WireRequest,

@@ -1,17 +1,17 @@
-//! Requests that run to their end, also when the caller has gone: a change must not be made without
-//! its audit record.
+//! Runs requests to completion even if the caller cancels or disconnects, so that no change is made
+//! without its audit record.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use tokio_util::task::TaskTracker;
 
-/// Runs a request. If it is dropped before it is done, it goes on in a task of this tracker.
+/// A future that, if dropped before it completes, continues in a task of the `detached` tracker.
 pub(super) struct ToItsEnd<F>
 where
     F: Future<Output: Send> + Send + 'static,
 {
-    /// `None` once it is done, or has panicked.
+    /// `None` after the future has completed or panicked.
     running: Option<Pin<Box<F>>>,
     left: TaskTracker,
 }
@@ -46,7 +46,7 @@ where
     F: Future<Output: Send> + Send + 'static,
 {
     fn drop(&mut self) {
-        // Without a runtime the process is about to end.
+        // If there is no runtime, the process is about to exit.
         if let (Some(running), Ok(runtime)) =
             (self.running.take(), tokio::runtime::Handle::try_current())
         {

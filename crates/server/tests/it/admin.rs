@@ -1,4 +1,4 @@
-//! The admin socket, from both ends.
+//! Tests the admin socket with its client.
 #![allow(clippy::unwrap_used)]
 
 use keystead_region::accounts;
@@ -122,7 +122,7 @@ async fn a_second_process_is_refused_and_the_first_goes_on() {
     let second = AdminSocket::bind(&path).await;
     assert!(matches!(second, Err(AdminSocketError::Served(_))));
 
-    // Nor does the lock's absence make a socket abandoned that somebody serves.
+    // A socket that is being served is not replaced even if its lock file is missing.
     std::fs::remove_file(path.with_extension("lock")).unwrap();
     let third = AdminSocket::bind(&path).await;
     assert!(matches!(third, Err(AdminSocketError::Served(_))));

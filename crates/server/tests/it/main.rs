@@ -1,4 +1,4 @@
-//! The server through its public interface.
+//! Tests the server through its public interface.
 
 mod admin;
 mod sigv4;

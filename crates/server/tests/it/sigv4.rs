@@ -1,6 +1,6 @@
-//! SigV4 against the published suite, then each mistake with its own error.
+//! Tests SigV4 against the published suite, and checks the error for each kind of invalid request.
 
-// Everything here is a test; clippy's exception knows only the functions marked as one.
+// This whole file is test code, but clippy exempts only functions marked `#[test]`.
 #![allow(clippy::unwrap_used)]
 
 mod suite;
@@ -30,7 +30,7 @@ struct Message {
 }
 
 impl Message {
-    /// A signed call of KMS by the client of this crate.
+    /// Returns a KMS request that Keystead's own signer has signed.
     fn kms() -> Self {
         let mut message = Self::unsigned();
         message.sign("AKIDEXAMPLE", None, "us-east-1", "kms", SUITE_TIME);
@@ -98,7 +98,7 @@ impl Message {
         self.set("authorization", &new)
     }
 
-    /// What the verifier of KMS in us-east-1 says at the suite's time.
+    /// Verifies the request for KMS in us-east-1 at the suite's time.
     fn verdict(&self) -> Result<(), Rejection> {
         self.verdict_at(SUITE_TIME)
     }
@@ -109,7 +109,7 @@ impl Message {
         verify(&self.request(), &authorization, &key, now, &Expect::new(&["us-east-1"], &["kms"]))
     }
 
-    /// The rejection's JSON code and text.
+    /// Returns the JSON error code and the message of the rejection.
     fn refusal(&self) -> (&'static str, String) {
         let rejection = self.verdict().unwrap_err();
         (rejection.codes().json, rejection.to_string())

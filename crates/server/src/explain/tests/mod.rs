@@ -1,5 +1,5 @@
-//! What is told of random states, compared with an evaluator that is asked for everybody, one by
-//! one, about everything that there is.
+//! Compares the explanations for random states with a naive implementation, which evaluates all
+//! policies for each principal in turn.
 
 mod world;
 
@@ -36,7 +36,7 @@ fn supposition(world: &World, action: &str, dept: Option<&str>) -> proto::Suppos
     }
 }
 
-/// Who may, and by what, as the evaluator says of each.
+/// Computes who is allowed, and why, by calling the policy evaluator for each principal.
 struct Naive<'a> {
     world: &'a World,
     action: &'static str,
@@ -67,7 +67,7 @@ impl Naive<'_> {
         able
     }
 
-    /// The verdict on a principal, in words.
+    /// Returns the verdict for a principal as text.
     fn of(&self, principal: &Principal) -> String {
         if self.world.suspended.contains(&principal.account()) {
             return format!("denied: account {} is suspended", principal.account());
@@ -233,7 +233,7 @@ async fn access_keys_are_told_by_age_state_and_owner() {
     let users = users.map(|(id, active)| (id.to_owned(), user.to_string(), active, false));
     let all: BTreeSet<_> = roots.iter().cloned().chain(users).collect();
 
-    // The state's clock stands years before the test's.
+    // The state's clock is years behind the test's clock.
     let report = explainer.report(365 * 24 * 60 * 60 * 1000);
     assert_eq!(told(&report.old_access_keys), all);
     assert_eq!(told(&report.root_access_keys), roots);

@@ -23,7 +23,7 @@ const POLICIES: [&str; 3] = ["read", "write", "all"];
 
 const ACTIONS: [&str; 3] = ["kms:Encrypt", "kms:Decrypt", "kms:DescribeKey"];
 
-/// A generator of numbers that a seed decides.
+/// A seeded pseudo-random number generator.
 pub(super) struct Dice(u64);
 
 impl Dice {
@@ -42,7 +42,7 @@ impl Dice {
         self.next() % end
     }
 
-    /// Whether something happens that does so this often in a hundred times.
+    /// Returns `true` with a probability of `percent` in 100.
     pub(super) fn falls(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
@@ -53,11 +53,11 @@ impl Dice {
     }
 }
 
-/// A state, with what the test knows of it by itself.
+/// A random state, and the facts about it that the test tracks independently.
 pub(super) struct World {
     pub(super) view: View,
     pub(super) key: KeyId,
-    /// The roots and users of all accounts.
+    /// The root users and IAM users of all accounts.
     pub(super) principals: Vec<Principal>,
     pub(super) suspended: Vec<AccountId>,
     index: u64,
@@ -269,7 +269,7 @@ impl World {
     }
 }
 
-/// An action to ask about, and the encryption context of the request.
+/// Returns a random action and a random value for the encryption context.
 pub(super) fn request(dice: &mut Dice) -> (&'static str, Option<&'static str>) {
     (dice.one(&ACTIONS), dice.one(&[None, Some("finance"), Some("sales")]))
 }

@@ -34,7 +34,7 @@ impl Case {
             Some(false) => PathRule::AsSent,
             _ => PathRule::Normalized,
         };
-        // The two cases without a context were signed with credentials of their own.
+        // The two cases without `context.json` were signed with their own credentials.
         let secret = match name.as_str() {
             "double-encode-path" => "notrealrnrELgWzOk3IfjzDKtFBhDby",
             _ => SECRET,
@@ -164,7 +164,7 @@ fn the_verifier_accepts_all_that_sign_what_must_be_signed() {
         let now = UnixMillis(u64::try_from(authorization.date.seconds).unwrap() * 1000);
         let verdict = verify(&request, &authorization, &key, now, &expect);
         let expected = match case.name.as_str() {
-            // Its session token is added after signing.
+            // This case adds its session token after signing.
             "post-sts-header-after" => {
                 Err(Rejection::HeaderNotSigned("x-amz-security-token".into()))
             }
