@@ -1,4 +1,4 @@
-//! Generates what backups say about themselves.
+//! Generates the protobuf types of the backup format.
 
 const INCLUDE: &str = "../../proto";
 

@@ -1,5 +1,5 @@
-//! The scheduled backups in `backup.folder`. One that still has its samples beside it has not passed its
-//! test restore. Other members, clusters and Regions may share the directory.
+//! The scheduled backups in `backup.folder`. A backup whose samples file still exists has not
+//! passed its test restore. Other members, clusters and Regions may share the directory.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -10,10 +10,9 @@ use keystead_region::region::RegionServer;
 
 use crate::backup_owner::{Owner, Writer, file_names, head, remove, report_others};
 
-/// A test restore ends after this time.
 const LONGEST_TEST: Duration = Duration::from_secs(3600);
 
-/// The directory, as one node sees it.
+/// The backup directory, as one node sees it.
 pub(crate) struct BackupFolder {
     pub schedule: Schedule,
     pub owner: Owner,
@@ -31,19 +30,19 @@ struct Found {
     name: String,
     path: PathBuf,
     age: Duration,
-    /// Whether it passed its test restore.
+    /// Whether the backup passed its test restore.
     restored: bool,
 }
 
 impl BackupFolder {
-    /// `None` if the node has no schedule, or no state yet.
+    /// Returns `None` if the node has no backup schedule, or no state yet.
     pub fn of(server: &RegionServer) -> Option<Self> {
         let owner = Owner::of(&server.view(), server.node().id())?;
         Some(Self { schedule: server.backups.clone()?, owner })
     }
 
-    /// The backups from before a time that may contain the cluster's keys. A directory that cannot be
-    /// read may have some.
+    /// Returns the backups from before `time` that may contain the cluster's keys. If the directory
+    /// cannot be read, returns the directory itself, because it may hold such backups.
     pub fn made_before(&self, time: SystemTime) -> Vec<PathBuf> {
         let Ok(found) = self.newest_first() else { return vec![self.schedule.folder.clone()] };
         let since = SystemTime::now().duration_since(time).unwrap_or_default();
@@ -51,8 +50,8 @@ impl BackupFolder {
         old.filter(|file| self.writer(file) != Writer::OtherCluster).map(|file| file.path).collect()
     }
 
-    /// Removes the cluster's oldest backups above the number that is kept. It spares the one just made, the
-    /// last that could be restored, and those that another member is testing.
+    /// Removes the cluster's oldest backups beyond the retention count. Spares `made`, the newest
+    /// backup that passed its test restore, and backups that another member is testing.
     pub fn remove_old(&self, made: &Path) -> io::Result<()> {
         let (own, others): (Vec<_>, Vec<_>) =
             self.newest_first()?.into_iter().partition(|file| self.is_own(file));
@@ -70,7 +69,7 @@ impl BackupFolder {
         Ok(())
     }
 
-    /// The cluster's newest backup, or the newest that could be restored.
+    /// Returns the cluster's newest backup, or the newest that passed its test restore.
     fn newest(&self, must_be_restored: bool) -> io::Result<Option<Found>> {
         let mut found = self.newest_first()?.into_iter();
         Ok(found.find(|file| (file.restored || !must_be_restored) && self.is_own(file)))
@@ -93,11 +92,11 @@ impl BackupFolder {
         let (now, mut found) = (SystemTime::now(), Vec::new());
         for name in names.into_iter().filter(|name| self.owner.is_name(name)) {
             let path = folder.join(&name);
-            // Before the file itself: a removal takes the samples last.
+            // Check the samples before the backup, because a removal deletes the samples last.
             let restored = !path.with_extension(SAMPLES).exists();
             let Ok(made) = fs::metadata(&path).and_then(|file| file.modified()) else { continue };
-            // A file server may be a little ahead. What is far ahead is from a wrong clock, and must not
-            // keep the next backup from being made.
+            // A file server's clock may be slightly ahead. A time far in the future comes from a
+            // wrong clock and must not delay the next backup.
             let age = now.duration_since(made).unwrap_or_else(|ahead| {
                 if ahead.duration() < *every { Duration::ZERO } else { Duration::MAX }
             });
@@ -108,13 +107,13 @@ impl BackupFolder {
     }
 }
 
-/// The ages of the cluster's newest backups in a node's directory.
+/// Returns the ages of the cluster's newest backups in the node's backup directory.
 ///
 /// # Errors
 /// The directory cannot be read.
 pub async fn ages(server: &RegionServer) -> io::Result<Ages> {
     let Some(folder) = BackupFolder::of(server) else { return Ok(Ages::default()) };
-    // The directory may be on a machine that does not answer.
+    // The directory may be on a file server that hangs.
     let looking = tokio::task::spawn_blocking(move || {
         let age = |restored| folder.newest(restored).map(|file| file.map(|file| file.age));
         Ok(Ages { made: age(false)?, restored: age(true)? })
@@ -122,7 +121,7 @@ pub async fn ages(server: &RegionServer) -> io::Result<Ages> {
     looking.await.map_err(io::Error::other)?
 }
 
-/// The name of the cluster's newest backup that could be restored.
+/// Returns the name of the cluster's newest backup that passed its test restore.
 pub(crate) async fn newest_restored(server: &RegionServer) -> Option<(Owner, String)> {
     let folder = BackupFolder::of(server)?;
     let looking = tokio::task::spawn_blocking(move || {

@@ -1,7 +1,7 @@
-//! Which files in a place are this cluster's scheduled backups. Only those are counted and removed.
+//! Identifies this cluster's scheduled backups. Only these are counted and removed.
 //!
-//! The name of a backup is `TIME-CLUSTER-INCARNATION-NODE-REGION.backup`, so no two nodes write the same
-//! file. Versions up to 0.2.0 wrote `TIME-REGION.backup`. The header of a backup says who wrote it. Where
+//! The name of a backup is `TIME-CLUSTER-INCARNATION-NODE-REGION.backup`, so no two nodes write the
+//! same file. Versions up to 0.2.0 wrote `TIME-REGION.backup`. The header identifies the writer. If
 //! the node cannot read it, as without `s3:GetObject`, the ids in the name decide.
 //!
 //! A restored or recovered cluster has the id of the original, but does not own its backups: they may have
@@ -17,7 +17,7 @@ use keystead_types::{ClusterId, Incarnation, NodeId, Region, UnixMillis};
 
 use crate::backup::Backup;
 
-/// So many bytes at the start of a backup contain its header.
+/// The number of bytes at the start of a backup that contain its header.
 pub(crate) const HEAD: u64 = 256 << 10;
 
 /// A node of a cluster, as the writer of backups.
@@ -29,24 +29,24 @@ pub(crate) struct Owner {
     pub region: Region,
 }
 
-/// Who wrote a file that has the name of a backup.
+/// The cluster that wrote a backup file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Writer {
     /// A member of this cluster, in this incarnation.
     ThisCluster,
-    /// Another incarnation, or the file does not tell. It may contain this cluster's keys.
+    /// Another incarnation, or an unknown writer. The file may contain this cluster's keys.
     Unproven,
     OtherCluster,
 }
 
 impl Owner {
-    /// `None` until the node has a state.
+    /// Returns `None` until the node has a state.
     pub fn of(view: &View, node: NodeId) -> Option<Self> {
         let (cluster, region) = (view.cluster_id()?, view.region()?.clone());
         Some(Self { cluster, incarnation: view.incarnation(), node, region })
     }
 
-    /// The name of this node's backup of a time.
+    /// Returns the file name for a backup that this node makes at `time`.
     pub fn name(&self, time: UnixMillis) -> String {
         self.name_at(&time.to_string().replace(':', ""))
     }
@@ -56,7 +56,7 @@ impl Owner {
         format!("{time}-{cluster}-{incarnation}-{node}-{region}.backup")
     }
 
-    /// The name for a copy of one of the cluster's backups. It always has the ids.
+    /// Returns the file name for a copy of a backup of this cluster. It always has the ids.
     pub fn name_of_copy(&self, name: &str) -> String {
         match self.parts(name) {
             Some((time, None)) => self.name_at(time),
@@ -74,7 +74,7 @@ impl Owner {
         matches!(self.parts(name), Some((_, Some(ids))) if ids.node != self.node)
     }
 
-    /// Who wrote a file, by its name and its first [`HEAD`] bytes.
+    /// Determines the writer of a file from its name and its first [`HEAD_BYTES`] bytes.
     pub fn writer(&self, name: &str, head: &io::Result<Vec<u8>>) -> Writer {
         let named = self.parts(name).and_then(|(_, ids)| ids);
         let by_name = named.map(|ids| self.compare(ids.cluster, ids.incarnation));
@@ -95,7 +95,7 @@ impl Owner {
         }
     }
 
-    /// The time and the ids in a name.
+    /// Splits a file name into its time and its ids.
     fn parts<'n>(&self, name: &'n str) -> Option<(&'n str, Option<Ids>)> {
         made_at(name)?;
         let name = name.strip_suffix(&format!("-{}.backup", self.region))?;
@@ -117,14 +117,14 @@ struct Ids {
     node: NodeId,
 }
 
-/// The first [`HEAD`] bytes of a file.
+/// Reads the first [`HEAD_BYTES`] bytes of a file.
 pub(crate) fn head(path: &Path) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
     File::open(path)?.take(HEAD).read_to_end(&mut head)?;
     Ok(head)
 }
 
-/// The names of the regular files in a directory, without links and subdirectories.
+/// Lists the regular files in a directory, without links and subdirectories.
 pub(crate) fn file_names(folder: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(folder)? {
@@ -136,7 +136,7 @@ pub(crate) fn file_names(folder: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Removes a file. Another member that shares the directory may have been faster.
+/// Removes a file. Another member that shares the directory may already have removed it.
 pub(crate) fn remove(path: &Path) -> io::Result<()> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -144,7 +144,7 @@ pub(crate) fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Tells the operator about backups that no retention will remove.
+/// Warns the operator about backups that retention will never remove.
 pub(crate) fn report_others(place: &dyn std::fmt::Display, count: usize) {
     if count > 0 {
         tracing::warn!(%place, count, "keeping backups that this cluster cannot prove it wrote");

@@ -1,4 +1,4 @@
-//! From a data folder and a seal to a served Region: format, root key, node, first accounts.
+//! Starts a Region from a data directory and a seal: format, root key, node, first accounts.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -27,56 +27,49 @@ use crate::diverged::DivergedStates;
 /// Where a Region keeps its data.
 #[derive(Debug, Clone)]
 pub enum Place {
-    /// In a folder.
+    /// In a directory.
     Folder(PathBuf),
-    /// In memory, gone with the process.
+    /// In memory; lost when the process exits.
     Memory,
 }
 
-/// The store in a data folder.
+/// The subdirectory of the data directory that holds the store.
 pub const DATABASE: &str = "db";
-/// The snapshots in a data folder.
+/// The subdirectory of the data directory that holds the snapshots.
 pub const SNAPSHOTS: &str = "snapshots";
 
 /// A key with a fixed id and material.
 #[derive(Clone)]
 pub struct NewKey {
-    /// The account that owns it.
+    /// The account that owns the key.
     pub account: AccountId,
-    /// Its id.
     pub id: KeyId,
-    /// Its material.
     pub material: Arc<KeyMaterial>,
-    /// What it is for.
     pub usage: KeyUsage,
-    /// What is said about it.
     pub description: String,
-    /// The names that point at it.
     pub aliases: Vec<AliasName>,
 }
 
-/// What a node is started with.
+/// The settings with which a node starts.
 pub struct Setup<'a> {
-    /// The Region that it serves.
     pub region: &'a Region,
-    /// Where it keeps its data.
     pub place: &'a Place,
-    /// How much of its disk stays free.
+    /// The disk space that must stay free.
     pub min_free: MinFree,
-    /// What protects the root key: any one opens it, all of them wrap a new one.
+    /// The seals of the root key. Any one can unwrap it; a new root key is wrapped by all of them.
     pub seals: &'a [Seal],
-    /// The root key under one of them, where another member told it.
+    /// The root key wrapped by one of `seals`, if another member supplied it.
     pub told: Option<SealedRoot>,
-    /// Its name, and where other members reach it.
+    /// The node's name and the address at which other members reach it.
     pub member: Member,
-    /// How it reaches other members.
+    /// The transport to other members.
     pub transport: Arc<dyn Transport>,
-    /// How fresh what a request sees must be.
+    /// How fresh the state must be for a read.
     pub reads: Reads,
 }
 
 impl<'a> Setup<'a> {
-    /// A node that is alone.
+    /// Returns the settings for a node without other members.
     pub fn alone(region: &'a Region, place: &'a Place, seals: &'a [Seal]) -> Self {
         let (member, transport) = (Member::default(), Arc::new(NoPeers));
         let (min_free, reads) = (MinFree::default(), Reads::default());
@@ -106,7 +99,7 @@ impl<'a> Setup<'a> {
         })
     }
 
-    /// Opens a Region; an empty folder is made a new cluster of one node first.
+    /// Opens a Region. An empty directory is first initialised as a new single-node cluster.
     ///
     /// # Errors
     /// See [`RegionError`].
@@ -169,13 +162,13 @@ pub fn ensure_key(server: &RegionServer, new: NewKey) -> BoxFuture<'_, Result<()
     })
 }
 
-/// What a place says about itself: whose it is, and which seals open it. `None` if it belongs to no
-/// cluster.
+/// Reads the format of a data location: its cluster and its sealed root keys. Returns `None` if the
+/// location belongs to no cluster.
 ///
 /// # Errors
-/// See [`RegionError`]; another process may use it.
+/// See [`RegionError`]. Another process may have the store open.
 pub fn read_format(place: &Place) -> Result<Option<Format>, RegionError> {
-    // Opening a store would create the folder.
+    // Opening a store would create the directory.
     if matches!(place, Place::Folder(folder) if !folder.join(DATABASE).exists()) {
         return Ok(None);
     }
@@ -192,7 +185,7 @@ fn open_store(place: &Place) -> Result<Arc<dyn Store>, RegionError> {
     })
 }
 
-/// The identity of a new cluster, with a new root key under each seal, on disk.
+/// Generates and stores the identity of a new cluster, with a new root key wrapped by each seal.
 fn new_format(region: &Region, seals: &[Seal], store: &dyn Store) -> Result<Format, RegionError> {
     if seals.is_empty() {
         return Err(SealError::None.into());
@@ -244,8 +237,8 @@ async fn start(
     Ok(RegionServer::new(region.clone(), node, keyring))
 }
 
-/// What a test wants this node to be taken for: older software, by its cluster version, or one that has
-/// run for long, by the entries after which it makes a snapshot.
+/// Applies test settings from the environment: a lower cluster version imitates an older release,
+/// and frequent snapshots imitate a node that has run for a long time.
 #[cfg(feature = "test-clock")]
 fn pretend(options: &mut NodeOptions) {
     let wanted = |name: &str| std::env::var(name).ok()?.parse::<u64>().ok();
@@ -258,8 +251,8 @@ fn pretend(options: &mut NodeOptions) {
     }
 }
 
-/// The first leader and the first command of a cluster. What was begun and not finished is
-/// finished: each step is done once, however often this is called.
+/// Elects the first leader of a cluster and commits its first commands. This is idempotent: another
+/// call completes an interrupted one and repeats no step.
 async fn initialise(server: &RegionServer, format: &Format) -> Result<(), RegionError> {
     match server.node().initialize().await {
         Ok(()) | Err(InitialiseError::AlreadyInitialised) => {}
@@ -277,7 +270,7 @@ async fn initialise(server: &RegionServer, format: &Format) -> Result<(), Region
             domain_key: Some(proto::DomainKeyRecord { epoch: 1, wrapped, created_ms, index: 0 }),
         }))
         .await?;
-    // Before there is a key to use, so that all uses of all keys are known.
+    // Start recording key usage before any key exists, so that no use is missed.
     let uses = command::Operation::RecordKeyUses(proto::RecordKeyUses::default());
     server.carry_out(uses).await
 }

@@ -1,4 +1,4 @@
-//! Keeps a state that has diverged as a backup in the data directory.
+//! Saves a diverged state as a backup in the data directory.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,10 +12,10 @@ use keystead_state::View;
 
 use crate::backup;
 
-/// The names of these backups begin with it.
+/// The file name prefix of these backups.
 pub(crate) const PREFIX: &str = "diverged-";
 
-/// The data directory, as the place of such backups.
+/// An archive that writes diverged states to the data directory.
 #[derive(Debug)]
 pub(crate) struct DivergedStates {
     /// Locked while a backup is written.
@@ -46,7 +46,7 @@ impl Archive for DivergedStates {
             File::open(&*folder)?.sync_all()
         };
         if let Err(error) = write() {
-            // Its name says that it is incomplete, if it cannot be removed.
+            // If the removal fails, the `.part` suffix still marks the file as incomplete.
             let _ = fs::remove_file(&draft);
             return Err(io::Error::new(error.kind(), format!("{}: {error}", path.display())));
         }

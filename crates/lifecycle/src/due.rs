@@ -1,4 +1,4 @@
-//! What a node does without being asked: what falls due, and what it knows of uses of keys.
+//! The background work of a node: scheduled changes, and reports of key usage.
 
 use std::time::{Duration, Instant};
 
@@ -15,18 +15,18 @@ use crate::cluster::advance_authority;
 use crate::rewrap::{self, Search};
 use crate::rotation;
 
-/// Keys deleted by one command at most.
+/// The most keys that one command deletes.
 const DELETE_AT_ONCE: usize = 100;
-/// Keys whose expired material one command takes away at most.
+/// The most keys whose expired material one command deletes.
 const EXPIRE_AT_ONCE: usize = 100;
-/// How often due work is looked for, and the longest an idle clock stands still.
+/// How often to check for due work. An idle cluster advances its clock every `IDLE_TICK`.
 const DUE_INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_TICK: Duration = Duration::from_secs(60);
-/// How long it may take to tell the rest when a node stops.
+/// The timeout for the last usage report when a node stops.
 const LAST_USES_TIME: Duration = Duration::from_secs(2);
 
-/// Carries out what falls due, for ever: deletes keys whose window has ended and imported
-/// material that has expired, rotates keys, and moves an idle clock.
+/// Runs scheduled work forever: deletes keys whose waiting period has ended and imported material
+/// that has expired, rotates keys, and advances an idle clock.
 pub async fn run_due_work(server: &RegionServer, audit: &AuditTrail) {
     let mut interval = tokio::time::interval(DUE_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -56,13 +56,13 @@ pub async fn run_due_work(server: &RegionServer, audit: &AuditTrail) {
     }
 }
 
-/// The commands for what is due, each for a part of it that is not too large.
+/// Returns the commands for the work that is due. Each command covers a bounded batch.
 async fn due_work(
     server: &RegionServer,
     view: &View,
     search: &mut Search,
 ) -> Vec<command::Operation> {
-    // Not by this node's own clock, which may be the one that is wrong.
+    // Do not use this node's own clock, which may be wrong.
     let now = server.node().time();
     let mut work = Vec::new();
     let keys = refs(view.keys_expired(now).take(EXPIRE_AT_ONCE));
@@ -74,7 +74,7 @@ async fn due_work(
         work.push(command::Operation::DeleteDueKeys(proto::DeleteDueKeys { keys }));
     }
     if view.uses_known_since().is_none() {
-        // The node that made the region stopped before it could say so.
+        // The node that initialised the Region stopped before it started usage recording.
         work.push(command::Operation::RecordKeyUses(proto::RecordKeyUses::default()));
     }
     match rewrap::due_domain_key(server, view, now) {
@@ -102,8 +102,8 @@ async fn due_work(
     work
 }
 
-/// Raises the cluster version as soon as every member understands a greater one. From then on,
-/// software that does not cannot be a member.
+/// Raises the cluster version as soon as every member supports a higher one. From then on, a
+/// release that does not support it cannot be a member.
 async fn raise_version(server: &RegionServer) {
     let view = server.view();
     if view.cluster_version() >= CLUSTER_VERSION {
@@ -125,8 +125,8 @@ async fn raise_version(server: &RegionServer) {
     }
 }
 
-/// Tells the state when keys were last used, for ever: at most one command in an interval, with
-/// what it knows wrong by an interval or more.
+/// Reports forever when keys were last used. Sends at most one command per interval, with the uses
+/// for which the state is out of date by an interval or more.
 pub async fn run_use_reports(server: &RegionServer) {
     let mut interval = tokio::time::interval(server.use_interval);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -139,7 +139,7 @@ pub async fn run_use_reports(server: &RegionServer) {
     }
 }
 
-/// Tells the state all that this node knows of uses of keys: the last thing before it stops.
+/// Reports all remaining key usage. A node calls this last before it stops.
 pub fn report_last_uses(server: &RegionServer) -> BoxFuture<'_, ()> {
     Box::pin(async move {
         let telling = async {
@@ -160,7 +160,7 @@ pub fn report_last_uses(server: &RegionServer) -> BoxFuture<'_, ()> {
     })
 }
 
-/// Proposes one command about uses of keys, if there is anything to tell.
+/// Proposes one usage report. Returns `false` if there was nothing to report.
 async fn report_uses(server: &RegionServer, least_ms: u64) -> Result<bool, Error> {
     let view = server.view();
     if !view.is_initialised() {
@@ -173,7 +173,7 @@ async fn report_uses(server: &RegionServer, least_ms: u64) -> Result<bool, Error
     let mut command = proto::RecordKeyUses { uses, ahead_ms: KEY_USES_AHEAD_MS, identities };
     let version = least_version(&command::Operation::RecordKeyUses(command.clone()));
     if version > view.cluster_version() {
-        // Older members would not understand the caller's kind. It is reported after the upgrade.
+        // Older members would not understand identity usage. It is reported after the upgrade.
         seen.clear();
         command.identities.clear();
     }

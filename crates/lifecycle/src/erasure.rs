@@ -1,7 +1,7 @@
-//! Erases deleted key material from this node's memory and disk, and records in the state when it has.
+//! Erases deleted key material from this node's memory and disk, and records that in the state.
 //!
-//! To write the disk anew costs as much for one key as for many, so a node waits for half of the
-//! time it has, and then erases everything that was lost up to now.
+//! Rewriting the disk costs as much for one key as for many. A node therefore waits for half of the
+//! allowed time, and then erases everything that has been deleted so far.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -15,12 +15,12 @@ use keystead_types::UnixMillis;
 use crate::backup_folder::BackupFolder;
 use crate::recovery::former_data;
 
-/// How often it is looked for something to erase.
+/// How often to check for material to erase.
 const LOOK: Duration = Duration::from_secs(1);
 /// How long to wait after a failure.
 const RETRY: Duration = Duration::from_secs(10);
 
-/// Why it is not certain that everything is erased.
+/// Why an erasure is not confirmed.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
     #[error(transparent)]
@@ -29,7 +29,7 @@ enum Failure {
     Untold(keystead_api::Error),
 }
 
-/// Erases what the state loses, for ever.
+/// Erases the key material that is deleted from the state, forever.
 pub async fn run_erasures(server: &RegionServer) {
     let mut interval = tokio::time::interval(LOOK);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -55,8 +55,8 @@ pub async fn run_erasures(server: &RegionServer) {
     }
 }
 
-/// Whether something was lost so long ago that it is time. The node's own clock counts, too:
-/// that of the region stands still without a leader.
+/// Whether the oldest pending erasure has waited for half of the allowed time. The node's own clock
+/// counts too, because the Region's clock stops without a leader.
 fn must_erase(server: &RegionServer, view: &View) -> bool {
     let told = view.erasures().erased_through(server.node().id());
     let oldest = view.erasures().after(told).next().map(|lost| lost.at);
@@ -67,8 +67,8 @@ fn must_erase(server: &RegionServer, view: &View) -> bool {
     age.is_some_and(|age| age >= server.erase_within / 2)
 }
 
-/// What this node has beside its database from before a time: backups, and the data of before a recovery.
-/// What was lost since then may be in them.
+/// Lists this node's copies of the state from before `time`: backups, and data from before a
+/// recovery. They may contain key material that was deleted since.
 pub fn copies_from_before(server: &RegionServer, time: UnixMillis) -> Vec<String> {
     let time = SystemTime::UNIX_EPOCH + Duration::from_millis(time.0);
     let backups = BackupFolder::of(server).into_iter().flat_map(|folder| folder.made_before(time));
@@ -81,7 +81,7 @@ pub fn copies_from_before(server: &RegionServer, time: UnixMillis) -> Vec<String
 async fn erase(server: &RegionServer, through: u64) -> Result<(), Failure> {
     let began = Instant::now();
     server.node().erase(through).await?;
-    // A request with an older View may have put something back meanwhile.
+    // A request with an older View may have cached the material again in the meantime.
     server.forget_lost_material(&server.view());
     let node_id = server.node().id().0;
     let told = command::Operation::RecordErased(proto::RecordErased { node_id, through });

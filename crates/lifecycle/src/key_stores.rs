@@ -14,12 +14,11 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 const INTERVAL: Duration = Duration::from_millis(200);
-/// After a key could not be destroyed.
+/// The delay after a failure to destroy a key.
 const AFTER_FAILURE: Duration = Duration::from_secs(20);
-/// Between tries of a command, and between looks for deleted keys.
+/// The delay between retries of a command, and between scans for deleted keys.
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// Ends its task when it is dropped.
 struct Task(JoinHandle<()>);
 
 impl Drop for Task {
@@ -28,9 +27,9 @@ impl Drop for Task {
     }
 }
 
-/// Runs for ever.
+/// Keeps one task running for each key store while this node is the leader. Never returns.
 pub async fn run(server: Arc<RegionServer>) {
-    // By the revision of their store, which is a log index and so belongs to one store.
+    // Keyed by the store's revision, which is a log index and therefore unique to one store.
     let mut tasks = HashMap::new();
     loop {
         sleep(INTERVAL).await;
@@ -79,8 +78,8 @@ async fn connect(server: &RegionServer, store: &KeyStore) -> Result<(), Fault> {
     link.check(cause).await
 }
 
-/// Destroys only what the state knows as deleted. A key that it merely does not know may be newer than the
-/// backup from which the cluster was restored.
+/// Destroys only HSM keys whose KMS key the state records as deleted. A key that is merely unknown
+/// may be newer than the backup from which the cluster was restored.
 async fn destroy_deleted_keys(server: &RegionServer, store: &KeyStore) {
     let (mut seen, mut pending) = (0, VecDeque::new());
     loop {
@@ -96,7 +95,7 @@ async fn destroy_deleted_keys(server: &RegionServer, store: &KeyStore) {
         drop(view);
         while let Some(key) = pending.pop_front() {
             if destroy(server, store, &key).await.is_err() {
-                // One that cannot be destroyed must not hold up the others.
+                // A key that cannot be destroyed must not block the others.
                 pending.push_back(key);
                 sleep(AFTER_FAILURE).await;
                 break;

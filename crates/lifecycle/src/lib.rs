@@ -1,4 +1,4 @@
-//! The life of a node: start, seals, membership, backups, recovery, and what it does without being asked.
+//! The lifecycle of a node: start, seals, membership, backups, recovery and scheduled work.
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "only the crates of this workspace use it")]
 

@@ -1,4 +1,4 @@
-//! A cluster that goes on from what is left of it: the disk of one node, or a backup.
+//! Recovers a cluster from the disk of one node, or from a backup.
 //!
 //! ```text
 //! disk of a node ─┐                              ┌─► new root-key seals, all sessions ended
@@ -6,8 +6,8 @@
 //! backup ─────────┘                              └─► the data folder of its one node
 //! ```
 //!
-//! The node has another id, and its incarnation is in the certificates of members, so that nodes of
-//! earlier ones are refused wherever they knock.
+//! The recovered node gets a new id. Member certificates contain the incarnation, so nodes of
+//! earlier incarnations are rejected when they connect.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -34,71 +34,66 @@ use crate::backup::{Backup, BackupError};
 use crate::boot::{DATABASE, SNAPSHOTS};
 use crate::diverged;
 
-/// Where the new store is made, and where it leaves the one in whose place it comes.
+/// The name prefix of the directory in which the new store is built and the old store is then kept.
 const FORMER: &str = "before-recovery";
 
-/// Why a cluster does not go on.
+/// Why a recovery failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
-    /// What is left cannot be read.
+    /// The remaining data cannot be read.
     #[error(transparent)]
     Boot(#[from] RegionError),
-    /// The backup cannot be read.
     #[error(transparent)]
     Backup(#[from] BackupError),
-    /// There is no state: the node never learnt it.
+    /// The node never received the state.
     #[error("this node has no state of its cluster: there is nothing to recover from")]
     Empty,
-    /// The folder belongs to a cluster.
     #[error("{0} already belongs to a cluster; nothing was changed")]
     InUse(PathBuf),
-    /// The disk failed.
     #[error("cannot write to the data directory: {0}")]
     Io(#[from] io::Error),
-    /// The store failed.
     #[error(transparent)]
     Store(#[from] OpenError),
-    /// The store could not be made that of a node.
+    /// The format could not be written to the store.
     #[error(transparent)]
     Format(#[from] FormatError),
-    /// The machinery failed.
+    /// A cryptographic operation failed.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
-    /// This release does not know a command that the log has.
+    /// The log contains a command that this release does not know.
     #[error(transparent)]
     Unknown(#[from] UnknownCommand),
-    /// The state refused.
+    /// The state rejected the new incarnation.
     #[error("cannot start a new incarnation: {0}")]
     Rejected(proto::Reason),
 }
 
-/// What is left of a cluster, and the keys to it.
+/// The remaining state of a cluster, with the keyring that opens it.
 pub struct Remains {
     view: View,
-    /// The last log entry of which the node knew that it was committed.
+    /// The last log index that the node knew to be committed.
     certain: u64,
     term: u64,
     keyring: Arc<Keyring>,
-    /// Where the other members were reached, as far as it is known.
+    /// The known addresses of the other members.
     others: Vec<String>,
 }
 
-/// A cluster that went on.
+/// The result of a recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Revived {
-    /// The node that it has now.
+    /// The id of the cluster's only node.
     pub node: NodeId,
-    /// Which life of it this is.
     pub incarnation: Incarnation,
-    /// Where the data before it is kept, if there was any.
+    /// The directory that keeps the data from before the recovery, if there was any.
     pub former: Option<PathBuf>,
 }
 
 impl Remains {
-    /// What the disk of a node holds that does not run.
+    /// Reads the state from the data directory of a stopped node.
     ///
     /// # Errors
-    /// See [`RecoveryError`]; the node may run.
+    /// See [`RecoveryError`]. The node may still be running.
     pub fn of_folder(
         folder: &Path,
         format: &Format,
@@ -118,7 +113,7 @@ impl Remains {
         Ok(Self { view, certain, term, keyring, others })
     }
 
-    /// What a backup holds.
+    /// Reads the state from a backup.
     ///
     /// # Errors
     /// See [`BackupError`].
@@ -131,17 +126,16 @@ impl Remains {
         Ok(Self { view, certain, term, keyring: Arc::new(keyring), others: Vec::new() })
     }
 
-    /// The state.
     pub fn view(&self) -> &View {
         &self.view
     }
 
-    /// Where members of the cluster still serve, of these addresses and of those at which the disk knows
-    /// members. Two clusters that go on from one state contradict each other.
+    /// Returns the addresses, among `seeds` and those known from the disk, at which members of the
+    /// cluster still serve. Two clusters that continue from one state would contradict each other.
     pub fn living<'a>(&'a self, seeds: &'a [String]) -> BoxFuture<'a, Vec<&'a str>> {
         Box::pin(async move {
             let cluster = self.view.cluster_id().zip(self.view.authority());
-            // Without an authority it has never had a second member.
+            // A cluster without a CA has never had a second member.
             let Some((cluster, authority)) = cluster else { return Vec::new() };
             let addresses: BTreeSet<&str> =
                 seeds.iter().chain(&self.others).map(String::as_str).collect();
@@ -154,16 +148,16 @@ impl Remains {
         })
     }
 
-    /// The last log entry of which it is known that it was committed.
+    /// Returns the last log index that is known to be committed.
     pub fn certain(&self) -> u64 {
         self.certain
     }
 
-    /// Makes a data folder that of a node with which the cluster goes on. These seals open it, too.
-    /// What the folder held of the cluster is kept beside it.
+    /// Formats a data directory for the node with which the cluster continues, and adds `seals` to
+    /// the cluster's seals. The cluster's earlier data in that directory is moved aside.
     ///
     /// # Errors
-    /// See [`RecoveryError`]; the folder is then as it was.
+    /// See [`RecoveryError`]. The directory is unchanged in that case.
     pub fn revive(
         mut self,
         folder: &Path,
@@ -191,7 +185,7 @@ impl Remains {
             Ok(exchange(&draft, &folder.join(DATABASE))?)
         });
         if let Err(error) = made {
-            // So far there is nothing in it but the draft.
+            // At this point the directory contains only the draft.
             if let Err(error) = fs::remove_dir_all(&aside) {
                 tracing::warn!(%error, path = %aside.display(), "what was begun stays behind");
             }
@@ -201,7 +195,7 @@ impl Remains {
         Ok(Revived { node: format.node_id, incarnation, former })
     }
 
-    /// Applies the command with which the new life begins.
+    /// Applies the command that begins the new incarnation.
     fn begin(&mut self, incarnation: Incarnation, seals: &[Seal]) -> Result<(), RecoveryError> {
         let cluster = self.view.cluster_id().ok_or(RecoveryError::Empty)?;
         let known = |seal: &&Seal| !self.view.sealed_roots().iter().any(|root| seal.made(root));
@@ -228,7 +222,7 @@ impl Remains {
     }
 }
 
-/// The data from before recoveries and repairs that a data folder still has.
+/// Lists the data from before recoveries and repairs that remains in a data directory.
 pub fn former_data(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -242,8 +236,8 @@ pub fn former_data(folder: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-/// Puts the new store in the place of the old one, if there is one, which then lies where the new one was
-/// made. In one step: there is no moment at which the folder belongs to nobody.
+/// Swaps the new store with the old one, if that exists. The swap is atomic, so the data directory
+/// always has a store.
 fn exchange(draft: &Path, database: &Path) -> io::Result<()> {
     if !database.exists() {
         return fs::rename(draft, database);
@@ -257,8 +251,8 @@ fn exchange(draft: &Path, database: &Path) -> io::Result<()> {
     })
 }
 
-/// Puts the old snapshots beside the old store. Until then the new node passes them over, for they end
-/// before its log begins. Gives the folder aside if there is anything in it.
+/// Moves the old snapshots next to the old store. Until then the new node ignores them, because
+/// they end before its log begins. Returns `aside` unless it is empty.
 fn set_aside(folder: &Path, aside: &Path) -> io::Result<Option<PathBuf>> {
     let snapshots = folder.join(SNAPSHOTS);
     if snapshots.exists() {

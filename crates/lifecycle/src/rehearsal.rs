@@ -1,5 +1,5 @@
-//! Rehearsals: a backup is restored into a scratch folder, its node is started, and a key of each kind is
-//! used. Whatever is wrong with it then is found before somebody needs it.
+//! Test restores: restores a backup into a scratch directory, starts a node on it and uses one key
+//! of each spec. This finds a broken backup before an operator needs it.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -23,30 +23,30 @@ use crate::boot::{Place, Setup};
 use crate::recovery::{RecoveryError, Remains};
 use crate::seals::AutomaticSeals;
 
-/// Why a backup is not as good as it should be.
+/// Why a test restore failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RehearsalError {
-    /// It cannot be read.
+    /// The backup cannot be read.
     #[error(transparent)]
     Backup(#[from] BackupError),
-    /// This node opens none of its seals by itself.
+    /// No automatic seal of this node opens the backup.
     #[error("no seal of this node opens the backup: {0}")]
     Seal(#[from] SealError),
-    /// It cannot be restored.
+    /// The backup cannot be restored.
     #[error(transparent)]
     Recovery(#[from] RecoveryError),
-    /// What was restored does not start.
+    /// The restored node does not start.
     #[error(transparent)]
     Boot(#[from] RegionError),
-    /// There is nothing to compare with, or no room.
+    /// A file cannot be read, or the disk is full.
     #[error("the test restore failed: {0}")]
     Io(#[from] io::Error),
-    /// A key does not do what it did.
+    /// A restored key does not match its sample.
     #[error("the restored key {0} differs from the original")]
     Key(KeyId),
 }
 
-/// A sample of the newest material of one key of each spec.
+/// Encodes a sample of the newest key material of one key of each spec.
 pub(super) fn samples(region: &RegionServer, view: &View) -> Result<Vec<u8>, Error> {
     let mut chosen = BTreeMap::<KeySpec, (&Key, &Material)>::new();
     for key in view.all_keys(None) {
@@ -68,9 +68,8 @@ pub(super) fn samples(region: &RegionServer, view: &View) -> Result<Vec<u8>, Err
     Ok(Samples { samples }.encode_to_vec())
 }
 
-/// Restores the backup in a file into an empty scratch folder, and uses the keys of which there are samples;
-/// none if their file does not exist.
-/// Gives how many.
+/// Restores a backup file into an empty scratch directory and checks each sampled key. Returns the
+/// number of keys checked, which is 0 if the samples file does not exist.
 ///
 /// # Errors
 /// See [`RehearsalError`].
@@ -82,7 +81,7 @@ pub fn rehearse<'a>(
 ) -> BoxFuture<'a, Result<usize, RehearsalError>> {
     Box::pin(async move {
         let stored = match fs::read(samples) {
-            // A node keeps them until it has tested the backup; others have none.
+            // Only the node that wrote a backup has samples, and only until it has tested it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             read => read?,
         };

@@ -1,8 +1,7 @@
-//! Domain keys, which wrap key material: a new one now and then, and what the old ones wrapped, wrapped
-//! anew.
+//! Rotates the domain key, which wraps key material, and rewraps material under the new key.
 //!
-//! The leader looks each second at a part of the keys, and wraps material anew that is still under an older
-//! domain key. Nobody who uses a key notices: its material is the same.
+//! Each second the leader scans some of the keys and rewraps material that is still under an older
+//! domain key. Clients notice nothing, because the key material does not change.
 
 use keystead_api::{Error, messages};
 use keystead_crypto::envelope;
@@ -13,39 +12,39 @@ use keystead_state::proto::{self, Reason, command};
 use keystead_state::{Key, Material, View};
 use keystead_types::{AccountId, KeyId, UnixMillis};
 
-/// How long a domain key wraps.
+/// How long a domain key is used for wrapping.
 const PERIOD_MS: u64 = 30 * UnixMillis::DAY;
-/// After so many log entries there is a new one, too: no entry but a rewrap has more than some wraps.
+/// The domain key also rotates after this many log entries. All but rewraps have only a few wraps.
 const MAX_ENTRIES: u64 = 1 << 28;
-/// Materials that are wrapped anew each second, but for a few more of the last key.
+/// Key materials rewrapped per second. The last key of a batch may add a few more.
 const REWRAP_AT_ONCE: usize = 200;
-/// Keys that are looked at each second: a look must not hold up requests.
+/// Keys scanned per second. A scan must not delay requests.
 const LOOK_AT_ONCE: usize = 20_000;
-/// What was wrapped before a new domain key came may take so long to be applied.
+/// The longest time until material wrapped under the previous domain key is applied.
 const ON_ITS_WAY_MS: u64 = 60_000;
 
-/// How far the material of a region is under its newest domain key.
+/// The progress of rewrapping a Region's key material under its newest domain key.
 pub struct Rewrapping {
     pub epoch: u32,
     pub since: UnixMillis,
     pub materials: usize,
-    /// Of them under an older one.
+    /// How many of `materials` are still under an older domain key.
     pub left: usize,
 }
 
-/// The search for material under older domain keys. It goes over the keys again until it finds none.
+/// The scan for material under older domain keys. It repeats until a full pass finds none.
 #[derive(Default)]
 pub struct Search {
-    /// The newest domain key.
+    /// The epoch of the newest domain key.
     epoch: u32,
-    /// The last key that was looked at, unless it begins again.
+    /// The last key scanned; `None` at the start of a pass.
     after: Option<(AccountId, KeyId)>,
-    /// Whether it has found none since it began, and none was on its way then.
+    /// Whether this pass has found no old material, and none was in flight when it began.
     clean: bool,
     finished: bool,
 }
 
-/// The command that begins the next epoch, if it is time.
+/// Returns the command that rotates the domain key, if a rotation is due.
 pub fn due_domain_key(
     server: &RegionServer,
     view: &View,
@@ -65,7 +64,7 @@ fn next_domain_key(server: &RegionServer, current: u32) -> Result<command::Opera
     Ok(command::Operation::RotateDomainKey(proto::RotateDomainKey { domain_key }))
 }
 
-/// Begins the next epoch now.
+/// Rotates the domain key immediately.
 ///
 /// # Errors
 /// [`RegionError`].
@@ -73,13 +72,13 @@ pub async fn rotate_domain_key(server: &RegionServer) -> Result<(), RegionError>
     let view = server.view();
     let newest = view.domain_keys().last().ok_or(RegionError::NotInitialised)?;
     match server.carry_out(next_domain_key(server, newest.epoch)?).await {
-        // Another request was faster, which comes to the same.
+        // A concurrent request has already rotated it.
         Err(RegionError::Rejected(Reason::DomainKeyExists)) => Ok(()),
         result => result,
     }
 }
 
-/// The command that wraps a part of what is under older domain keys anew, if the search finds any.
+/// Returns the command that rewraps the next batch of old material, if the scan finds any.
 pub fn due_rewraps(
     server: &RegionServer,
     view: &View,
@@ -103,7 +102,7 @@ pub fn due_rewraps(
     Ok((!rewrap.materials.is_empty()).then_some(command::Operation::RewrapMaterials(rewrap)))
 }
 
-/// Wraps anew what the next keys have under older domain keys.
+/// Scans the next batch of keys and rewraps their material that is under older domain keys.
 fn rewrap_next(
     server: &RegionServer,
     view: &View,
@@ -114,7 +113,7 @@ fn rewrap_next(
         for material in present(key).filter(|one| epoch(one) < search.epoch) {
             match rewrap(server, key, material) {
                 Ok(rewrapped) => materials.push(rewrapped),
-                // It must not hold up the others.
+                // One unreadable key must not block the others.
                 Err(_) if search.clean => {
                     tracing::error!(key = %key.id, "cannot rewrap the key material");
                 }
@@ -145,7 +144,7 @@ fn rewrap(
     })
 }
 
-/// How far the material is under the newest domain key.
+/// Counts the key material that is not yet under the newest domain key.
 pub fn rewrapping(server: &RegionServer) -> Option<Rewrapping> {
     let view = server.view();
     let newest = view.domain_keys().last()?;
@@ -157,7 +156,7 @@ pub fn rewrapping(server: &RegionServer) -> Option<Rewrapping> {
     Some(Rewrapping { epoch: newest.epoch, since: newest.created, materials, left })
 }
 
-/// The material of a key that is there.
+/// Returns the key materials that are present, skipping deleted ones.
 fn present(key: &Key) -> impl Iterator<Item = &Material> {
     key.materials.iter().filter(|material| material.is_present())
 }

@@ -1,4 +1,4 @@
-//! Keys that rotate by themselves.
+//! Automatic rotation of KMS keys.
 
 use keystead_api::Error;
 use keystead_region::audit::{AuditTrail, KeyEvent};
@@ -7,17 +7,17 @@ use keystead_state::proto::{self, command, outcome};
 use keystead_state::{Key, Outcome, View};
 use keystead_types::UnixMillis;
 
-/// Keys rotated by one command at most.
+/// The most keys that one command rotates.
 const ROTATE_AT_ONCE: usize = 100;
 
-/// The command that rotates what is due, if anything is.
+/// Returns the command that rotates the keys that are due, if there are any.
 pub async fn due_rotations(
     server: &RegionServer,
     view: &View,
     now: UnixMillis,
 ) -> Result<Option<command::Operation>, Error> {
     let mut rotations = Vec::new();
-    // What relatives share is not changed by a region that may have been set back.
+    // A Region that may have been rolled back must not change what related keys share.
     let is_sure = |key: &Key| {
         let shares = key.multi_region.is_some();
         !shares || (server.peers_heard.know(view, key) && !view.may_have_lost_relatives())
@@ -31,8 +31,8 @@ pub async fn due_rotations(
     Ok((!due.rotations.is_empty()).then_some(command::Operation::RotateDueKeys(due)))
 }
 
-/// Writes down which keys rotated. Nobody waits for an answer that could be kept back when the
-/// trail cannot be written.
+/// Writes key rotations to the audit trail. A failure is only logged, because there is no response
+/// that could be withheld.
 pub fn record_rotations(server: &RegionServer, audit: &AuditTrail, outcome: &Outcome) {
     let Some(outcome::Result::KeysRotated(rotated)) = &outcome.result else { return };
     let view = server.view();

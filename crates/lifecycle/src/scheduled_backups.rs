@@ -1,4 +1,4 @@
-//! Backups that a node makes by itself, each restored on trial at once.
+//! Scheduled backups, each followed immediately by a test restore.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -17,14 +17,14 @@ use crate::backup;
 use crate::backup_folder::{Ages, BackupFolder, ages};
 
 const DRAFT: &str = "part";
-/// How often it is looked whether one is due.
+/// How often to check whether a backup is due.
 const LOOK: Duration = Duration::from_secs(5);
-/// How long to wait after one that failed, at most.
+/// The longest delay after a failed backup.
 const RETRY: Duration = Duration::from_secs(600);
-/// How long the newest state may take to arrive.
+/// How long to wait for the newest state.
 const BARRIER_TIME: Duration = Duration::from_secs(5);
 
-/// Makes the backups of the schedule, if there is one, for ever.
+/// Makes the scheduled backups forever, if a schedule is configured.
 pub async fn run_backups(server: Arc<RegionServer>) {
     let Some(schedule) = &server.backups else { return };
     let (patience, mut tried) = (RETRY.min(schedule.every), None::<Instant>);
@@ -61,14 +61,14 @@ async fn back_up(server: &Arc<RegionServer>) -> io::Result<()> {
             return Err(io::Error::other(format!("{} exists; check the clock", path.display())));
         }
         if let Err(error) = write_to(&path, &region, &view) {
-            // Else a full disk stays full.
+            // Otherwise a full disk would stay full.
             drop(fs::remove_file(path.with_extension(DRAFT)));
             drop(fs::remove_file(path.with_extension(SAMPLES)));
             return Err(error);
         }
         tracing::info!(path = %path.display(), index = view.applied(), "scheduled backup created");
         let passed = schedule.rehearse(&path);
-        // In either case: else those that do not pass would fill the disk.
+        // Prune even if the test failed; otherwise failing backups would fill the disk.
         folder.remove_old(&path)?;
         passed?;
         tracing::info!(path = %path.display(), "scheduled backup verified by a test restore");
@@ -77,7 +77,7 @@ async fn back_up(server: &Arc<RegionServer>) -> io::Result<()> {
     making.await.map_err(io::Error::other)?
 }
 
-/// A backup, with its samples beside it.
+/// Writes a backup and its samples file.
 fn write_to(path: &Path, region: &RegionServer, view: &View) -> io::Result<()> {
     fs::write(path.with_extension(SAMPLES), samples(region, view).map_err(io::Error::other)?)?;
     let draft = path.with_extension(DRAFT);
@@ -86,7 +86,7 @@ fn write_to(path: &Path, region: &RegionServer, view: &View) -> io::Result<()> {
     backup::write(view, region.node().status().term, region.keyring(), &file)?;
     file.sync_all()?;
     fs::rename(&draft, path)?;
-    // Its name has to stay, too.
+    // Sync the directory, so that the rename is durable too.
     path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
 }
 

@@ -1,4 +1,4 @@
-//! What a new node is given, so that it may join.
+//! The credential with which a new node joins a cluster.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -7,12 +7,12 @@ use zeroize::Zeroizing;
 
 pub(crate) const PREFIX: &str = "kjt-";
 
-/// What a new node is given, so that it may join.
+/// A join secret or a join token.
 #[derive(Clone)]
 pub struct Ticket {
-    /// What it proves to know.
+    /// The secret that the node proves it knows.
     pub secret: Secret,
-    /// SHA-256 of the certificate of the cluster's authority, where a token says it.
+    /// The SHA-256 of the cluster's CA certificate. Only a token has it.
     pub(super) authority: Option<[u8; 32]>,
 }
 
@@ -20,7 +20,7 @@ impl Ticket {
     /// Reads a join secret or a token.
     ///
     /// # Errors
-    /// It is neither.
+    /// The input is neither a join secret nor a token.
     pub fn read(bytes: &[u8]) -> Result<Self, WeakSecret> {
         let Some(token) = bytes.trim_ascii().strip_prefix(PREFIX.as_bytes()) else {
             return Ok(Self { secret: Secret::new(bytes)?, authority: None });

@@ -7,9 +7,9 @@
 //! | header: length, then `keystead.backup.v1.Header` | u32, n |
 //! | records, sealed piece by piece | see [`keystead_crypto::pieces`] |
 //!
-//! Each record is `u16 length ‖ row key ‖ u32 length ‖ value`, in the order of the row keys. The pieces
-//! are bound to SHA-256 of everything before them, so that no header fits other records. All integers
-//! are big-endian.
+//! Each record is `u16 length ‖ row key ‖ u32 length ‖ value`, in the order of the row keys. The
+//! encrypted chunks are bound to the SHA-256 of everything before them, so a header cannot be
+//! combined with other records. All integers are big-endian.
 
 use std::io::{self, BufReader, BufWriter, Read, Write};
 
@@ -22,7 +22,7 @@ use keystead_state::View;
 use keystead_types::{ClusterId, Incarnation, Region, UnixMillis};
 use prost::Message;
 
-/// What a backup says about itself, generated from `proto/keystead/backup/v1`.
+/// The protobuf types generated from `proto/keystead/backup/v1`.
 #[allow(missing_docs, unused_qualifications, clippy::all, clippy::pedantic)]
 pub mod proto {
     include!(concat!(env!("OUT_DIR"), "/keystead.backup.v1.rs"));
@@ -31,47 +31,44 @@ pub mod proto {
 const MAGIC: [u8; 8] = *b"KSTDBKUP";
 
 const VERSION: u32 = 1;
-/// Longer than a header can be.
+/// An upper bound for the length of a header.
 const MAX_HEADER: u32 = 1 << 20;
-/// Longer than a record can be.
+/// An upper bound for the length of a record.
 const MAX_VALUE: u32 = 64 << 20;
 
-/// A backup that cannot be used.
+/// Why a backup cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// It is something else.
+    /// The file is not a backup, or its header is damaged.
     #[error("this is no backup of keystead's, or it is damaged")]
     Foreign,
-    /// A newer version made it.
+    /// A newer release wrote the backup.
     #[error("the backup has format {0}, this version understands up to {VERSION}: use a newer one")]
     TooNew(u32),
-    /// No seal opens it.
+    /// No seal opens the backup.
     #[error(transparent)]
     Seal(#[from] SealError),
-    /// The machinery failed.
+    /// A cryptographic operation failed.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
-    /// It cannot be read to its end, or has been changed.
+    /// The backup is truncated, unreadable or modified.
     #[error("the backup cannot be used: {0}")]
     Damaged(#[from] io::Error),
 }
 
-/// What a backup is of.
+/// The contents of a backup's header.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct About {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// Which life of it.
     pub incarnation: Incarnation,
-    /// The Region that it serves.
     pub region: Region,
-    /// The last log entry that it includes.
+    /// The last log index that the backup includes.
     pub index: u64,
-    /// Raft's term at that entry.
+    /// The Raft term at `index`.
     pub term: u64,
-    /// The replicated clock at that entry.
+    /// The replicated clock at `index`.
     pub clock: UnixMillis,
-    /// The root key under each seal that there was.
+    /// The root key, wrapped by each seal that existed at the time.
     pub sealed_roots: Vec<SealedRoot>,
 }
 
@@ -83,7 +80,7 @@ pub struct Backup<R> {
 }
 
 impl<R: Read> Backup<BufReader<R>> {
-    /// Reads what a backup is of.
+    /// Reads the header of a backup.
     ///
     /// # Errors
     /// See [`BackupError`].
@@ -110,12 +107,12 @@ impl<R: Read> Backup<BufReader<R>> {
         Ok(Self { about: about.ok_or(BackupError::Foreign)?, binding, records })
     }
 
-    /// What it is of, by its own word.
+    /// Returns the header, which is not verified yet.
     pub fn about(&self) -> &About {
         &self.about
     }
 
-    /// Reads the state, all of it, with a seal that opens it; and gives the keys to it.
+    /// Decrypts the whole state with one of `seals`. Returns it with the header and the keyring.
     ///
     /// # Errors
     /// See [`BackupError`].
@@ -151,10 +148,10 @@ impl About {
     }
 }
 
-/// Writes a backup of a View, which the seals of that View open.
+/// Writes a backup of a View. The seals in that View open the backup.
 ///
 /// # Errors
-/// The region is not initialised, or the output failed.
+/// The Region is not initialised, or the output failed.
 pub fn write(view: &View, term: u64, keyring: &Keyring, output: impl Write) -> io::Result<()> {
     let absent = || io::Error::other("the region is not initialised");
     let header = proto::Header {
@@ -173,7 +170,7 @@ pub fn write(view: &View, term: u64, keyring: &Keyring, output: impl Write) -> i
 
     let mut output = BufWriter::with_capacity(1 << 20, output);
     output.write_all(&head)?;
-    // The region may be at the next root key by now.
+    // The root key may have been rotated since this View.
     let keyring = keyring.until_epoch(seal::newest_epoch(view.sealed_roots()));
     let whole = Whole { keyring: &keyring, purpose: Purpose::Backup, binding: &binding };
     let mut records = SealingWriter::new(whole, output);
@@ -188,7 +185,7 @@ pub fn write(view: &View, term: u64, keyring: &Keyring, output: impl Write) -> i
     records.finish()?.flush()
 }
 
-/// The records of a backup. It ends early at the first failure and keeps it.
+/// An iterator over the records of a backup. It stops at the first error and stores it.
 struct Records<R> {
     reader: R,
     failure: Option<io::Error>,
@@ -197,7 +194,7 @@ struct Records<R> {
 impl<R: Read> Records<R> {
     fn next_record(&mut self) -> io::Result<Option<(Vec<u8>, Vec<u8>)>> {
         let mut length = [0; 2];
-        // Only between two records may there be nothing more.
+        // The input may end only between two records.
         if self.reader.read(&mut length[..1])? == 0 {
             return Ok(None);
         }

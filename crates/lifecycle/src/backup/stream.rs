@@ -1,4 +1,4 @@
-//! A backup on its way to an operator.
+//! Streams a backup to an operator.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -9,10 +9,10 @@ use keystead_region::region::RegionServer;
 use keystead_state::View;
 use tokio::sync::mpsc::{Sender, channel};
 
-/// Parts that wait for the operator; whoever is slow holds nothing up but the backup.
+/// The most parts queued for the operator. A slow reader delays only the backup.
 const WAITING: usize = 4;
 
-/// A backup of this View of a Region, in parts. After a failure it ends.
+/// Streams a backup of `view` in parts. The stream ends after an error.
 pub fn stream(
     region: Arc<RegionServer>,
     view: Arc<View>,
@@ -22,11 +22,11 @@ pub fn stream(
         let term = region.node().status().term;
         let output = Parts(parts.clone());
         if let Err(error) = super::write(&view, term, region.keyring(), output) {
-            // Where the operator is gone, there is nobody to tell.
+            // Sending fails only if the operator has disconnected.
             let _ = parts.blocking_send(Err(error));
         }
     });
-    // Only who has written all of it ends without a word.
+    // If the writer panics, end with an error, so that a partial backup does not look complete.
     unfold(Some((received, writing)), async |state| {
         let (mut received, writing) = state?;
         match received.recv().await {

@@ -13,7 +13,7 @@ use crate::boot::{self, NewKey, Place, Setup};
 
 const KEYS: usize = 100;
 
-/// A region with some keys, and what opens its root key.
+/// Creates a Region with some keys, and returns it with its seal.
 async fn region() -> (RegionServer, [Seal; 1]) {
     let (name, seals) = ("eu-central-1".parse().unwrap(), [Seal::in_memory().unwrap()]);
     let setup = Setup::alone(&name, &Place::Memory, &seals);

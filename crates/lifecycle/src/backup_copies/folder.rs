@@ -1,6 +1,6 @@
-//! Copies in a folder, such as one of another machine.
+//! Backup copies in a directory, such as one mounted from another machine.
 //!
-//! The folder itself is never created: a disk that is not mounted must not be mistaken for it.
+//! The directory is never created, so that an unmounted disk is noticed.
 
 use std::fs::{self, File};
 use std::io;
@@ -8,7 +8,7 @@ use std::path::Path;
 
 use keystead_types::NodeId;
 
-/// Copies a file. It has its name only once it is whole and on disk.
+/// Copies a file atomically: it gets its final name only when it is complete and synced.
 pub(super) fn put(from: &Path, path: &Path, node: NodeId) -> io::Result<()> {
     // Members that share `backup.folder` copy the same backup.
     let draft = path.with_extension(format!("{node}.part"));
@@ -16,7 +16,7 @@ pub(super) fn put(from: &Path, path: &Path, node: NodeId) -> io::Result<()> {
         .and_then(|_| File::open(&draft)?.sync_all())
         .and_then(|()| fs::rename(&draft, path));
     if copied.is_err() {
-        // Else a full disk stays full.
+        // Otherwise a full disk would stay full.
         drop(fs::remove_file(&draft));
     }
     copied?;

@@ -1,7 +1,7 @@
-//! Copies of the scheduled backups in other places, so that they outlive the machine.
+//! Copies scheduled backups to other destinations, so that they survive the loss of the machine.
 //!
-//! Only what could be restored on trial is copied. A place that does not answer holds up its own copies and
-//! nothing else: each has a task of its own.
+//! Only backups that passed their test restore are copied. Each destination has its own task, so
+//! one that hangs delays only its own copies.
 
 mod folder;
 #[cfg_attr(not(feature = "s3"), path = "no_s3.rs")]
@@ -21,19 +21,19 @@ use tokio::time::sleep;
 use crate::backup_folder::newest_restored;
 use crate::backup_owner::{self, Owner, Writer};
 
-/// How often it is looked whether there is a new backup.
+/// How often to check for a new backup.
 const LOOK: Duration = Duration::from_secs(5);
-/// How long to wait after a failure: longer each time, up to the second.
+/// The first delay after a failure. It doubles up to `MAX_RETRY_DELAY`.
 const RETRY: Duration = Duration::from_secs(5);
 const LONGEST: Duration = Duration::from_secs(600);
 
-/// Where copies are kept.
+/// A destination for copies.
 enum Store {
     Folder(PathBuf),
     S3(s3::Bucket),
 }
 
-/// Copies the backups of the schedule to where they shall be, for ever.
+/// Copies scheduled backups to all configured destinations, forever.
 pub async fn run_copies(server: Arc<RegionServer>) {
     let Some(schedule) = &server.backups else { return };
     join_all(schedule.copies.iter().map(|place| keep_copies(&server, schedule, place))).await;
@@ -64,8 +64,8 @@ async fn keep_copies(server: &RegionServer, schedule: &Schedule, place: &CopyPla
     }
 }
 
-/// Copies a backup, and removes the cluster's oldest copies above the number that is kept. Returns those
-/// that are left.
+/// Copies a backup and removes the cluster's oldest copies beyond the retention count. Returns the
+/// remaining copies.
 async fn copy(
     schedule: &Schedule,
     place: &CopyPlace,
@@ -91,7 +91,7 @@ async fn copy(
         store.put(&target, &schedule.folder.join(name), owner.node).await?;
         copies.own.push(target.clone());
     }
-    // They begin with their time.
+    // Names begin with the time, so this sorts the oldest first.
     copies.own.sort_unstable();
     while copies.own.len() > schedule.keep.max(1) && !is_newest(&copies.own[0]) {
         store.remove(&copies.own.remove(0)).await?;
@@ -107,7 +107,7 @@ impl Store {
         }
     }
 
-    /// The names of the files directly in the place.
+    /// Lists the files at the destination, without subdirectories.
     async fn names(&self) -> io::Result<Vec<String>> {
         match self {
             Self::Folder(folder) => on_disk(folder.clone(), backup_owner::file_names).await,
@@ -115,7 +115,7 @@ impl Store {
         }
     }
 
-    /// The start of a file, which has the header of a backup.
+    /// Reads the start of a file, which contains the backup header.
     async fn head(&self, name: &str) -> io::Result<Vec<u8>> {
         match self {
             Self::Folder(folder) => on_disk(folder.join(name), backup_owner::head).await,
@@ -141,7 +141,7 @@ impl Store {
     }
 }
 
-/// Works with a path on another thread: it may be on a machine that does not answer.
+/// Runs a file operation on a blocking thread, because the file server may hang.
 async fn on_disk<T: Send + 'static>(
     path: PathBuf,
     work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,

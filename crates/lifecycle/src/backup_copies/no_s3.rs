@@ -1,11 +1,11 @@
-//! Stands in for `s3` in a program that is built without the AWS SDK.
+//! Replaces `s3` in builds without the AWS SDK.
 
 use std::io;
 use std::path::Path;
 
 use keystead_region::backups::S3Place;
 
-/// A place in a bucket. This program reaches none, so there is no such value.
+/// An S3 destination. Uninhabited, because this build cannot call S3.
 pub(super) enum Bucket {}
 
 impl Bucket {

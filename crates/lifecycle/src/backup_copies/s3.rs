@@ -1,4 +1,4 @@
-//! Copies in a bucket of S3, or of any storage that speaks its protocol.
+//! Backup copies in S3 or an S3-compatible store.
 
 use std::error::Error;
 use std::io;
@@ -14,13 +14,12 @@ use aws_sdk_s3::primitives::ByteStream;
 use keystead_net::cause::first_cause;
 use keystead_region::backups::S3Place;
 
-/// How long it may take to reach the storage, and to copy one backup.
 const CONNECT: Duration = Duration::from_secs(10);
 const PATIENCE: Duration = Duration::from_secs(3600);
-/// The largest object that S3 takes in one piece.
+/// The largest object that S3 accepts in a single upload.
 const MAX_OBJECT: u64 = 5 << 30;
 
-/// A place in a bucket.
+/// A bucket and a key prefix in it.
 pub(super) struct Bucket {
     client: Client,
     bucket: String,
@@ -28,10 +27,10 @@ pub(super) struct Bucket {
 }
 
 impl Bucket {
-    /// The credentials are found as all AWS SDKs find them.
+    /// Creates a client that uses the default credential chain of the AWS SDKs.
     ///
     /// # Errors
-    /// Never; a program that is built without the feature `s3` refuses.
+    /// Never fails. Only the replacement in builds without the feature `s3` does.
     pub(super) async fn open(place: &S3Place) -> io::Result<Self> {
         let timeouts =
             TimeoutConfig::builder().connect_timeout(CONNECT).operation_timeout(PATIENCE);
@@ -41,18 +40,18 @@ impl Bucket {
             found = found.region(Region::new(region.clone()));
         }
         let mut config = aws_sdk_s3::config::Builder::from(&found.load().await)
-            // Not every storage knows the newer checksums.
+            // Not every S3-compatible store supports the newer checksums.
             .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
             .response_checksum_validation(ResponseChecksumValidation::WhenRequired);
         if let Some(endpoint) = &place.endpoint {
-            // Nor has each a name for every bucket.
+            // Not every S3-compatible store has a host name for each bucket.
             config = config.endpoint_url(endpoint).force_path_style(true);
         }
         let (bucket, prefix) = (place.bucket.clone(), place.prefix.clone());
         Ok(Self { client: Client::from_conf(config.build()), bucket, prefix })
     }
 
-    /// The names of the objects there, without those below a longer prefix.
+    /// Lists the objects directly under the prefix.
     pub(super) async fn names(&self) -> io::Result<Vec<String>> {
         let listing = self.client.list_objects_v2().bucket(&self.bucket).prefix(&self.prefix);
         let (mut pages, mut names) = (listing.delimiter("/").into_paginator().send(), Vec::new());
@@ -64,12 +63,12 @@ impl Bucket {
         Ok(names)
     }
 
-    /// The first bytes of an object.
+    /// Reads the first `length` bytes of an object.
     pub(super) async fn head(&self, name: &str, length: u64) -> io::Result<Vec<u8>> {
         let request = self.client.get_object().bucket(&self.bucket).key(self.key(name));
         let object = request.range(format!("bytes=0-{}", length - 1)).send().await;
         let (mut body, mut head) = (object.map_err(failed)?.body, Vec::new());
-        // A storage may ignore the range.
+        // A store may ignore the range.
         while (head.len() as u64) < length
             && let Some(bytes) = body.try_next().await.map_err(io::Error::other)?
         {
@@ -106,7 +105,7 @@ impl Bucket {
     }
 }
 
-/// What the storage says, or what began it.
+/// Converts an SDK error, using the store's error message or else the root cause.
 fn failed<E: Error + ProvideErrorMetadata + 'static>(error: SdkError<E>) -> io::Error {
     if let (Some(code), Some(message)) = (error.code(), error.message()) {
         return io::Error::other(format!("{code}: {message}"));

@@ -1,5 +1,5 @@
-//! From an empty folder to a formatted one: joining a cluster, or founding it where the
-//! configuration says that so many nodes may.
+//! Formats an empty data directory: joins a cluster, or creates one once the configured number of
+//! new nodes is present.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -30,69 +30,59 @@ use crate::ticket::Ticket;
 /// How often the seeds are asked.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// Why a node does not join.
+/// Why a node could not join.
 #[derive(Debug, thiserror::Error)]
 pub enum AssembleError {
-    /// No seed lets this node in.
     #[error("no seed accepted this node: {0}")]
     NoSeed(String),
-    /// The token is of another one.
     #[error("the join token belongs to another cluster")]
     OtherCluster,
-    /// The members serve another Region.
     #[error("the cluster serves Region {found}, not {wanted}")]
     OtherRegion {
-        /// What it serves.
         found: Region,
-        /// What this node is to serve.
         wanted: Region,
     },
-    /// A member could not be asked.
+    /// A request to a member failed.
     #[error(transparent)]
     Ask(#[from] AskError),
-    /// The folder could not be formatted.
+    /// The directory could not be formatted.
     #[error(transparent)]
     Boot(#[from] RegionError),
-    /// The certificate could not be kept.
+    /// The certificate could not be stored.
     #[error(transparent)]
     Identity(#[from] IdentityFileError),
-    /// The key could not be made.
+    /// The node's key could not be generated.
     #[error(transparent)]
     Authority(#[from] AuthorityError),
 }
 
-/// A node with an empty folder, and what it knows.
+/// The settings of a node with an empty data directory that looks for its cluster.
 pub struct Assembly<'a> {
-    /// The Region that it shall serve.
     pub region: &'a Region,
-    /// Its data folder.
     pub data_dir: &'a Path,
-    /// The seals that this node opens by itself.
     pub seals: &'a AutomaticSeals,
-    /// Its name.
     pub name: &'a str,
-    /// Where members may be.
+    /// Addresses at which members may be reached.
     pub seeds: &'a [String],
-    /// What lets it in.
     pub ticket: &'a Ticket,
-    /// So many nodes that are all new found a cluster.
+    /// The number of new nodes that together may create a cluster.
     pub expect: Option<usize>,
 }
 
-/// What was found out.
+/// The result of querying the seeds once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Found {
-    /// A cluster was joined.
+    /// This node joined a cluster.
     Joined,
-    /// There is no cluster, and it is this node that founds one.
+    /// No cluster exists, and this node must create it.
     NobodyElse,
-    /// Neither, and why.
+    /// The node must keep waiting, for this reason.
     Nothing(String),
 }
 
 impl Assembly<'_> {
-    /// Waits until this node has joined a cluster (`true`), or is the one to found it (`false`).
-    /// Meanwhile it tells others that it is there.
+    /// Waits until this node has joined a cluster (`true`) or must create it (`false`). Meanwhile
+    /// it answers the greetings of other new nodes.
     ///
     /// # Errors
     /// The cluster that was found cannot be joined.
@@ -131,7 +121,6 @@ impl Assembly<'_> {
         }
     }
 
-    /// Asks every seed once.
     async fn look(&self, life: u64) -> Result<Found, AssembleError> {
         let mut new = BTreeMap::from([(self.name.to_owned(), life)]);
         let (mut refused, mut namesakes) = (None, None);
@@ -141,7 +130,7 @@ impl Assembly<'_> {
                     let Self { region, data_dir, seals, ticket, .. } = self;
                     match join_through(region, data_dir, seals, seed, ticket).await {
                         Ok(()) => return Ok(Found::Joined),
-                        // It may be one that its cluster has left behind: others may know better.
+                        // Its cluster may have left this member behind, so try other seeds.
                         Err(AssembleError::Ask(error)) => refused = Some(error),
                         Err(error) => return Err(error),
                     }
@@ -163,7 +152,7 @@ impl Assembly<'_> {
             let why = format!("several new nodes have the name {name}: give each its own `name`");
             return Ok(Found::Nothing(why));
         }
-        // All that there are agree on who is the first; nobody founds while one of them is away.
+        // The first node by name creates the cluster, and only when all expected nodes are present.
         let complete = self.expect.is_some_and(|expected| new.len() >= expected);
         let first = new.first_key_value().is_some_and(|(first, _)| first == self.name);
         if complete && first {
@@ -173,13 +162,13 @@ impl Assembly<'_> {
     }
 }
 
-/// One of the seeds that is a member of a cluster, whether or not this is the secret to join it.
+/// Returns a seed that is a member of a cluster, whether or not `ticket` is valid for it.
 pub fn serving<'a>(
     seeds: &'a [String],
     ticket: Option<&'a Ticket>,
 ) -> BoxFuture<'a, Option<String>> {
     Box::pin(async move {
-        // Without a secret, the question is which answer another one gets.
+        // Without a ticket, send a dummy secret and see how each seed responds.
         let other = Secret::of_token(Vec::new(), &[0; 32]);
         let secret = ticket.map_or(&other, |ticket| &ticket.secret);
         let seeds = addresses(seeds).await;
@@ -193,10 +182,10 @@ pub fn serving<'a>(
     })
 }
 
-/// Formats an empty folder as a new member of the cluster that one of the seeds belongs to.
+/// Formats an empty directory as a new member of the cluster to which one of the seeds belongs.
 ///
 /// # Errors
-/// See [`AssembleError`]; nothing was written unless all of it was.
+/// See [`AssembleError`]. Either everything was written, or nothing.
 pub fn join<'a>(
     region: &'a Region,
     data_dir: &'a Path,
@@ -205,7 +194,7 @@ pub fn join<'a>(
     ticket: &'a Ticket,
 ) -> BoxFuture<'a, Result<(), AssembleError>> {
     Box::pin(async move {
-        // All of them: a token that one member used up before it failed is no good to the next.
+        // Report every failure: if one member consumes the token and fails, the next rejects it.
         let mut refusals = Vec::new();
         for seed in &addresses(seeds).await {
             let why = match join::greet(seed, &ticket.secret).await {
@@ -254,7 +243,7 @@ async fn join_through(
     let root = receiver.open(&letter_to(cluster, node), &admission.letter);
     let root = root.and_then(|root| RootKey::decode(&root));
     let root = root.map_err(|_| AskError::NoAnswer("its letter cannot be read".into()))?;
-    // The node need not have a seal that the others know: it gets one of its own.
+    // The node may share no seal with the other members, so add its own seals to the cluster.
     let own = seals.open_or_make(&admission.roots, true).collect::<Result<Vec<_>, _>>();
     for seal in own.map_err(RegionError::from)? {
         if admission.roots.iter().any(|known| seal.made(known)) {
@@ -267,7 +256,7 @@ async fn join_through(
     settle(region, data_dir, seals, &credentials, admission)
 }
 
-/// Makes the folder that of the node which was admitted.
+/// Formats the data directory for a node that was admitted.
 fn settle(
     region: &Region,
     data_dir: &Path,
@@ -287,8 +276,8 @@ fn settle(
         sealed_roots: admission.roots,
         incarnation: admission.realm.incarnation,
     };
-    // Seals that do not open the root key would make a member that cannot start. One without any waits
-    // for people.
+    // A member whose seals do not open the root key could not start. A member without automatic
+    // seals waits for manual unsealing.
     if !seals.is_empty() {
         let (opened, failures) = seals.open(&format.sealed_roots);
         let root = seal::unseal(&opened, &format.sealed_roots, format.cluster_id);
@@ -297,24 +286,24 @@ fn settle(
     }
     std::fs::create_dir_all(data_dir).map_err(RegionError::from)?;
     credentials.store(data_dir, &admission.certificate, &[&admission.authority])?;
-    // Last: a folder with a format is a member's.
+    // Write the format last, because it marks the directory as a member's.
     let store = RocksStore::open(&data_dir.join(DATABASE)).map_err(RegionError::from)?;
     format.write(&store).map_err(RegionError::from)?;
     tracing::info!(%node, cluster = %format.cluster_id, "joined a cluster");
     Ok(())
 }
 
-/// What a member issued for a new node that could not ask itself.
+/// An admission that a member issued for a new node that could not request it directly.
 pub struct IssuedAdmission {
     /// The id of the new node.
     pub node: NodeId,
     /// The private key of the new node, PKCS#8.
     pub key: Zeroizing<Vec<u8>>,
-    /// What it would have been told.
+    /// The response that the node would have received.
     pub admission: Admission,
 }
 
-/// Formats an empty folder as the new member that an admission is for.
+/// Formats an empty directory as the new member for which an admission was issued.
 ///
 /// # Errors
 /// See [`AssembleError`].
@@ -328,7 +317,7 @@ pub fn admit_self(
     settle(region, data_dir, seals, &credentials, issued.admission)
 }
 
-/// A node that is no member yet.
+/// The join host of a node that is not a member yet.
 struct NewHost {
     name: String,
     life: u64,

@@ -1,6 +1,6 @@
-//! The cluster's authority: it signs the certificates of members and nothing else.
+//! The cluster's certificate authority (CA), which signs only the certificates of members.
 //!
-//! Its private key is in the replicated state, sealed, so that every member can sign.
+//! Its private key is stored encrypted in the replicated state, so that every member can sign.
 
 use keystead_crypto::CryptoError;
 use keystead_raft::peer::Realm;
@@ -16,27 +16,24 @@ use zeroize::Zeroizing;
 
 /// How long the authority's certificate is valid.
 const AUTHORITY_VALID: Duration = Duration::days(20 * 365);
-/// How long a node's certificate is valid. Members renew theirs by half of it.
+/// How long a node's certificate is valid. Members renew theirs after half of this time.
 const NODE_VALID: Duration = Duration::hours(24);
-/// How far the clocks of two nodes may be apart when a certificate is new.
+/// The clock difference between nodes that a new certificate tolerates.
 const CLOCK_SKEW: Duration = Duration::hours(24);
-/// An uncompressed point on P-256.
+/// The length of an uncompressed point on P-256.
 const POINT_BYTES: usize = 65;
 const UNCOMPRESSED: u8 = 4;
 
-/// Why no certificate was made.
+/// Why a certificate could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
-    /// The library refused.
     #[error("the certificate could not be made: {0}")]
     Certificate(#[from] rcgen::Error),
-    /// What should be certified is no public key.
     #[error("the public key is no uncompressed point on P-256")]
     PublicKey,
-    /// The cluster has none yet.
     #[error("the cluster has no certificate authority yet")]
     Missing,
-    /// Its private key is not under the root key.
+    /// The CA's private key cannot be decrypted.
     #[error("the key of the cluster's authority cannot be opened")]
     Unreadable,
     /// The library or the random generator failed.
@@ -44,7 +41,7 @@ pub enum AuthorityError {
     Crypto(#[from] CryptoError),
 }
 
-/// An authority that can sign.
+/// A CA with its private key.
 pub struct Authority {
     realm: Realm,
     key: KeyPair,
@@ -52,7 +49,7 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// A new authority for a cluster.
+    /// Generates a CA for a cluster.
     ///
     /// # Errors
     /// The library failed.
@@ -62,7 +59,7 @@ impl Authority {
         Ok(Self { realm, key, certificate })
     }
 
-    /// The authority with this certificate (DER) and key (PKCS#8).
+    /// Loads a CA from its certificate (DER) and its private key (PKCS#8).
     ///
     /// # Errors
     /// The key cannot be read.
@@ -70,17 +67,17 @@ impl Authority {
         Ok(Self { realm, key: read_key(key)?, certificate: certificate.to_vec() })
     }
 
-    /// Its certificate, DER.
+    /// Returns the CA's certificate as DER.
     pub fn certificate(&self) -> &[u8] {
         &self.certificate
     }
 
-    /// Its private key, PKCS#8.
+    /// Returns the CA's private key as PKCS#8.
     pub fn key(&self) -> Zeroizing<Vec<u8>> {
         Zeroizing::new(self.key.serialize_der())
     }
 
-    /// A certificate for a node with this public key, an uncompressed point on P-256; DER.
+    /// Issues a node's certificate (DER) for a public key, an uncompressed point on P-256.
     ///
     /// # Errors
     /// See [`AuthorityError`].
@@ -103,13 +100,13 @@ impl Authority {
     }
 }
 
-/// A private key on P-256, PKCS#8.
+/// Parses a P-256 private key from PKCS#8.
 pub(super) fn read_key(key: &[u8]) -> Result<KeyPair, AuthorityError> {
     let key = PrivatePkcs8KeyDer::from(key);
     Ok(KeyPair::from_pkcs8_der_and_sign_algo(&key, &PKCS_ECDSA_P256_SHA256)?)
 }
 
-/// What the authority's certificate says. Only its name and its key make it the issuer of others.
+/// Returns the parameters of the CA certificate. Only its name and key identify it as an issuer.
 fn parameters(cluster: ClusterId) -> CertificateParams {
     let mut parameters = CertificateParams::default();
     let name = format!("Keystead cluster {cluster}");
@@ -139,10 +136,10 @@ impl PublicKeyData for Point<'_> {
     }
 }
 
-/// The cluster's authority, ready to sign.
+/// Loads the cluster's CA from the state.
 ///
 /// # Errors
-/// There is none yet, or it cannot be opened.
+/// The cluster has no CA yet, or the CA's key cannot be decrypted.
 pub fn authority_of(server: &RegionServer) -> Result<Authority, AuthorityError> {
     let view = server.view();
     let stored = view.authority().ok_or(AuthorityError::Missing)?;

@@ -1,4 +1,4 @@
-//! From a started node to a member that votes, and to one that was removed.
+//! Makes a started node a member, and detects when it has been removed.
 
 use std::path::Path;
 use std::time::Duration;
@@ -11,13 +11,13 @@ use keystead_region::region::RegionServer;
 
 use super::identity::renew;
 
-/// How often the next step is tried.
+/// How often a membership request is retried.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// How often a member looks whether it still is one.
+/// How often a member checks whether it has been removed.
 const LOOK: Duration = Duration::from_secs(5);
 
-/// Asks for membership until this node has it, as a learner or with a vote, and ends when it has been
-/// removed. One that was removed does not ask again: it would come back by itself.
+/// Requests membership as a learner or a voter until it is granted, and returns when the node has
+/// been removed. A removed node does not ask again, because that would undo the removal.
 pub fn enrol<'a>(region: &'a RegionServer, seeds: &'a [String]) -> BoxFuture<'a, ()> {
     Box::pin(async move {
         become_member(region, seeds).await;
@@ -31,10 +31,10 @@ pub fn enrol<'a>(region: &'a RegionServer, seeds: &'a [String]) -> BoxFuture<'a,
     })
 }
 
-/// Makes sure that a node which decides alone may do so: its disk may be a copy from before others joined.
+/// Checks that a node may decide alone: its disk may be a copy from before other members joined.
 ///
 /// # Errors
-/// It is, and the node has stopped for good.
+/// The disk is such a copy, and the node has stopped permanently.
 pub fn ask_who_joined<'a>(
     region: &'a RegionServer,
     identity: &'a PeerIdentity,
@@ -45,7 +45,7 @@ pub fn ask_who_joined<'a>(
         if seeds.is_empty() || !region.node().decides_alone() {
             return Ok(());
         }
-        // Such a copy has a certificate that may have expired since, and nobody else would renew it.
+        // The certificate in such a copy may have expired, and nothing else would renew it.
         if let Err(error) = renew(region, identity, data_dir) {
             tracing::warn!(%error, "cannot renew the certificate of this node");
         }

@@ -1,4 +1,4 @@
-//! What a member says to nodes that want to join.
+//! A member's side of the join protocol.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,37 +15,36 @@ use super::token;
 use crate::cluster::authority::authority_of;
 use crate::seals;
 
-/// How long a leader with a quorum may take to show itself.
+/// How long to wait for a leader with a quorum.
 const LED_WITHIN: Duration = Duration::from_secs(2);
 
-/// A member, as those who join see it.
+/// Answers the requests of nodes that want to join or to be unsealed.
 pub struct MemberHost {
     region: Arc<RegionServer>,
     name: String,
-    /// Where it is recorded that members were unsealed; none are without.
+    /// The audit trail for unsealing other members. `None` disables such unsealing.
     unseals: Option<Arc<AuditTrail>>,
 }
 
 impl MemberHost {
-    /// The member with this name.
     pub fn new(region: Arc<RegionServer>, name: String) -> Self {
         Self { region, name, unseals: None }
     }
 
-    /// The same, which unseals other members where an operator says so, and writes it down here.
+    /// Enables unsealing other members on an operator's request, and records each case in `audit`.
     #[must_use]
     pub fn unsealing(self, audit: Option<Arc<AuditTrail>>) -> Self {
         Self { unseals: audit, ..self }
     }
 
-    /// Uses a token up. First: whatever goes wrong after it, nobody else uses it.
+    /// Marks a token as used. Call this first, so that no later failure leaves the token reusable.
     async fn use_up(&self, token: proto::UsedJoinToken) -> Result<(), String> {
         let used = proto::UseJoinToken { token: Some(token) };
         let done = self.region.carry_out(command::Operation::UseJoinToken(used)).await;
         done.map_err(|error| error.to_string())
     }
 
-    /// The root key, for whoever made these keys.
+    /// Encrypts the root key for the node that generated the public `keys`.
     fn letter(&self, node: NodeId, keys: &[u8]) -> Result<Vec<u8>, String> {
         let bound = letter_to(self.region.node().status().realm.cluster, node);
         let letter = self.region.keyring().letter_with_root(keys, &bound);
@@ -56,7 +55,7 @@ impl MemberHost {
 #[tonic::async_trait]
 impl JoinHost for MemberHost {
     fn greet(&self) -> Greeting {
-        // What a member is does not depend on whether it has a leader at the moment.
+        // A node is a member even while its cluster has no leader.
         Greeting { name: self.name.clone(), member: true, life: 0 }
     }
 
@@ -68,7 +67,7 @@ impl JoinHost for MemberHost {
         let Applicant { node, public_key, letter_keys } = applicant;
         let region = &self.region;
         let Some(token) = token else {
-            // One that its cluster has left behind would let it in where nobody is.
+            // A member that its cluster has left behind must not admit a node to a dead cluster.
             let led = region.barrier(Instant::now() + LED_WITHIN).await;
             led.map_err(|error| error.to_string())?;
             return admission(region, node, &public_key);
@@ -109,10 +108,10 @@ impl JoinHost for MemberHost {
     }
 }
 
-/// What a new node needs: a certificate, and the root key under each seal.
+/// Returns what a new node needs: a certificate, and the root key wrapped by each seal.
 ///
 /// # Errors
-/// A sentence about why there is none.
+/// A message that explains why the node cannot be admitted.
 pub fn admission(
     region: &RegionServer,
     node: NodeId,

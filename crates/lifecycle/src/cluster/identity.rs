@@ -1,4 +1,4 @@
-//! This node's certificate and key, in the folder `peer` of its data folder.
+//! This node's certificate and key, in the subdirectory `peer` of its data directory.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -25,9 +25,9 @@ const FOLDER: &str = "peer";
 const AUTHORITY: &str = "authority.crt";
 const CERTIFICATE: &str = "node.crt";
 const KEY: &str = "node.key";
-/// A certificate is good for a day.
+/// Half of a certificate's validity of one day.
 const RENEW_AFTER_MS: u64 = UnixMillis::DAY / 2;
-/// How often it is looked whether it is time.
+/// How often to check whether a renewal is due.
 const LOOK: Duration = Duration::from_secs(2);
 
 /// Why a node has no certificate.
@@ -36,38 +36,34 @@ pub enum IdentityFileError {
     /// A file could not be read or written.
     #[error("cannot use {path}: {cause}")]
     Io {
-        /// The file.
         path: PathBuf,
-        /// Why.
         cause: io::Error,
     },
-    /// The files are damaged, or hold something else.
+    /// The files are damaged, or contain something else.
     #[error("{cause}; move the folder {folder} away to have this node make new files")]
     Identity {
-        /// Where they are.
         folder: PathBuf,
-        /// What is wrong.
         cause: IdentityError,
     },
     /// A new certificate does not fit this node.
     #[error(transparent)]
     Renewal(#[from] IdentityError),
-    /// No certificate could be made.
+    /// The certificate could not be created.
     #[error(transparent)]
     Authority(#[from] AuthorityError),
-    /// The authority could not be put into the state.
+    /// The CA could not be stored in the state.
     #[error(transparent)]
     Boot(#[from] Box<RegionError>),
 }
 
-/// A node's key and what was signed for it.
+/// A node's id and key pair.
 pub struct Credentials {
     key: KeyPair,
     node: NodeId,
 }
 
 impl Credentials {
-    /// A new key for a node.
+    /// Generates a key pair for a node.
     ///
     /// # Errors
     /// The library failed.
@@ -75,15 +71,14 @@ impl Credentials {
         Ok(Self { key: KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?, node })
     }
 
-    /// The key of a node, PKCS#8.
+    /// Loads a node's private key from PKCS#8.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// The key cannot be parsed.
     pub fn load(node: NodeId, key: &[u8]) -> Result<Self, AuthorityError> {
         Ok(Self { key: authority::read_key(key)?, node })
     }
 
-    /// The node.
     pub fn node(&self) -> NodeId {
         self.node
     }
@@ -98,8 +93,8 @@ impl Credentials {
         Zeroizing::new(self.key.serialize_der())
     }
 
-    /// Keeps the key with its certificate and those of the authorities that members trust (all DER) in a
-    /// data folder.
+    /// Writes the key, its certificate and the trusted CA certificates (all DER) to a data
+    /// directory.
     ///
     /// # Errors
     /// A file could not be written.
@@ -124,14 +119,14 @@ impl Credentials {
     }
 }
 
-/// Whether a data folder holds a certificate. A node that joins has one before its folder is
-/// formatted, a node that founds a cluster gets one once the cluster is there.
+/// Whether a data directory has a certificate. A joining node gets one before its directory is
+/// formatted; the node that creates a cluster gets one after the cluster exists.
 pub fn has_identity(data_dir: &Path) -> bool {
     data_dir.join(FOLDER).join(CERTIFICATE).exists()
 }
 
-/// The identity of a member: from its files or, where they are missing, signed by the authority
-/// in the state. A cluster that has no authority yet gets one.
+/// Loads a member's identity from its files. If they are missing, creates them with a certificate
+/// from the CA in the state. A cluster that has no CA yet gets one.
 ///
 /// # Errors
 /// See [`IdentityFileError`].
@@ -144,7 +139,7 @@ pub fn ensure_identity<'a>(
         let (realm, node) = (status.realm, status.node_id);
         if has_identity(data_dir) {
             match load(realm, node, data_dir) {
-                // Left behind by a node that did not get as far as a format.
+                // The files are from a join that failed before the directory was formatted.
                 Err(IdentityFileError::Identity { cause: IdentityError::OtherNode(_), .. }) => {}
                 loaded => return loaded,
             }
@@ -157,8 +152,8 @@ pub fn ensure_identity<'a>(
     })
 }
 
-/// Gives a member a new certificate now, whenever half of its time is over, and at each step to a new
-/// authority.
+/// Renews a member's certificate at start, at half of its validity, and at each step of a CA
+/// rotation.
 pub fn run_renewals<'a>(
     region: &'a RegionServer,
     identity: &'a PeerIdentity,
@@ -167,7 +162,7 @@ pub fn run_renewals<'a>(
     Box::pin(async move {
         let (mut renewed, mut step, mut told) = (None, None, String::new());
         loop {
-            // By the clock of the day, for that is what others judge it by.
+            // Use the wall clock, because other nodes validate the certificate against it.
             let now = clock::now();
             let due =
                 renewed.is_none_or(|at: UnixMillis| at.plus(RENEW_AFTER_MS) <= now || now < at);
@@ -189,7 +184,7 @@ pub fn run_renewals<'a>(
     })
 }
 
-/// Signs a new certificate for the key that this node has, and trusts whom members trust now.
+/// Signs a new certificate for this node's key, and updates the trusted CAs from the state.
 pub(super) fn renew(
     region: &RegionServer,
     identity: &PeerIdentity,
@@ -201,13 +196,13 @@ pub(super) fn renew(
     let before = fs::read_to_string(&path);
     let before = before.map_err(|cause| IdentityFileError::Io { path, cause })?;
     if !stored.trusted().iter().any(|one| before.contains(&pem(one))) {
-        // The operator has an authority of their own, and renews what it signs.
+        // The operator uses an external CA and renews its certificates.
         region.node().go_by_authority(u64::MAX);
         return Ok(());
     }
     let credentials = Credentials::load(region.node().id(), identity.key())?;
     let certificate = authority.sign(credentials.node(), credentials.public_key())?;
-    // First: a disk that is full must not cut the node off.
+    // Update memory before the disk: a full disk must not cut the node off.
     identity.trust(&stored.trusted())?;
     identity.renew(&certificate)?;
     credentials.store(data_dir, &certificate, &stored.trusted())?;
@@ -215,7 +210,7 @@ pub(super) fn renew(
     Ok(())
 }
 
-/// The authority of a cluster, which gets one if it has none.
+/// Returns the cluster's CA, and creates it first if there is none.
 pub async fn ensure_authority(region: &RegionServer) -> Result<Authority, IdentityFileError> {
     let boot = |error| IdentityFileError::Boot(Box::new(error));
     if region.view().authority().is_none() {
@@ -242,7 +237,7 @@ fn load(realm: Realm, node: NodeId, data_dir: &Path) -> Result<PeerIdentity, Ide
         .map_err(|cause| IdentityFileError::Identity { folder, cause })
 }
 
-/// Writes a file that is either there whole or not at all, for its owner only.
+/// Writes a file atomically, accessible only to its owner.
 fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let draft = path.with_extension("tmp");
     let mut options = OpenOptions::new();
@@ -252,7 +247,7 @@ fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     fs::rename(&draft, path)
 }
 
-/// A certificate as PEM (RFC 7468).
+/// Encodes a certificate as PEM (RFC 7468).
 fn pem(der: &[u8]) -> String {
     let text = STANDARD.encode(der);
     let mut pem = String::from("-----BEGIN CERTIFICATE-----\n");

@@ -1,5 +1,4 @@
-//! Being a member: the authority that signs certificates, this node's own, and how a node comes
-//! to belong.
+//! Cluster membership: the certificate authority (CA), this node's certificate, and joining.
 //!
 //! ```text
 //! empty folder ─► assemble: ask the seeds ─► join (a member signs) or found (nobody is there)

@@ -1,11 +1,11 @@
-//! A new authority in the place of one whose key may be known to others, while the cluster serves.
+//! Replaces a CA whose key may be compromised, while the cluster keeps serving.
 //!
 //! ```text
 //! step 1: all members trust both ─► step 2: the new one signs ─► step 3: none trusts the old one
 //! ```
 //!
-//! The next step is taken once every member has taken the one before: a member that is left behind could
-//! not connect to the others again.
+//! Each step starts only after every member has completed the previous one. A member that was left
+//! behind could not connect to the others again.
 
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command};
@@ -13,10 +13,10 @@ use keystead_state::proto::{self, command};
 use super::authority::{Authority, AuthorityError};
 use super::identity::{IdentityFileError, ensure_authority};
 
-/// Begins, unless it was begun before.
+/// Starts a CA rotation, unless one is in progress.
 ///
 /// # Errors
-/// The authority cannot be made, or the state was not told.
+/// The CA cannot be created, or the command was not acknowledged.
 pub async fn rotate_authority(region: &RegionServer) -> Result<(), IdentityFileError> {
     ensure_authority(region).await?;
     let boot = |error| IdentityFileError::Boot(Box::new(error));
@@ -27,16 +27,16 @@ pub async fn rotate_authority(region: &RegionServer) -> Result<(), IdentityFileE
     region.carry_out(command::Operation::RotateAuthority(operation)).await.map_err(boot)
 }
 
-/// How far the replacement is.
+/// The progress of a CA rotation.
 pub struct Progress {
-    /// Whether the last step is taken.
+    /// Whether the last step has been reached.
     pub is_last: bool,
-    /// The names of the members that do not go by the current step yet.
+    /// The names of the members that have not applied the current step yet.
     pub behind: Vec<String>,
 }
 
 /// # Errors
-/// There is no authority.
+/// The cluster has no CA.
 pub async fn authority_progress(region: &RegionServer) -> Result<Progress, AuthorityError> {
     let view = region.view();
     let authority = view.authority().ok_or(AuthorityError::Missing)?;
@@ -46,7 +46,7 @@ pub async fn authority_progress(region: &RegionServer) -> Result<Progress, Autho
     Ok(Progress { is_last: !authority.is_changing(), behind })
 }
 
-/// Takes the next step, if all members are ready for it.
+/// Advances a CA rotation to its next step, if all members are ready.
 pub(crate) async fn advance_authority(region: &RegionServer) {
     let view = region.view();
     let Some(authority) = view.authority().filter(|authority| authority.is_changing()) else {

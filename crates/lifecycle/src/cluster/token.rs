@@ -1,11 +1,11 @@
-//! Join tokens: each lets one new node in, once, within its time; or gives one member that is sealed the
-//! root key.
+//! Join tokens. A token is valid once, until it expires. It admits one new node, or gives the root
+//! key to one sealed member.
 //!
-//! `token = "kjt-" ‖ base64url(about ‖ secret (32) ‖ SHA-256 of the authority (32))`, where
-//! `about = id (8) ‖ expires (8)`, and then the node id (8) of the member that is sealed.
+//! `token = "kjt-" ‖ base64url(about ‖ secret (32) ‖ SHA-256 of the CA certificate (32))`, where
+//! `about = id (8) ‖ expires (8)`, followed by the node id (8) if the token unseals a member.
 //!
-//! No member keeps one. Each derives the secret from what the token says about itself and the root key,
-//! and the state remembers which were used. Neither side sends the secret: both prove that they know it.
+//! Members do not store tokens: they derive the secret from `about` and the root key. The state
+//! records the used tokens. Neither side sends the secret; both prove that they know it.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -23,10 +23,10 @@ use crate::ticket::PREFIX;
 
 const ID: usize = 8;
 
-/// A token that lets a node in until then, or unseals this member.
+/// Issues a token that admits a new node or, if `sealed` is set, unseals that member.
 ///
 /// # Errors
-/// There is no authority yet.
+/// The cluster has no CA yet.
 pub fn issue(
     region: &RegionServer,
     expires: UnixMillis,
@@ -40,12 +40,12 @@ pub fn issue(
     Ok(Zeroizing::new([PREFIX, &URL_SAFE_NO_PAD.encode(&token)].concat()))
 }
 
-/// The secret of the token that says this about itself.
+/// Derives the secret of a token from its `about` part.
 pub(super) fn secret_of(region: &RegionServer, about: &[u8]) -> Result<Secret, CryptoError> {
     Ok(Secret::of_token(about.to_vec(), &*region.keyring().join_secret(about)?))
 }
 
-/// What is written down when a token lets a node in, or unseals it; `None` for a token that does not.
+/// Returns the record of a token's use, or `None` if the token is for another purpose or node.
 pub(super) fn used_by(about: &[u8], node: NodeId, is_sealed: bool) -> Option<proto::UsedJoinToken> {
     let (id, rest) = about.split_first_chunk::<ID>()?;
     let (expires, sealed) = rest.split_first_chunk()?;
@@ -57,7 +57,7 @@ pub(super) fn used_by(about: &[u8], node: NodeId, is_sealed: bool) -> Option<pro
     Some(proto::UsedJoinToken { id: id.to_vec(), expires_ms, node_id: node.0 })
 }
 
-/// Whether an authority is the one that a token was issued for.
+/// Whether a CA certificate is the one for which the token was issued.
 pub(super) fn is_meant(ticket: &Ticket, authority: &[u8]) -> bool {
     ticket.authority.is_none_or(|meant| sha256(authority) == meant)
 }

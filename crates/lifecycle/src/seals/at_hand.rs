@@ -1,4 +1,4 @@
-//! The seals that a running node has open. One was enough to start; the next root key may come under any.
+//! Keeps all automatic seals of a running node open: the next root key may be under any of them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,18 +11,18 @@ use tokio::time::{Instant, sleep};
 
 use super::AutomaticSeals;
 
-/// How often it is seen to that all can be used.
+/// How often the seals are checked.
 const LOOK: Duration = Duration::from_secs(5);
-/// How soon one that cannot be opened is tried again.
+/// The first delay before a seal that failed to open is retried.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// How long it takes at most until one is tried again. What keeps it may be another node's, and it records
-/// who asks.
+/// The longest delay between retries. The key provider may belong to another node, and it logs
+/// every request.
 const LONGEST: Duration = Duration::from_secs(960);
-/// How often a new member looks whether it knows the seals.
+/// How often a new member checks whether it has received the state.
 const POLL: Duration = Duration::from_secs(1);
 
-/// Keeps those open that this node can open by itself, for ever: also one that is added, or whose keeper was
-/// away.
+/// Keeps open every seal that this node can open automatically, including seals that are added
+/// later or whose key provider was down. Runs forever.
 pub fn run_seals(server: Arc<RegionServer>, automatic: AutomaticSeals) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         while !server.view().is_initialised() {
@@ -45,8 +45,8 @@ pub fn run_seals(server: Arc<RegionServer>, automatic: AutomaticSeals) -> BoxFut
     })
 }
 
-/// Tells how many seals this node could start with, and warns when none is left. A file may be gone long
-/// before the node restarts.
+/// Reports how many seals this node could restart with, and logs an error when none is left. A seal
+/// file may disappear long before the node restarts.
 async fn watch_seals(server: &RegionServer, automatic: &AutomaticSeals, last: &mut Option<usize>) {
     let roots = server.view().sealed_roots().to_vec();
     let kept = |root: &&SealedRoot| {
@@ -67,7 +67,7 @@ async fn watch_seals(server: &RegionServer, automatic: &AutomaticSeals, last: &m
     *last = Some(now);
 }
 
-/// Those that a node may open by itself and this one has not.
+/// Returns the automatic seals that this node has not opened.
 fn closed_seals(server: &RegionServer) -> Vec<SealedRoot> {
     let mut roots = server.view().sealed_roots().to_vec();
     roots.retain(|root| !Kind::of(&root.seal_id).is_some_and(Kind::needs_people));

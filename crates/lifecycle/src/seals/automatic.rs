@@ -1,4 +1,4 @@
-//! Seals that a node opens by itself: files, and those whose keys something else encrypts.
+//! Automatic seals: seal files, and seals whose key a PKCS#11 token or another KMS encrypts.
 
 use std::path::PathBuf;
 
@@ -7,8 +7,8 @@ use keystead_hsm::{Pkcs11Error, Pkcs11Key};
 
 use super::kms::KmsKey;
 
-/// The seals that the configuration of a node names. Any one of them will do. To open them blocks: a
-/// token may take its time.
+/// The automatic seals in a node's configuration. Any one of them suffices. Opening them blocks the
+/// thread, because a token may be slow.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AutomaticSeals {
     /// Seal files.
@@ -19,7 +19,7 @@ pub struct AutomaticSeals {
     pub kms: Option<KmsKey>,
 }
 
-/// What encrypts the key of a seal, and keeps its own.
+/// An external service that encrypts the key of a seal with a key that it never reveals.
 #[derive(Clone, Copy)]
 pub(super) enum Keeper<'a> {
     Pkcs11(&'a Pkcs11Key),
@@ -27,12 +27,11 @@ pub(super) enum Keeper<'a> {
 }
 
 impl AutomaticSeals {
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.files.is_empty() && self.keepers().next().is_none()
     }
 
-    /// Whether something keeps seals of this kind, which may be away and come back.
+    /// Whether a key provider is configured for this kind of seal. It may be temporarily down.
     pub(super) fn keeps(&self, kind: Kind) -> bool {
         self.keepers().any(|keeper| keeper.kind() == kind)
     }
@@ -42,8 +41,8 @@ impl AutomaticSeals {
         pkcs11.chain(self.kms.iter().map(Keeper::Kms))
     }
 
-    /// Opens one after the other, each when it is asked for. Files come first: whatever keeps the others may
-    /// be away, and take its time to be.
+    /// Opens the seals lazily, one at a time. Files come first, because a key provider may be down
+    /// and take long to fail.
     pub(super) fn open_each(
         &self,
         roots: &[SealedRoot],
@@ -52,13 +51,13 @@ impl AutomaticSeals {
         files.chain(self.keepers().flat_map(|keeper| keeper.open_all(roots)))
     }
 
-    /// How many of these root keys the files can open.
+    /// Counts the seal files that match one of `roots`.
     pub(super) fn files_for(&self, roots: &[SealedRoot]) -> usize {
         let seals = self.files.iter().filter_map(|path| file::open(path).ok());
         seals.filter(|seal| roots.iter().any(|root| seal.made(root))).count()
     }
 
-    /// Opens those that can be opened, and says why the others cannot.
+    /// Returns the seals that open, and the errors of those that do not.
     pub fn open(&self, roots: &[SealedRoot]) -> (Vec<Seal>, Vec<SealError>) {
         let (mut seals, mut failures) = (Vec::new(), Vec::new());
         for opened in self.open_each(roots) {
@@ -70,10 +69,10 @@ impl AutomaticSeals {
         (seals, failures)
     }
 
-    /// Opens those that can be opened: at least one, if there are any.
+    /// Returns the seals that open.
     ///
     /// # Errors
-    /// None can be opened.
+    /// At least one seal failed, and none opened.
     pub fn open_any(&self, roots: &[SealedRoot]) -> Result<Vec<Seal>, SealError> {
         let (seals, failures) = self.open(roots);
         match failures.into_iter().next() {
@@ -82,9 +81,9 @@ impl AutomaticSeals {
         }
     }
 
-    /// Opens all that a new cluster has, or one that goes on from what these seals do not open: a key
-    /// elsewhere encrypts that of a new seal, unless it opens one of these roots. With `make_files`, seal
-    /// files that are missing are made.
+    /// Opens all configured seals, for a new cluster or for one that they may not open yet. A key
+    /// provider that opens none of `roots` gets a new seal. With `make_files`, missing seal files
+    /// are created.
     pub fn open_or_make(
         &self,
         roots: &[SealedRoot],
@@ -104,10 +103,10 @@ impl AutomaticSeals {
         self.files.iter().map(file).chain(self.keepers().map(kept))
     }
 
-    /// A new seal of a kind whose keys something else encrypts.
+    /// Creates a seal whose key the configured provider of `kind` encrypts.
     ///
     /// # Errors
-    /// There is nothing that does, or it refuses.
+    /// No such provider is configured, or it rejects the request.
     pub(super) fn make(&self, kind: Kind) -> Result<Seal, SealError> {
         let keeper = self.keepers().find(|keeper| keeper.kind() == kind);
         let unset = || format!("the configuration of this node names none; see seal.{kind}_…");
@@ -133,7 +132,7 @@ impl Keeper<'_> {
             }
             Self::Kms(kms) => {
                 let encrypted = kms.encrypt(key, id)?;
-                // Who may encrypt need not be allowed to decrypt.
+                // Permission to encrypt does not imply permission to decrypt.
                 if *kms.decrypt(&encrypted, id)? != *key {
                     return Err(SealError::Elsewhere("it decrypts to something else".to_owned()));
                 }
@@ -143,7 +142,7 @@ impl Keeper<'_> {
         Ok(seal.with_parameters(parameters))
     }
 
-    /// Opens those of its kind, each when it is asked for.
+    /// Lazily opens the seals of this provider's kind.
     fn open_all(self, roots: &[SealedRoot]) -> impl Iterator<Item = Result<Seal, SealError>> {
         let own = roots.iter().filter(move |root| Kind::of(&root.seal_id) == Some(self.kind()));
         own.map(move |root| {

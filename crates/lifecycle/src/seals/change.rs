@@ -1,4 +1,4 @@
-//! Seals that come and go while the region runs.
+//! Adds and removes seals while the Region runs.
 
 use std::path::PathBuf;
 use std::sync::PoisonError;
@@ -13,39 +13,36 @@ use zeroize::Zeroizing;
 
 use super::{AutomaticSeals, SealChangeError, Secrets};
 
-/// A seal to be made.
+/// A seal to create.
 pub enum NewSeal {
-    /// By a seal file on this node.
+    /// A seal file on this node.
     File(PathBuf),
-    /// By a passphrase.
     Passphrase(Zeroizing<String>),
-    /// In shares: how many are needed, of how many.
+    /// Shares: the threshold and the total number.
     Shares(u8, u8),
-    /// By the token or the other KMS that this node's configuration names.
+    /// The PKCS#11 token or the other KMS in this node's configuration.
     Kept(Kind),
 }
 
-/// A seal that was made.
 pub struct Made {
-    /// Its id.
     pub id: String,
-    /// Its shares, which nobody else has.
+    /// The seal's shares. This is the only copy.
     pub shares: Vec<Share>,
-    /// Whether it counts only once it is confirmed.
+    /// Whether the seal takes effect only after [`confirm_seal`].
     pub waits: bool,
 }
 
 /// A seal, as a node sees it.
 pub struct SealState {
     pub id: String,
-    /// How many shares are needed, of how many.
+    /// The threshold and the total number of shares.
     pub shares: Option<(u8, u8)>,
-    /// Whether this node opens it by itself.
+    /// Whether this node can open the seal automatically.
     pub opens: bool,
 }
 
-/// Puts the root key under one more seal. With `prepare`, one in shares counts only once it is
-/// [confirmed](confirm_seal): they may be lost on the way to those who are to have them.
+/// Wraps the root key with one more seal. With `prepare`, a seal of shares takes effect only once
+/// it is [confirmed](confirm_seal), because the shares may be lost before they reach their holders.
 ///
 /// # Errors
 /// [`SealChangeError`].
@@ -56,7 +53,7 @@ pub async fn add_seal(
     prepare: bool,
 ) -> Result<Made, SealChangeError> {
     let cluster = server.view().cluster_id().ok_or(RegionError::NotInitialised)?;
-    // A passphrase and a token take their time.
+    // Deriving a key from a passphrase and calling a token are slow.
     let made = tokio::task::spawn_blocking(move || make(new, &automatic)).await;
     let (seal, shares) = made??;
     if server.view().sealed_roots().iter().any(|root| seal.made(root)) {
@@ -74,11 +71,11 @@ pub async fn add_seal(
     Ok(Made { id, shares, waits: false })
 }
 
-/// Puts the root key under the seal that was prepared on this node, once these shares open it. Without
-/// any, the caller says that they have arrived.
+/// Adds the seal that was prepared on this node, if `shares` open it. With no shares, the caller
+/// asserts that their holders have received them.
 ///
 /// # Errors
-/// [`SealChangeError`]; nothing has changed then.
+/// [`SealChangeError`]. Nothing has changed in that case.
 pub async fn confirm_seal(
     server: &RegionServer,
     id: &str,
@@ -103,10 +100,10 @@ pub async fn confirm_seal(
     Ok(())
 }
 
-/// Keeps the root key as it is under one more seal.
+/// Stores the root key, already wrapped by another seal, in the state.
 ///
 /// # Errors
-/// [`SealChangeError`]; nothing has changed then.
+/// [`SealChangeError`]. Nothing has changed in that case.
 pub async fn add_sealed_root(
     server: &RegionServer,
     root: SealedRoot,
@@ -115,8 +112,8 @@ pub async fn add_sealed_root(
     Ok(server.carry_out(command::Operation::ChangeSeals(change)).await?)
 }
 
-/// The seals that remain without these, if this node has opened none of them: nothing proves then that they
-/// can be opened.
+/// Returns the seals that would remain after `remove`, if this node has opened none of them. In
+/// that case nothing proves that they can be opened.
 pub fn unproven_without(server: &RegionServer, remove: &[String]) -> Option<Vec<SealedRoot>> {
     let view = server.view();
     let left = view.sealed_roots().iter().filter(|root| !remove.contains(&root.seal_id));
@@ -125,10 +122,10 @@ pub fn unproven_without(server: &RegionServer, remove: &[String]) -> Option<Vec<
     (!left.is_empty() && !left.iter().any(is_open)).then_some(left)
 }
 
-/// Takes the root key from seals. One of the others must open this node, or be of people.
+/// Removes seals. One of the remaining seals must be open on this node, or be a manual seal.
 ///
 /// # Errors
-/// [`SealChangeError`]; nothing has changed then.
+/// [`SealChangeError`]. Nothing has changed in that case.
 pub async fn remove_seals(
     server: &RegionServer,
     remove: Vec<String>,
@@ -140,7 +137,7 @@ pub async fn remove_seals(
     Ok(server.carry_out(command::Operation::ChangeSeals(change)).await?)
 }
 
-/// These seals, as a node with these automatic ones sees them.
+/// Describes the seals of `roots`, and whether the node's automatic seals open each of them.
 pub fn states(roots: &[SealedRoot], automatic: &AutomaticSeals) -> Vec<SealState> {
     let (at_hand, _) = automatic.open(roots);
     let state = |root: &SealedRoot| SealState {
@@ -154,12 +151,12 @@ pub fn states(roots: &[SealedRoot], automatic: &AutomaticSeals) -> Vec<SealState
     roots.iter().map(state).collect()
 }
 
-/// Whether people can open one of these seals.
+/// Whether one of these seals is manual: a passphrase or shares.
 pub fn have_people(roots: &[SealedRoot]) -> bool {
     roots.iter().any(|root| Kind::of(&root.seal_id).is_some_and(Kind::needs_people))
 }
 
-/// What an operator should do about the seals.
+/// Returns warnings about the seals for the operator.
 pub fn warnings(seals: &[SealState]) -> Vec<&'static str> {
     let mut warnings = Vec::new();
     if seals.len() < 2 {

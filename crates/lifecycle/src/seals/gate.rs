@@ -1,4 +1,4 @@
-//! A sealed node: it has its data and no key to it, until somebody opens one of its seals.
+//! A sealed node: it cannot read its data until one of its seals is opened.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -18,52 +18,51 @@ use tokio::sync::{Notify, watch};
 use super::{AutomaticSeals, Progress, SecretError, Secrets, Wrong};
 use crate::ticket::Ticket;
 
-/// In the data folder of a node that an operator sealed: it must not open itself again.
+/// The marker file of a node that an operator sealed. It prevents automatic unsealing.
 const MARK: &str = "sealed";
-/// How often automatic seals are tried that cannot be opened.
+/// How often automatic seals that failed to open are retried.
 const RETRY: Duration = Duration::from_secs(5);
-/// How long they may take before people get a turn: longer than a KMS may, so that it is told what is wrong.
+/// The wait before manual unsealing is offered. Exceeds the KMS timeout, so a KMS error is logged.
 const PATIENCE: Duration = Duration::from_secs(8);
 
-/// Why a node stays as it is.
+/// Why a node was not sealed or unsealed.
 #[derive(Debug, thiserror::Error)]
 pub enum GateError {
-    /// The node has its root key already, or is not that far yet.
+    /// The node already has its root key, or is not waiting for it yet.
     #[error("this node is not sealed")]
     NotSealed,
-    /// Somebody may be guessing.
+    /// The rate limit against guessing was reached.
     #[error("too many wrong passphrases or shares; try again in one minute")]
     TooMany,
-    /// It is the wrong secret.
+    /// The passphrase or share is wrong.
     #[error(transparent)]
     Secret(#[from] SecretError),
-    /// No member gave it the root key.
+    /// No member supplied the root key.
     #[error("no member can unseal this node: {0}")]
     Members(String),
-    /// An operator's word could not be kept.
+    /// The marker file could not be written or removed.
     #[error("cannot write to the data directory: {0}")]
     Io(#[from] io::Error),
 }
 
-/// A node that waits.
+/// The seals of a sealed node, and the progress of unsealing.
 #[derive(Debug, Clone)]
 pub struct Waiting {
     pub roots: Vec<SealedRoot>,
     pub progress: Option<Progress>,
 }
 
-/// What opens the root key of a node.
+/// A seal that unwraps the node's root key.
 pub struct Opened {
-    /// The seal.
     pub seal: Seal,
-    /// The root key under it, where the node's disk does not have that: another member told it.
+    /// The root key wrapped by `seal`, if it came from another member and is not on this disk.
     pub root: Option<SealedRoot>,
 }
 
-/// Where a node gets its root key, and gives it up.
+/// Seals and unseals a node.
 pub struct Gate {
     folder: PathBuf,
-    /// Where other members may be.
+    /// Addresses at which other members may be reached.
     seeds: Vec<String>,
     automatic: AutomaticSeals,
     inside: Mutex<Inside>,
@@ -80,8 +79,7 @@ struct Inside {
 }
 
 impl Gate {
-    /// That of a node with this data folder, which opens these seals by itself; other members may be at
-    /// these addresses.
+    /// Creates the gate of the node with this data directory, automatic seals and seeds.
     pub fn new(folder: &Path, automatic: AutomaticSeals, seeds: &[String]) -> Self {
         Self {
             folder: folder.to_owned(),
@@ -94,16 +92,15 @@ impl Gate {
         }
     }
 
-    /// The seals that the node opens by itself.
     pub fn automatic(&self) -> &AutomaticSeals {
         &self.automatic
     }
 
-    /// Waits for a seal that opens the root key: an automatic one or, where none does or an operator
-    /// sealed the node, whichever people open.
+    /// Waits for a seal that opens the root key. Automatic seals are tried unless an operator
+    /// sealed the node. If none opens, waits for a passphrase or shares too.
     ///
     /// # Errors
-    /// No seal file opens it, and there is no seal that people or a keeper elsewhere could open later.
+    /// No seal file opens the root key, and no manual seal or key provider could open it later.
     pub fn pass<'a>(&'a self, format: &'a Format) -> BoxFuture<'a, Result<Opened, SealError>> {
         Box::pin(async move {
             let roots = &format.sealed_roots;
@@ -114,7 +111,7 @@ impl Gate {
                 let why = if self.is_closed() {
                     "an operator sealed it".to_owned()
                 } else {
-                    // What keeps a seal may hang. People may open the node all the same.
+                    // A key provider may hang. Operators must still be able to unseal the node.
                     let running = attempt
                         .get_or_insert_with(|| self.open_by_itself(roots, format.cluster_id));
                     let done = tokio::time::timeout(PATIENCE, running).await;
@@ -136,12 +133,12 @@ impl Gate {
                     told = why;
                 }
                 lock(&self.inside).waiting = Some(format.clone());
-                // Whichever comes first: both are a reason to look again.
+                // Check again after a wake-up or a timeout.
                 let _ = tokio::time::timeout(RETRY, self.moved.notified()).await;
                 lock(&self.secrets).forget_old();
                 let opened = lock(&self.inside).opened.take();
                 if let Some(opened) = opened {
-                    // Who opens a seal may also take back the word of whoever sealed the node.
+                    // Opening a seal also lifts an operator's order to stay sealed.
                     if let Err(error) = self.unmark() {
                         tracing::warn!(
                             %error,
@@ -179,19 +176,19 @@ impl Gate {
         lock(&self.inside).waiting.is_some()
     }
 
-    /// The seals of a node that waits, and how far people are.
+    /// Returns the seals and the unsealing progress, or `None` if the node is not sealed.
     pub fn waiting(&self) -> Option<Waiting> {
         let roots = lock(&self.inside).waiting.clone()?.sealed_roots;
         let progress = lock(&self.secrets).progress(&roots);
         Some(Waiting { roots, progress })
     }
 
-    /// Tries a passphrase or a share. It may take a while.
+    /// Tries a passphrase or a share. This may be slow.
     ///
     /// # Errors
     /// See [`GateError`].
     pub fn offer(&self, secret: &str) -> Result<Progress, GateError> {
-        // One after the other, so that many at once do not get past the limit.
+        // Serialise the attempts, so that concurrent ones cannot exceed the rate limit.
         let mut secrets = lock(&self.secrets);
         let format = {
             let mut inside = lock(&self.inside);
@@ -219,7 +216,7 @@ impl Gate {
         self.moved.notify_one();
     }
 
-    /// Asks the other members for the root key. A token says that this node may have it.
+    /// Requests the root key from the other members. The token in `ticket` authorises this node.
     ///
     /// # Errors
     /// See [`GateError`].
@@ -242,7 +239,7 @@ impl Gate {
         Err(GateError::Members(failures.join("; ")))
     }
 
-    /// Lets the automatic seals of a node that an operator sealed open it again.
+    /// Lets automatic seals open the node again after an operator sealed it.
     ///
     /// # Errors
     /// See [`GateError`].
@@ -257,10 +254,10 @@ impl Gate {
         Ok(())
     }
 
-    /// Seals the node: it stops, and does not open itself any more, whoever starts it.
+    /// Seals the node: it stops, and does not unseal automatically after any restart.
     ///
     /// # Errors
-    /// [`GateError::Io`]; then it goes on.
+    /// [`GateError::Io`]. The node keeps running in that case.
     pub fn close(&self) -> Result<(), GateError> {
         File::create(self.folder.join(MARK))?.sync_all()?;
         File::open(&self.folder)?.sync_all()?;
@@ -268,7 +265,7 @@ impl Gate {
         Ok(())
     }
 
-    /// Becomes true when the node has to stop and to wait sealed.
+    /// Returns a channel that becomes true when the node must stop and wait sealed.
     pub fn closing(&self) -> watch::Receiver<bool> {
         self.closing.subscribe()
     }
@@ -285,7 +282,7 @@ impl Gate {
     }
 }
 
-/// The root key that a member tells, under a seal of this process alone.
+/// Fetches the root key from a member and wraps it with a seal that exists only in this process.
 async fn told_by(seed: &str, ticket: &Ticket, format: &Format) -> Result<Opened, AskError> {
     let failed = |error: &dyn fmt::Display| AskError::NoAnswer(error.to_string());
     let (cluster, node) = (format.cluster_id, format.node_id);
@@ -320,7 +317,7 @@ fn first_that_opens(
         let texts: Vec<String> = failures.iter().map(ToString::to_string).collect();
         return Err(SealError::Elsewhere(texts.join("; ")));
     }
-    // It says what is wrong with them.
+    // If no seal failed to open, `unseal` reports why the opened ones do not fit.
     Err(failures.into_iter().next().unwrap_or_else(|| {
         let failure = seal::unseal(&others, roots, cluster).err();
         failure.unwrap_or(SealError::None)

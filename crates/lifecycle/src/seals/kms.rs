@@ -1,5 +1,5 @@
-//! Keys of another KMS: of a Keystead region elsewhere, or of AWS's. The key of a `kms` seal is encrypted by one
-//! of them, and the ciphertext is of no use to who may not call it.
+//! Keys in another KMS: another Keystead Region, or AWS KMS. Such a key encrypts the key of a `kms`
+//! seal, so the ciphertext is useless without permission to call that KMS.
 
 use std::error::Error;
 use std::fmt::Display;
@@ -17,20 +17,19 @@ use tokio::runtime::Builder;
 use tracing::subscriber::{NoSubscriber, with_default};
 use zeroize::Zeroizing;
 
-/// The name in the encryption context under which the other KMS records which seal it is about.
+/// The encryption context key that names the seal, so that the other KMS records it.
 const CONTEXT: &str = "keystead:seal";
-/// How long the other KMS may take, attempts included.
+/// The timeout for a call to the other KMS, including retries.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// A key of another KMS. The credentials are found as all AWS SDKs find them: in the environment, in a
-/// profile, by the token of a workload.
+/// A key in another KMS. Credentials come from the default chain of the AWS SDKs: the environment,
+/// a profile or a workload's token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KmsKey {
-    /// Its id or its ARN.
+    /// The key id or ARN.
     key: String,
-    /// The Region it is in.
     region: String,
-    /// Where that Region answers; none for AWS's own.
+    /// The endpoint of the Region; `None` for AWS itself.
     endpoint: Option<String>,
 }
 
@@ -38,7 +37,7 @@ impl KmsKey {
     /// Names a key by its id or ARN, its Region, and the endpoint of that Region.
     ///
     /// # Errors
-    /// Never; a program that is built without the feature `kms-seal` refuses.
+    /// Never fails. Only the replacement in builds without the feature `kms-seal` does.
     pub fn new(
         key: String,
         region: String,
@@ -50,7 +49,7 @@ impl KmsKey {
     /// Encrypts the key of a seal.
     ///
     /// # Errors
-    /// [`SealError::Elsewhere`] says what the other KMS says.
+    /// [`SealError::Elsewhere`], with the error of the other KMS.
     pub(super) fn encrypt(&self, key: &[u8; 32], seal_id: &str) -> Result<Vec<u8>, SealError> {
         let plaintext = Blob::new(key.to_vec());
         let encrypted = self.wait(async {
@@ -63,7 +62,7 @@ impl KmsKey {
     /// Decrypts the key of a seal.
     ///
     /// # Errors
-    /// [`SealError::Elsewhere`] says what the other KMS says.
+    /// [`SealError::Elsewhere`], with the error of the other KMS.
     pub(super) fn decrypt(
         &self,
         ciphertext: &[u8],
@@ -85,12 +84,12 @@ impl KmsKey {
             .region(Region::new(self.region.clone()))
             .timeout_config(timeouts);
         let mut config = aws_sdk_kms::config::Builder::from(&found.load().await);
-        // Also where there is none: the environment may name another, perhaps that of this very cluster.
+        // Set even `None`: the environment may name another endpoint, perhaps this cluster's own.
         config.set_endpoint_url(self.endpoint.clone());
         Client::from_conf(config.build())
     }
 
-    /// Waits for a call, on a thread of its own: the caller may be on one that must not wait.
+    /// Runs a call to completion on a new thread, because the caller's thread may be in a runtime.
     fn wait<T, E>(
         &self,
         call: impl Future<Output = Result<T, SdkError<E>>> + Send,
@@ -103,11 +102,11 @@ impl KmsKey {
             let runtime = Builder::new_current_thread().enable_all().build();
             let runtime = runtime.map_err(|error| self.failed(error))?;
             let answer = runtime.block_on(call);
-            // Else a name server that does not answer is waited for.
+            // Otherwise dropping the runtime would wait for a DNS lookup that hangs.
             runtime.shutdown_background();
             answer.map_err(|error| self.failed(reason(&error)))
         };
-        // A log of the SDK may show a request as it is, and that has the key.
+        // The SDK may log a whole request, which contains the key.
         let waiting = || with_default(NoSubscriber::default(), waiting);
         let answered = thread::scope(|scope| scope.spawn(waiting).join());
         answered.unwrap_or_else(|_| Err(self.failed("the call ended early")))
@@ -120,7 +119,7 @@ impl KmsKey {
     }
 }
 
-/// What the other KMS says, or what began it. Never the whole error: it may hold a reply, and that a key.
+/// Returns the KMS's message or the root cause. The full error may hold a response with a key.
 fn reason<E: Error + ProvideErrorMetadata + 'static>(error: &SdkError<E>) -> String {
     if let (Some(code), Some(message)) = (error.code(), error.message()) {
         return format!("{code}: {message}");

@@ -1,4 +1,4 @@
-//! The seals of the root key: those that a node opens by itself, and a node that waits for people.
+//! The seals of the root key: automatic seals, and manual seals for which a node waits.
 //!
 //! ```text
 //! start ─► automatic seals ─► root key ─► the node runs

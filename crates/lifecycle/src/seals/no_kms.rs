@@ -1,15 +1,13 @@
-//! Stands in for `kms` in a program that is built without the AWS SDK.
+//! Replaces `kms` in builds without the AWS SDK.
 
 use keystead_crypto::seal::SealError;
 use zeroize::Zeroizing;
 
-/// A key of another KMS. This program can call none, so there is no such value.
+/// A key in another KMS. Uninhabited, because this build cannot call one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum KmsKey {}
 
 impl KmsKey {
-    /// Names a key.
-    ///
     /// # Errors
     /// Always: this program cannot call another KMS.
     pub fn new(

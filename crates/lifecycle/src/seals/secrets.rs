@@ -1,4 +1,4 @@
-//! What people say to open a seal: a passphrase, or shares one after the other.
+//! The secrets with which operators open a manual seal: a passphrase, or shares one at a time.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -7,18 +7,18 @@ use keystead_crypto::seal::shares::{self, Division, Share, ShareError};
 use keystead_crypto::seal::{self, Kind, Seal, SealError, SealedRoot, passphrase};
 use keystead_types::ClusterId;
 
-/// Shares that nobody completes are forgotten after this time.
+/// How long an incomplete set of shares is kept.
 const SHARE_MEMORY: Duration = Duration::from_secs(600);
-/// So many wrong secrets within a minute, and no other one is looked at before the minute is over.
+/// After this many wrong secrets within a minute, further attempts are rejected.
 const WRONG_IN_A_MINUTE: usize = 10;
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Wrong secrets of the last minute: somebody may be guessing.
+/// The times of wrong secrets in the last minute, to limit guessing.
 #[derive(Debug, Default)]
 pub struct Wrong(VecDeque<Instant>);
 
 impl Wrong {
-    /// Whether further secrets are refused until the minute is over.
+    /// Whether further attempts must be rejected until the minute is over.
     pub fn are_too_many(&mut self) -> bool {
         while self.0.front().is_some_and(|wrong| wrong.elapsed() >= MINUTE) {
             self.0.pop_front();
@@ -26,40 +26,38 @@ impl Wrong {
         self.0.len() >= WRONG_IN_A_MINUTE
     }
 
-    /// There was another one.
+    /// Records a failed attempt.
     pub fn note(&mut self) {
         self.0.push_back(Instant::now());
     }
 
-    /// The one that was noted last was none.
+    /// Removes the most recently recorded attempt, because it did not fail.
     pub fn take_back(&mut self) {
         self.0.pop_back();
     }
 }
 
-/// Why a secret opened nothing.
+/// Why a secret was rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
-    /// No seal is opened by a passphrase.
     #[error("this is no share, and no seal of the cluster is opened by a passphrase")]
     NoPassphrase,
-    /// It is the wrong one.
+    /// The secret is wrong.
     #[error(transparent)]
     Seal(#[from] SealError),
 }
 
-/// How far a seal is open.
+/// The progress of opening a seal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Progress {
-    /// The seal.
     pub seal_id: String,
-    /// Shares that were given.
+    /// The number of shares submitted.
     pub given: usize,
-    /// Shares that are needed.
+    /// The number of shares needed.
     pub needed: usize,
 }
 
-/// The shares that were given so far.
+/// The shares submitted so far.
 #[derive(Debug, Default)]
 pub struct Secrets {
     shares: Vec<Share>,
@@ -67,11 +65,11 @@ pub struct Secrets {
 }
 
 impl Secrets {
-    /// Tries a passphrase or a share on the root key of a cluster; it may take some 0.1 s for each
-    /// seal. Gives the seal once it is open.
+    /// Tries a passphrase or a share on a cluster's root key, which may take about 0.1 s per seal.
+    /// Returns the seal once it is open.
     ///
     /// # Errors
-    /// See [`SecretError`]. The shares before a wrong one stay.
+    /// See [`SecretError`]. A wrong share does not discard the earlier ones.
     pub fn offer(
         &mut self,
         secret: &str,
@@ -81,18 +79,18 @@ impl Secrets {
         self.forget_old();
         let (progress, opened) = match Share::parse(secret) {
             Ok(share) => self.add(share, roots)?,
-            // A typing error in a share should not be told as a wrong passphrase.
+            // Do not report a mistyped share as a wrong passphrase.
             Err(error) => by_passphrase(secret, roots)
                 .map_err(|other| if looks_like_share(secret) { error.into() } else { other })?,
         };
         if let Some(seal) = &opened {
-            // It has the right key; that the root key opens, too, nobody has seen yet.
+            // The seal's key is right. Check that it also unwraps the root key.
             seal::unseal(std::slice::from_ref(seal), roots, cluster)?;
         }
         Ok((progress, opened))
     }
 
-    /// How far a seal in shares is open, if somebody has begun.
+    /// Returns the progress of opening a seal of shares, if a share has been submitted.
     pub fn progress(&mut self, roots: &[SealedRoot]) -> Option<Progress> {
         self.forget_old();
         let seal_id = self.shares.first()?.seal_id();
@@ -109,7 +107,7 @@ impl Secrets {
         let root = roots.iter().find(|root| root.seal_id == share.seal_id());
         let root = root.ok_or_else(|| ShareError::OtherSeal(share.seal_id().to_owned()))?;
         share.verify(root)?;
-        // Those of another seal are of no use beside it, nor is the same one a second time.
+        // Discard shares of other seals, and an earlier copy of this share.
         self.shares
             .retain(|known| known.seal_id() == share.seal_id() && known.number() != share.number());
         self.shares.push(share);
@@ -119,7 +117,7 @@ impl Secrets {
         Ok((Progress { seal_id: root.seal_id.clone(), given, needed }, seal))
     }
 
-    /// Forgets shares that nobody completed in time.
+    /// Discards an incomplete set of shares after `SHARE_TIMEOUT`.
     pub(super) fn forget_old(&mut self) {
         if self.last.is_some_and(|last| last.elapsed() >= SHARE_MEMORY) {
             *self = Self::default();
@@ -144,7 +142,7 @@ fn by_passphrase(
     Err(failure)
 }
 
-/// Whether somebody meant to type a share.
+/// Whether the text was probably meant to be a share.
 fn looks_like_share(text: &str) -> bool {
     text.trim_start().to_lowercase().starts_with(Kind::Shares.name())
 }

@@ -1,5 +1,5 @@
-//! Another root key while the region runs: all that was under the old one is wrapped anew, and whoever has
-//! the old seals and an old copy of the data can read nothing that is written from then on.
+//! Rotates the root key while the Region runs, and rewraps everything under the old one. The old
+//! seals and an old copy of the data then reveal nothing that is written afterwards.
 //!
 //! ```text
 //! prepare ─► new root key, new shares ─► the operator hands them out ─► commit
@@ -24,19 +24,18 @@ use zeroize::Zeroizing;
 
 use super::{AutomaticSeals, SealChangeError};
 
-/// How long the newest state may take to arrive.
+/// How long to wait for the newest state.
 const BARRIER_TIME: Duration = Duration::from_secs(5);
 
-/// What people will open the next root key with.
+/// The manual seals for the next root key.
 pub struct PeopleSeals {
-    /// How many shares are needed, of how many; as before, if nothing is said.
+    /// The threshold and the total number of shares; `None` keeps the current numbers.
     pub shares: Option<(u8, u8)>,
-    /// A passphrase.
     pub passphrase: Option<Zeroizing<String>>,
 }
 
-/// Makes the next root key. It comes into use by [`rotate_root`](rotate_root), on this node and
-/// once those who will open it have what they need. Gives it with new shares.
+/// Generates the next root key and returns it with its new shares. Call [`rotate_root`] on this
+/// node to activate it, once the share holders have received their shares.
 ///
 /// # Errors
 /// [`SealChangeError`].
@@ -49,7 +48,7 @@ pub async fn prepare_root(
     let cluster = view.cluster_id().ok_or(RegionError::NotInitialised)?;
     let roots = view.sealed_roots().to_vec();
     let replaced = roots.iter().map(|root| root.seal_id.clone()).collect();
-    // A passphrase and a token take their time.
+    // Deriving a key from a passphrase and calling a token are slow.
     let made = tokio::task::spawn_blocking(move || next_seals(&roots, people, &automatic));
     let NextSeals { seals, shares, elsewhere, away } = made.await??;
     let (members, root) = (members(server), Arc::new(server.keyring().next_root()?));
@@ -71,8 +70,8 @@ pub async fn prepare_root(
     Ok((next, shares))
 }
 
-/// Lets the region use the root key that was prepared on this node. Gives the members that could not
-/// be told of it: they go on if a seal opens it that they have open, else they wait sealed.
+/// Activates the root key that was prepared on this node. Returns the members that did not receive
+/// it. Such a member continues if one of its open seals unwraps the key, and is sealed otherwise.
 ///
 /// # Errors
 /// [`SealChangeError`].
@@ -80,7 +79,7 @@ pub async fn rotate_root(server: &RegionServer, id: &str) -> Result<Vec<NodeId>,
     let next = server.next_root.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let next = next.filter(|next| next.id == id).ok_or(SealChangeError::RootForgotten)?;
     let view = with_all_changes(server).await?;
-    // Who was removed since may have been told.
+    // A member that was removed in the meantime may have received the key.
     if next.members != members(server) {
         return Err(SealChangeError::MembersChanged);
     }
@@ -105,8 +104,8 @@ pub async fn rotate_root(server: &RegionServer, id: &str) -> Result<Vec<NodeId>,
     }
 }
 
-/// The View, and the members, with all that was acknowledged before this call: a member that was removed
-/// through another node must not be told of the next root key.
+/// Waits until the View and the membership include everything acknowledged before this call. A
+/// member that was removed through another node must not receive the next root key.
 async fn with_all_changes(server: &RegionServer) -> Result<Arc<View>, SealChangeError> {
     Ok(server.node().newest((Instant::now() + BARRIER_TIME).into()).await?)
 }
@@ -116,7 +115,7 @@ fn members(server: &RegionServer) -> BTreeMap<NodeId, String> {
     members.map(|known| (known.id, known.member.name)).collect()
 }
 
-/// The domain keys under another root key, and a new one, which wraps from then on.
+/// Rewraps the domain keys with another root key, and adds a new current domain key.
 fn wrapped_anew(
     view: &View,
     root: &RootKey,
@@ -135,18 +134,18 @@ fn wrapped_anew(
     Ok(wrapped.map(record).collect())
 }
 
-/// What the next root key will be under.
+/// The seals of the next root key.
 struct NextSeals {
     seals: Vec<Seal>,
-    /// Those of the new seal in shares.
+    /// The shares of the new seal of shares, if there is one.
     shares: Vec<Share>,
-    /// Ids of seals that stay, too, and that this node does not open.
+    /// The ids of remaining seals that this node cannot open.
     elsewhere: Vec<String>,
-    /// Why this node cannot open one that it should.
+    /// Why this node failed to open its configured seals.
     away: Vec<SealError>,
 }
 
-/// The seals of the next root key: those that nodes open by themselves stay, and people get new ones.
+/// Chooses the seals of the next root key: automatic seals stay, and manual seals are replaced.
 fn next_seals(
     roots: &[SealedRoot],
     people: PeopleSeals,
