@@ -1,4 +1,4 @@
-//! Generates what regions tell each other, with the server and the client of it.
+//! Generates the messages, the server and the client of the protocol between Regions.
 
 const INCLUDE: &str = "../../proto";
 

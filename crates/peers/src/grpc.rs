@@ -1,4 +1,4 @@
-//! The way to the nodes of other regions: gRPC under mutual TLS 1.3.
+//! The transport to the nodes of other Regions: gRPC with mutual TLS 1.3.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,11 +23,10 @@ use super::wire::region_peers_client::RegionPeersClient;
 use super::{ExchangeError, RegionTransport};
 
 const CONNECT_TIME: Duration = Duration::from_secs(2);
-/// How long a call may take.
 const CALL_TIME: Duration = Duration::from_secs(5);
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 
-/// Reaches the nodes of peers at their endpoints: one at a time, the next one after a failure.
+/// Connects to one endpoint of each peer at a time, and moves to the next after a failure.
 pub struct GrpcRegionTransport {
     identity: Arc<PeerIdentity>,
     links: Mutex<BTreeMap<Region, Link>>,
@@ -36,13 +35,13 @@ pub struct GrpcRegionTransport {
 /// The connection to one peer.
 struct Link {
     peer: RegionPeer,
-    /// The endpoint that it leads to, counted on after each failure.
+    /// The index of the current endpoint. It is incremented after each failure.
     at: usize,
     client: RegionPeersClient<Channel>,
 }
 
 impl GrpcRegionTransport {
-    /// A transport that shows this certificate.
+    /// Creates a transport that presents this node's certificate.
     pub fn new(identity: Arc<PeerIdentity>) -> Self {
         Self { identity, links: Mutex::default() }
     }
@@ -59,7 +58,7 @@ impl GrpcRegionTransport {
         Ok(client)
     }
 
-    /// Leaves an endpoint that did not answer.
+    /// Moves to the peer's next endpoint after a failure.
     fn leave(&self, peer: &RegionPeer) {
         let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(old) = links.remove(&peer.region) else { return };
@@ -75,7 +74,7 @@ impl GrpcRegionTransport {
         let address = at.checked_rem(count).and_then(|at| peer.endpoints.get(at));
         let address = address.ok_or_else(none)?.clone();
         let endpoint = Endpoint::from_shared(format!("http://{address}"));
-        // The scheme is that of HTTP/2 inside of TLS, which the connector makes.
+        // The scheme is `http` because the connector adds TLS itself.
         let endpoint = endpoint
             .map_err(|error| failed(&error))?
             .connect_timeout(CONNECT_TIME)
@@ -108,7 +107,7 @@ impl GrpcRegionTransport {
     }
 }
 
-/// What a call failed for, and what began that.
+/// Returns the message of a failed call, with its root cause.
 fn said(status: &Status) -> String {
     let cause = first_cause(status).map(|cause| format!(": {cause}"));
     format!("{}{}", status.message(), cause.unwrap_or_default())

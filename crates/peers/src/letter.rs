@@ -1,4 +1,4 @@
-//! Between what is told, with materials in it, and what is kept, with their wraps.
+//! Converts messages between their stored form (wrapped key material) and their sent form (plain).
 
 use keystead_crypto::material::{KeyMaterial, MaterialBinding};
 use keystead_state::proto::region_message::Kind;
@@ -10,7 +10,7 @@ use super::ExchangeError;
 use crate::Exchange;
 
 impl Exchange {
-    /// A message of the outbox as it stands in a letter.
+    /// Prepares an outbox message for sending: unwraps its key material.
     pub(super) fn open_message(
         &self,
         view: &View,
@@ -31,14 +31,14 @@ impl Exchange {
         Ok(message)
     }
 
-    /// A message of a letter as the state has it: with wraps of this region's own. What it has
-    /// already keeps its wrap.
+    /// Prepares a received message for the state: wraps its key material for this Region. Material
+    /// that the Region already has keeps its wrapped form.
     pub(super) fn wrap_message(
         &self,
         view: &View,
         mut message: RegionMessage,
     ) -> Result<RegionMessage, ExchangeError> {
-        // Of a key that is not here nothing is taken but the word that it is not.
+        // If this Region does not have the key, the material is dropped from the message.
         let key = key_of(view, &message).cloned();
         let Some(shared) = shared(&mut message) else { return Ok(message) };
         let of = key.as_deref().and_then(|key| Some((key, kind(shared)?)));
@@ -72,7 +72,7 @@ impl Exchange {
     }
 }
 
-/// What a message tells of a key.
+/// Returns the shared key record in a message, if it has one.
 fn shared(message: &mut RegionMessage) -> Option<&mut SharedKeyRecord> {
     match message.kind.as_mut()? {
         Kind::Offer(offer) => offer.shared.as_mut(),

@@ -1,8 +1,8 @@
-//! What regions tell each other of the keys that they share.
+//! The protocol by which Regions synchronise their multi-Region keys.
 //!
-//! The leader of a region carries its outbox to each peer: it greets the peer, seals what there is
-//! to tell to the keys that the welcome names, and takes what the peer has applied out of the
-//! outbox. Nothing of it relies on the connection; see `proto/keystead/region/v1`.
+//! A Region's leader delivers its outbox to each peer: it greets the peer, encrypts the messages to
+//! the keys in the peer's welcome, and removes the messages that the peer has applied. Security
+//! does not rely on the connection; see `proto/keystead/region/v1`.
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
@@ -45,62 +45,56 @@ pub mod wire {
     tonic::include_proto!("keystead.region.v1");
 }
 
-/// What the sealed identity is bound to: no access key has this id.
+/// The binding of the encrypted Region identity. No access key has this id.
 const IDENTITY_BINDING: &[u8] = b"region identity";
 
-/// Why two regions did not come to speak.
+/// Why an exchange between two Regions failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ExchangeError {
-    /// The node has only just started.
     #[error("this node has only just started")]
     Starting,
-    /// The region has no identity yet.
     #[error("this region has no identity yet")]
     NoIdentity,
-    /// The other region is no peer.
     #[error("the other region is not connected with this one")]
     Stranger,
-    /// A statement is not one of the peer to this region, or is no answer to what was asked.
+    /// A statement is not from the peer to this Region, or does not answer the request.
     #[error("a statement of the peer does not hold")]
     Statement,
-    /// There is no such session, or not any more.
+    /// The session is unknown, used or expired.
     #[error("there is no such session")]
     Session,
-    /// A letter cannot be read.
+    /// A sealed message cannot be decrypted or decoded.
     #[error("a letter of the peer cannot be read")]
     Letter,
     /// The library or the random generator failed.
     #[error("the cryptography failed")]
     Crypto,
-    /// A command was not acknowledged, or a fresh state was not to be had.
+    /// A command was not acknowledged, or the read barrier failed.
     #[error(transparent)]
     Region(#[from] Error),
-    /// The state did not take a command.
+    /// The state rejected a command.
     #[error("the state refuses it: {0}")]
     Rejected(Reason),
-    /// The peer runs a release that cannot be asked.
     #[error("the other Region runs an older release that does not support this request")]
     TooOld,
-    /// The peer cannot be reached, or said no.
+    /// The peer is unreachable, or rejected the request.
     #[error("{0}")]
     Peer(String),
 }
 
-/// A region to connect with.
+/// A Region to add as a peer.
 pub struct NewRegionPeer {
-    /// Its name.
     pub region: Region,
-    /// The id of its cluster.
     pub cluster: ClusterId,
-    /// Its signing keys.
+    /// The peer's public signing keys.
     pub identity: Vec<u8>,
-    /// The certificate that those of its nodes are signed by, in DER.
+    /// The CA certificate that signs the certificates of the peer's nodes, as DER.
     pub authority: Vec<u8>,
-    /// Where it is reached, `host:port`.
+    /// The peer's addresses, as `host:port`.
     pub endpoints: Vec<String>,
 }
 
-/// Gives the region an identity, unless it has one, and says what peers know it by.
+/// Returns the Region's public identity, and creates the identity first if there is none.
 ///
 /// # Errors
 /// [`RegionError`].
@@ -114,7 +108,7 @@ pub fn ensure_identity(server: &RegionServer) -> BoxFuture<'_, Result<Vec<u8>, R
         let sealed_private =
             server.keyring().seal_value(Purpose::Credential, IDENTITY_BINDING, &private)?;
         let create = proto::CreateRegionIdentity { public, sealed_private };
-        // Another node may have been faster: its identity counts.
+        // If another node created an identity first, that one is kept.
         server.propose_system(command::Operation::CreateRegionIdentity(create)).await?;
         let view = server.view();
         let identity = view.region_identity().ok_or(RegionError::NotInitialised)?;
@@ -122,7 +116,7 @@ pub fn ensure_identity(server: &RegionServer) -> BoxFuture<'_, Result<Vec<u8>, R
     })
 }
 
-/// Connects another region with this one, or notes where it is reached now.
+/// Adds another Region as a peer, or updates its endpoints.
 ///
 /// # Errors
 /// [`RegionError`].
@@ -154,7 +148,7 @@ pub fn add_peer(
     })
 }
 
-/// What a node has to do with the peers of its region.
+/// A node's side of the protocol with the peers of its Region.
 pub struct Exchange {
     region: Arc<RegionServer>,
     audit: Arc<AuditTrail>,
@@ -164,7 +158,7 @@ pub struct Exchange {
 }
 
 impl Exchange {
-    /// That of this region, which asks its peers by it from now on.
+    /// Creates the exchange, and registers it as the Region's client for queries to peers.
     pub fn new(region: Arc<RegionServer>, audit: Arc<AuditTrail>) -> Arc<Self> {
         let (transport, identity) = (OnceLock::new(), OnceLock::new());
         let exchange =
@@ -174,17 +168,16 @@ impl Exchange {
         exchange
     }
 
-    /// The region.
     pub fn region(&self) -> &Arc<RegionServer> {
         &self.region
     }
 
-    /// Says by what the region reaches its peers; the first word counts.
+    /// Sets the transport to the peers. Only the first call has an effect.
     pub fn set_transport(&self, transport: Arc<dyn RegionTransport>) {
         let _ = self.transport.set(transport);
     }
 
-    /// The identity of the region, opened.
+    /// Returns the Region's decrypted identity.
     fn region_identity(&self, view: &View) -> Result<Arc<RegionIdentity>, ExchangeError> {
         if let Some(identity) = self.identity.get() {
             return Ok(Arc::clone(identity));

@@ -1,4 +1,4 @@
-//! Where the nodes of other regions call: a listener of its own, under mutual TLS 1.3.
+//! The dedicated listener for the nodes of other Regions, with mutual TLS 1.3.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Weak};
@@ -27,34 +27,33 @@ use super::wire::Signed;
 use super::wire::region_peers_server::{RegionPeers, RegionPeersServer};
 use super::{Exchange, ExchangeError};
 
-/// Connections at a time: one of each node of each peer.
+/// The limit on concurrent connections. Each node of each peer uses one.
 const MAX_CONNECTIONS: usize = 256;
-/// How long a call may take.
 const CALL_TIME: Duration = Duration::from_secs(10);
-/// How long what was begun may take when the node stops.
+/// How long calls in progress may continue when the node stops.
 const GRACE: Duration = Duration::from_secs(2);
-/// The largest message: a letter, and what it is wrapped in.
+/// The size limit of a gRPC message: a sealed message and its envelope.
 pub(super) const MAX_MESSAGE: usize = 4 << 20;
 
-/// A bound listener for other regions.
+/// A bound listener for other Regions.
 pub struct RegionListener {
     listener: Listener,
     exchange: Arc<Exchange>,
 }
 
-/// Why there is no listener for other regions.
+/// Why the listener for other Regions could not start.
 #[derive(Debug, thiserror::Error)]
 pub enum RegionListenerError {
-    /// The address cannot be listened on.
+    /// The address cannot be bound.
     #[error(transparent)]
     Listener(#[from] ListenerError),
-    /// The node's certificate does not do.
+    /// The node's certificate is unusable.
     #[error(transparent)]
     Identity(#[from] IdentityError),
 }
 
 impl RegionListener {
-    /// Binds an address, at which this region will be served to its peers.
+    /// Binds the address at which this Region serves its peers.
     ///
     /// # Errors
     /// See [`RegionListenerError`].
@@ -74,7 +73,7 @@ impl RegionListener {
         })
     }
 
-    /// The address it listens on, its port chosen.
+    /// Returns the bound address, with the actual port.
     pub fn address(&self) -> SocketAddr {
         self.listener.address()
     }
@@ -92,7 +91,7 @@ impl RegionListener {
     }
 }
 
-/// The region whose node shows this certificate, if it is a peer.
+/// Returns the peer Region to whose node this certificate chain belongs, if any.
 fn peer_of(region: &RegionServer, chain: &[CertificateDer<'_>]) -> Option<Region> {
     let view = region.view();
     let mut peers = view.region_peers();
@@ -100,7 +99,7 @@ fn peer_of(region: &RegionServer, chain: &[CertificateDer<'_>]) -> Option<Region
     Some(found.region.clone())
 }
 
-/// Lets in the nodes of those regions that are peers when they call.
+/// Accepts the certificates of nodes whose Region is a peer at the time of the handshake.
 #[derive(Debug)]
 struct Connected {
     region: Weak<RegionServer>,
@@ -149,14 +148,14 @@ impl ClientCertVerifier for Connected {
     }
 }
 
-/// The calls, for nodes of peers.
+/// The service that answers the nodes of peers.
 struct Nodes {
     region: Arc<RegionServer>,
     calls: RegionPeersServer<Calls>,
 }
 
 impl Service for Nodes {
-    /// `None` is let in by no handshake, and would be answered by no call.
+    /// The caller's Region. The handshake rejects `None`, and so would every call.
     type Caller = Option<Region>;
 
     fn caller(&self, _: IpAddr, session: Option<&ServerConnection>) -> Self::Caller {
@@ -181,7 +180,7 @@ struct Calls {
 }
 
 impl Calls {
-    /// Refuses what one region brings of another one.
+    /// Rejects a statement whose sender is not the Region that made the connection.
     fn refuse_stranger(&self, request: &tonic::Request<Signed>) -> Result<(), Status> {
         let caller = request.extensions().get::<Region>();
         let view = self.exchange.region().view();

@@ -1,4 +1,4 @@
-//! Questions about a replica, to the region that has it.
+//! Queries about a replica key, sent to the Region that has it.
 
 use keystead_state::proto::Reason;
 use std::time::{Duration, Instant};
@@ -15,16 +15,16 @@ use super::receive::FRESH;
 use super::wire::{self, Answer, Inquiry, Question, Signed};
 use crate::{Exchange, ReplicaStanding};
 
-/// How long an answer may take, from whichever node of the peer.
+/// The timeout for a query, across all nodes of the peer.
 const PATIENCE: Duration = Duration::from_secs(6);
-/// Nodes that are asked in turn.
+/// The most nodes of a peer that are tried, one after the other.
 const NODES: usize = 3;
 
 impl Exchange {
     /// Asks a peer about its replica of a key.
     ///
     /// # Errors
-    /// See [`ExchangeError`]; [`ExchangeError::Rejected`] if it has none.
+    /// See [`ExchangeError`]; [`ExchangeError::Rejected`] if the peer has no replica.
     pub async fn ask(
         &self,
         view: &View,
@@ -36,7 +36,7 @@ impl Exchange {
             loop {
                 left -= 1;
                 match self.ask_once(view, peer, key).await {
-                    // The next one may be in better health.
+                    // Try the peer's next node.
                     Err(ExchangeError::Peer(_)) if left > 0 => {}
                     answer => return answer,
                 }
@@ -77,7 +77,7 @@ impl Exchange {
         })
     }
 
-    /// Answers a peer that asks about a key that both have.
+    /// Answers a peer's query about a key that both Regions have.
     ///
     /// # Errors
     /// See [`ExchangeError`].

@@ -1,4 +1,4 @@
-//! The side that is told.
+//! The receiving side of the protocol.
 
 use std::time::{Duration, Instant};
 
@@ -15,11 +15,11 @@ use super::session::Session;
 use super::wire::{Delivery, Greeting, Receipt, Signed, Telling, Welcome};
 use crate::Exchange;
 
-/// How long a fresh View may take.
+/// How long to wait for a fresh View.
 pub(super) const FRESH: Duration = Duration::from_secs(5);
 
 impl Exchange {
-    /// Answers a greeting with the keys for one letter.
+    /// Answers a greeting with the public keys for one sealed message.
     ///
     /// # Errors
     /// See [`ExchangeError`].
@@ -41,7 +41,7 @@ impl Exchange {
         Ok(signed)
     }
 
-    /// Takes what a peer tells, and says how far it has been applied.
+    /// Applies the messages of a peer's delivery, and returns a receipt for those that are applied.
     ///
     /// # Errors
     /// See [`ExchangeError`].
@@ -80,8 +80,8 @@ impl Exchange {
 }
 
 impl Exchange {
-    /// Writes down what peers had done to keys. The peer cannot be kept from knowing of it when the
-    /// trail cannot be written.
+    /// Writes the changes that peers made to keys to the audit trail. A failure is only logged,
+    /// because the result cannot be withheld from the peer.
     fn record_received(&self, audit: &AuditTrail, received: &proto::MessagesReceived) {
         let view = self.region.view();
         for (keys, operation) in [

@@ -1,4 +1,4 @@
-//! The side that tells: the leader of a region, to each of its peers.
+//! The sending side of the protocol: a Region's leader sends to each of its peers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,24 +19,23 @@ use super::wire::{Delivery, Greeting, Receipt, Signed, Telling, Welcome};
 use super::{ExchangeError, RegionTransport};
 use crate::Exchange;
 
-/// How often a peer is greeted by a leader that has nothing to tell.
+/// How often a leader with an empty outbox greets a peer.
 const HEARTBEAT: Duration = Duration::from_secs(2);
-/// How often the other nodes greet it, so that each can say whether it is reached.
+/// How often the other nodes greet a peer, so that each can report whether it is reachable.
 const FOLLOWER_HEARTBEAT: Duration = Duration::from_secs(10);
-/// How often it is looked whether there is anything to tell.
+/// How often the outbox is checked.
 const LOOK: Duration = Duration::from_millis(20);
-/// How long is waited after a failure. Tests make many of them.
+/// The delay after a failure. It is short in tests, which cause many failures.
 const AGAIN: Duration = Duration::from_millis(if cfg!(test) { 20 } else { 500 });
-/// How long an exchange may take.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// What one delivery has of messages, and of bytes in them, at most.
+/// The limits of one delivery, in messages and in bytes.
 const MESSAGES_AT_ONCE: usize = 200;
 const BYTES_AT_ONCE: usize = 512 * 1024;
 
 impl Exchange {
-    /// Tells all peers what they are to know, for ever.
+    /// Runs one sender task for each peer, forever.
     pub async fn run(self: Arc<Self>) {
-        // They end with this.
+        // Dropping the set aborts the tasks.
         let mut tasks = JoinSet::new();
         let mut tellers: BTreeMap<Region, AbortHandle> = BTreeMap::new();
         loop {
@@ -45,7 +44,7 @@ impl Exchange {
                 let stays = view.region_peer(region).is_some() && !teller.is_finished();
                 if !stays {
                     teller.abort();
-                    // Else the alerts about a lost peer would outlast its removal.
+                    // Otherwise the alerts about a lost peer would continue after its removal.
                     metrics::region_lag(region, 0, 0);
                     metrics::region_unreachable(region, 0);
                 }
@@ -65,13 +64,13 @@ impl Exchange {
         }
     }
 
-    /// Tells one peer, for as long as it is one.
+    /// Sends the outbox to one peer, until that peer is removed.
     async fn tell_peer(self: Arc<Self>, region: Region) {
         let mut greeted: Option<Instant> = None;
         loop {
             let view = self.region.view();
             let Some(peer) = view.region_peer(&region).cloned() else { return };
-            // The leader speaks for all; the others only look whether the peer is there.
+            // Only the leader sends messages. Other nodes only check that the peer is up.
             let leads = self.region.node().leads();
             let pause = if leads { HEARTBEAT } else { FOLLOWER_HEARTBEAT };
             let waits = leads && view.outbox(&region).next().is_some();
@@ -100,7 +99,7 @@ impl Exchange {
         }
     }
 
-    /// Greets a peer, learns whether either was set back, and tells what there is to tell.
+    /// Greets a peer, checks whether either Region was rolled back, and delivers the next batch.
     pub(super) async fn exchange(&self, peer: &RegionPeer) -> Result<(), ExchangeError> {
         let (transport, view) = (self.transport()?, self.region.view());
         let (welcome, bound) = self.greet(transport, &view, peer).await?;
@@ -138,7 +137,7 @@ impl Exchange {
         Ok(&**transport)
     }
 
-    /// What a peer answers to a greeting, and the bytes that a letter in that session is bound to.
+    /// Greets a peer. Returns its welcome and the bytes to which the session's message is bound.
     pub(super) async fn greet(
         &self,
         transport: &dyn RegionTransport,
@@ -155,7 +154,7 @@ impl Exchange {
         Ok((welcome, answer.statement))
     }
 
-    /// A statement of this very peer.
+    /// Verifies and decodes a statement, which must come from `peer`.
     pub(super) fn read_from<S: super::statement::Statement>(
         &self,
         view: &View,
@@ -166,7 +165,8 @@ impl Exchange {
         if from.region == peer.region { Ok(statement) } else { Err(ExchangeError::Statement) }
     }
 
-    /// Does what is to be done if this region was set back, or the peer was and asks. Whether it was.
+    /// Resynchronises, and returns `true`, if this Region was rolled back or a rolled-back peer
+    /// asks for it.
     async fn resynchronise(
         &self,
         view: &View,
@@ -195,7 +195,7 @@ impl Exchange {
         Ok(true)
     }
 
-    /// The next messages to a peer, if there are any.
+    /// Returns the next batch of messages for a peer, if there are any.
     fn telling(&self, view: &View, peer: &Region) -> Result<Option<Telling>, ExchangeError> {
         let Some(stream) = view.region_stream(peer) else { return Ok(None) };
         let (mut messages, mut first, mut bytes) = (Vec::new(), 0, 0);
@@ -223,7 +223,7 @@ impl Exchange {
     }
 }
 
-/// How much waits for a peer: messages, and the age of the oldest one in milliseconds.
+/// Returns the number of messages queued for a peer, and the age of the oldest in milliseconds.
 pub fn lag(server: &RegionServer, view: &View, peer: &Region) -> (u64, u64) {
     let oldest = view.outbox(peer).next().map(|(_, message)| message.told_ms);
     let age = oldest.map_or(0, |told| server.node().time().0.saturating_sub(told));

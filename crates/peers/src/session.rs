@@ -1,4 +1,4 @@
-//! Sessions that were offered to peers: each for one delivery, within a minute.
+//! Sessions offered to peers. Each is valid for one delivery, within a minute.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -7,16 +7,16 @@ use std::time::{Duration, Instant};
 use keystead_crypto::region::Receiver;
 use keystead_types::Region;
 
-/// For so long a session waits for its delivery.
+/// How long a session waits for its delivery.
 const VALID: Duration = Duration::from_secs(60);
-/// Sessions that wait at most; the oldest goes first.
+/// The most open sessions. The oldest is evicted first.
 const MAX: usize = 256;
 
-/// A session that waits.
+/// A session that waits for its delivery.
 pub(super) struct Session {
     pub(super) peer: Region,
     pub(super) receiver: Receiver,
-    /// What the letter is bound to.
+    /// The bytes to which the sealed message is bound.
     pub(super) bound: Vec<u8>,
     since: Instant,
 }
@@ -43,7 +43,7 @@ impl Sessions {
         sessions.insert(id, session);
     }
 
-    /// The session of a peer, which is gone then.
+    /// Removes and returns a peer's session, unless it has expired.
     pub(super) fn take(&self, id: &[u8], peer: &Region) -> Option<Session> {
         let id: [u8; 16] = id.try_into().ok()?;
         let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,4 +1,4 @@
-//! Statements: who says what to whom, signed.
+//! Statements: signed messages that name their sender and their recipient.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::Exchange;
 
 /// A kind of statement.
 pub(super) trait Statement: prost::Message + Default {
-    /// What the signature is labelled with.
+    /// The label that ties a signature to this kind of statement.
     const LABEL: &'static str;
 
     fn between(&self) -> Option<&Between>;
@@ -35,13 +35,13 @@ statements!(
 );
 
 impl Exchange {
-    /// From this region to a peer.
+    /// Returns the sender and the recipient of a statement from this Region to a peer.
     pub(super) fn between(&self, view: &View, peer: &RegionPeer) -> Result<Between, ExchangeError> {
         let from = view.cluster_id().ok_or(ExchangeError::NoIdentity)?;
         Ok(Between { from: from.bytes().to_vec(), to: peer.cluster.bytes().to_vec() })
     }
 
-    /// Signs a statement of this region.
+    /// Signs a statement with this Region's identity.
     pub(super) fn sign<S: Statement>(
         &self,
         view: &View,
@@ -56,7 +56,7 @@ impl Exchange {
         Ok(Signed { from, statement, signature })
     }
 
-    /// A statement that a peer made to this region, and the peer.
+    /// Verifies and decodes a statement from a peer to this Region. Returns it with the peer.
     pub(super) fn read_statement<S: Statement>(
         &self,
         view: &View,

@@ -1,4 +1,4 @@
-//! How what is said gets to a peer.
+//! The transport of statements to peers.
 
 use std::sync::{Arc, Weak};
 
@@ -9,40 +9,39 @@ use keystead_state::RegionPeer;
 use super::wire::Signed;
 use super::{Exchange, ExchangeError, NewRegionPeer, add_peer, ensure_identity};
 
-/// Carries statements to a peer and the answers back. It is trusted with nothing.
+/// Sends statements to a peer and returns its responses. The transport is not trusted.
 #[async_trait::async_trait]
 pub trait RegionTransport: Send + Sync {
-    /// Carries a greeting, and the welcome back.
+    /// Sends a greeting and returns the welcome.
     ///
     /// # Errors
-    /// The peer is not reached, or does not answer.
+    /// The peer is unreachable, or does not respond.
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError>;
 
-    /// Carries a delivery, to the node that gave the welcome, and the receipt back.
+    /// Sends a delivery to the node that gave the welcome, and returns the receipt.
     ///
     /// # Errors
-    /// The peer is not reached, or does not answer.
+    /// The peer is unreachable, or does not respond.
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError>;
 
-    /// Carries a question, and the answer back.
+    /// Sends a question and returns the answer.
     ///
     /// # Errors
-    /// The peer is not reached, or does not answer; [`ExchangeError::TooOld`] if it cannot be asked.
+    /// The peer does not respond; [`ExchangeError::TooOld`] if it does not support questions.
     async fn ask(&self, peer: &RegionPeer, question: Signed) -> Result<Signed, ExchangeError>;
 }
 
-/// Between regions of one process.
+/// A transport between Regions in the same process.
 pub struct LocalRegionTransport {
     regions: Vec<Weak<Exchange>>,
 }
 
 impl LocalRegionTransport {
-    /// A transport between these.
     pub fn new(regions: &[Arc<Exchange>]) -> Self {
         Self { regions: regions.iter().map(Arc::downgrade).collect() }
     }
 
-    /// Connects the regions of one process with each other, unless they are.
+    /// Makes the Regions of one process peers of each other, unless they already are.
     ///
     /// # Errors
     /// [`RegionError`].

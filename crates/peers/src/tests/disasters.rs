@@ -1,5 +1,5 @@
-//! The way between two regions breaks, one of them is lost, and the other one fails over. Whatever was
-//! encrypted opens wherever it can be known, and in both of them in the end.
+//! The link between two Regions breaks, one is lost, and the other fails over. Every ciphertext
+//! must decrypt wherever its key material can be known, and finally in both Regions.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,14 +17,13 @@ use crate::ExchangeError;
 use crate::transport::{LocalRegionTransport, RegionTransport};
 use crate::wire::Signed;
 
-/// How many worlds there are; `KEYSTEAD_WORLDS` says otherwise.
+/// The number of random runs. `KEYSTEAD_WORLDS` overrides it.
 const WORLDS: u64 = 3;
 const DISASTERS: usize = 4;
 const KEYS: usize = 3;
-/// What is done before, and during, each disaster.
+/// The number of operations before each disaster, and again during it.
 const STEPS: usize = 8;
 
-/// A way that can be cut.
 struct Way {
     honest: LocalRegionTransport,
     cut: Arc<AtomicBool>,
@@ -47,7 +46,7 @@ impl RegionTransport for Way {
 
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError> {
         let receipt = self.open()?.deliver(peer, delivery).await?;
-        // The answer may be what is lost.
+        // The link may also break after the delivery, which loses the receipt.
         self.open().map(|_| receipt)
     }
 
@@ -56,7 +55,7 @@ impl RegionTransport for Way {
     }
 }
 
-/// What a region encrypts with a key now, if it can use it.
+/// Encrypts with a key in a Region, if the key is usable there.
 fn encrypt(region: &RegionServer, id: KeyId) -> Option<Vec<u8>> {
     let view = region.view();
     let key = view.key(&id).filter(|key| is_used(key.state))?;
@@ -78,7 +77,7 @@ fn opens(region: &RegionServer, id: KeyId, ciphertext: &[u8]) -> bool {
     blob::decrypt(&material, &parsed, &CanonicalContext::empty()).is_ok()
 }
 
-/// Does something with a key in a region, and keeps what it encrypts.
+/// Runs a random operation on a key in a Region, and adds any ciphertext to `kept`.
 async fn act(region: &RegionServer, id: KeyId, random: &mut Rng, kept: &mut Vec<(KeyId, Vec<u8>)>) {
     match random.usize(0..6) {
         0 => drop(rotate(region, id).await),
@@ -124,7 +123,7 @@ async fn one_world(seed: u64) -> usize {
                 &mut kept,
             )
             .await;
-            // What one of two healthy regions returns, the other one opens at once.
+            // While both Regions are healthy, each can decrypt the other's ciphertexts at once.
             if let Some((id, ciphertext)) = kept.last() {
                 let all = regions.iter().all(|region| opens(region, *id, ciphertext));
                 assert!(all, "seed {seed}: a ciphertext of {id} opens in one region only");
@@ -132,7 +131,7 @@ async fn one_world(seed: u64) -> usize {
         }
         cut.store(true, Ordering::Relaxed);
         let survivor = random.usize(0..2);
-        // One that is lost may be alive, and not know of it.
+        // A Region that is declared lost may still be running, unaware of the failover.
         let is_dead = random.bool();
         let before = kept.len();
         for step in 0..STEPS {

@@ -1,4 +1,4 @@
-//! What is lost, doubled or late on its way is neither lost nor done twice.
+//! Lost, duplicated or delayed statements neither lose a change nor apply it twice.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -14,13 +14,13 @@ use crate::ExchangeError;
 use crate::transport::{LocalRegionTransport, RegionTransport};
 use crate::wire::Signed;
 
-/// How many worlds there are; `KEYSTEAD_WORLDS` says otherwise.
+/// The number of random runs. `KEYSTEAD_WORLDS` overrides it.
 const WORLDS: u64 = 3;
-/// What is done in each of them.
+/// The number of operations in each run.
 const STEPS: usize = 60;
 const KEYS: usize = 4;
 
-/// Loses, doubles and delays what it carries, for as long as it does not have to be good.
+/// A transport that loses, duplicates and delays statements until `good` is set.
 struct Careless {
     honest: LocalRegionTransport,
     random: Mutex<Rng>,
@@ -90,7 +90,7 @@ impl RegionTransport for Careless {
     }
 }
 
-/// The one that is the primary of a key now; the other one never is.
+/// Returns the Region that is a key's primary, if exactly one is.
 fn primary(world: &World, id: KeyId) -> Option<&Arc<RegionServer>> {
     let is_primary = |region: &RegionServer| {
         region.view().key(&id).is_some_and(|key| key.as_primary().is_some())
@@ -103,7 +103,7 @@ fn primary(world: &World, id: KeyId) -> Option<&Arc<RegionServer>> {
     }
 }
 
-/// What a key has in both regions.
+/// Returns the properties of a key that must be equal in both Regions.
 fn shared(key: &Key) -> impl PartialEq + std::fmt::Debug + use<> {
     let materials: Vec<_> = key.materials.iter().map(|one| (one.id, one.state)).collect();
     let relatives = key.multi_region.as_deref().unwrap();

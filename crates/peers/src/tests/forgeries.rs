@@ -1,4 +1,4 @@
-//! Nothing is taken that the peer did not just say.
+//! A Region accepts no forged or replayed statement.
 
 use std::sync::{Arc, Mutex};
 
@@ -13,16 +13,16 @@ use crate::transport::RegionTransport;
 use crate::wire::{Between, Delivery, Greeting, Receipt, Signed, Welcome};
 use crate::{Exchange, ExchangeError, ensure_identity};
 
-/// How many are tried; `KEYSTEAD_FORGERIES` says otherwise.
+/// The number of forgeries tried. `KEYSTEAD_FORGERIES` overrides it.
 const FORGERIES: usize = 3_000;
 
-/// What of a region a message could change.
+/// Returns the part of a Region's state that a message could change.
 fn shared_of(view: &View, peer: &str, id: KeyId) -> impl PartialEq + std::fmt::Debug + use<> {
     let peer = peer.parse().unwrap();
     (view.region_stream(&peer).copied(), view.key(&id).cloned(), view.outbox_len(&peer))
 }
 
-/// Another one than what was said: a bit flipped, a part cut off, parts of two put together.
+/// Forges a statement: flips a bit, truncates it, or mixes it with another statement.
 fn altered(random: &mut Rng, said: &[(Kind, Signed)], of: &Signed) -> Signed {
     let mut forged = of.clone();
     let other = &said[random.usize(0..said.len())].1;
@@ -46,7 +46,7 @@ fn flip(random: &mut Rng, bytes: &mut [u8]) {
     bytes[at] ^= 1 << random.usize(0..8);
 }
 
-/// Answers what it was told to answer, once.
+/// A transport that returns a prepared response once.
 struct Liar {
     honest: Recorder,
     welcome: Mutex<Option<Signed>>,
@@ -66,7 +66,7 @@ impl RegionTransport for Liar {
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError> {
         let lie = self.receipt.lock().unwrap().take();
         match lie {
-            // The delivery is lost on its way.
+            // The delivery never reaches the peer.
             Some(lie) => Ok(lie),
             None => self.honest.deliver(peer, delivery).await,
         }
@@ -109,7 +109,7 @@ async fn nothing_altered_or_said_before_is_taken() {
         let replayed = random.usize(0..4) == 0;
         let forged = if replayed { signed.clone() } else { altered(&mut random, &said, signed) };
         let is_said = |kind: Kind| said.iter().any(|(known, one)| *known == kind && *one == forged);
-        // A greeting that comes again is answered with keys for a letter that nobody can sign.
+        // A replayed greeting is answered, but an attacker cannot sign a delivery for that session.
         if !is_said(Kind::Greeting) {
             tried += 1;
             taken += usize::from(world.from_there.welcome(&forged).await.is_ok());
@@ -164,7 +164,7 @@ async fn no_altered_answer_is_believed() {
     assert_eq!(world.there.view().key(&id).unwrap().materials.len(), 2);
 }
 
-/// What one that is no peer signs, or a peer of another one, is nothing to anybody.
+/// Statements signed by a Region that is not a peer are rejected, whichever sender they name.
 #[tokio::test]
 async fn a_stranger_is_not_heard() {
     let world = World::new(|inner| Arc::new(inner)).await;
@@ -186,7 +186,7 @@ async fn a_stranger_is_not_heard() {
     }
 }
 
-/// A statement of one kind is none of another, even if it could be read as one.
+/// A statement of one kind is rejected as another kind, even if its bytes decode as that kind.
 #[tokio::test]
 async fn a_statement_is_of_one_kind() {
     let world = World::new(|inner| Arc::new(inner)).await;

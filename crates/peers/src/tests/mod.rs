@@ -1,4 +1,4 @@
-//! Two regions of one process, and what can happen to what they say on its way.
+//! Tests with two Regions in one process and a faulty or hostile transport between them.
 
 mod disasters;
 mod faults;

@@ -1,4 +1,4 @@
-//! Whoever hears all that regions say learns nothing.
+//! An eavesdropper on all traffic between Regions learns nothing.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use prost::Message;
 
 use super::world::{Heard, Recorder, THERE, World, create_key, promote, replicate, rotate};
 
-/// Whether bytes are somewhere in others.
+/// Whether `what` occurs in `bytes`.
 fn is_in(what: &[u8], bytes: &[u8]) -> bool {
     bytes.windows(what.len()).any(|window| window == what)
 }
@@ -45,7 +45,7 @@ async fn what_regions_say_has_no_material_and_nothing_of_other_keys() {
     }
     assert!(!said.iter().any(|bytes| is_in(description.as_bytes(), bytes)));
 
-    // What is sealed in the letters would be found.
+    // Control: the search does find the material in a message before it is sealed.
     assert!(rotate(&world.there, shared).await);
     let view = world.there.view();
     let (_, message) = view.outbox(world.here.name()).next().unwrap();

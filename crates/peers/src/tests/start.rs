@@ -1,4 +1,4 @@
-//! A process that has just started uses no shared key as it was before the peers answered.
+//! After a start, a multi-Region key is not used from a View older than the peers' first response.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ async fn a_view_from_before_the_first_answer_is_too_old() {
     assert!(!heard.know(&before, old) && heard.wait(&before, old).await);
     assert!(heard.know(&after, new) && !heard.wait(&after, new).await);
 
-    // Later answers make no view too old.
+    // Later responses do not make a View too old.
     world.settle().await;
     heard.note_heard(&THERE.parse().unwrap(), &world.here.view());
     assert!(heard.know(&after, new));

@@ -1,4 +1,4 @@
-//! Regions that are connected, and their keys.
+//! The test fixture: two connected Regions, and helpers for their keys.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -22,21 +22,21 @@ use crate::{Exchange, ExchangeError};
 pub(super) const HERE: &str = "us-east-1";
 pub(super) const THERE: &str = "eu-west-1";
 const ACCOUNT: &str = "000000000000";
-/// Regions that are left alone have agreed by then.
+/// The time within which undisturbed Regions converge.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Two regions, `here` and `there`.
 pub(super) struct World {
     pub(super) here: Arc<RegionServer>,
     pub(super) there: Arc<RegionServer>,
-    /// What each has to do with the other.
+    /// The exchange of each Region.
     pub(super) from_here: Arc<Exchange>,
     pub(super) from_there: Arc<Exchange>,
-    /// They speak for as long as there is the world.
+    /// The tasks that run the exchanges. They are aborted when the world is dropped.
     speaking: Mutex<JoinSet<()>>,
 }
 
-/// What was said, in the order in which it was.
+/// All statements that were sent, in order.
 #[derive(Default)]
 pub(super) struct Heard(Mutex<Vec<(Kind, Signed)>>);
 
@@ -60,7 +60,7 @@ impl Heard {
     }
 }
 
-/// Carries everything, and keeps it.
+/// A transport that forwards and records every statement.
 pub(super) struct Recorder {
     pub(super) inner: LocalRegionTransport,
     pub(super) heard: Arc<Heard>,
@@ -109,15 +109,15 @@ pub(super) async fn region(name: &str) -> Arc<RegionServer> {
 }
 
 impl World {
-    /// Two regions, of which each is what `transport` makes of the way between them. They say nothing
-    /// before they are told to.
+    /// Creates two Regions. `transport` wraps the local transport of each. The Regions send nothing
+    /// until the test starts their exchanges.
     pub(super) async fn new(
         transport: impl Fn(LocalRegionTransport) -> Arc<dyn RegionTransport>,
     ) -> Self {
         let (here, there) = (region(HERE).await, region(THERE).await);
         let exchanges = [&here, &there].map(|region| Exchange::new(Arc::clone(region), trail()));
         for exchange in &exchanges {
-            // The first transport that a region is given counts.
+            // A Region keeps the first transport that it is given.
             exchange.set_transport(transport(LocalRegionTransport::new(&exchanges)));
         }
         LocalRegionTransport::connect(&exchanges).await.unwrap();
@@ -125,7 +125,7 @@ impl World {
         Self { here, there, from_here, from_there, speaking: Mutex::default() }
     }
 
-    /// Lets both speak.
+    /// Starts the background exchange of both Regions.
     pub(super) fn speak(&self) {
         let mut speaking = self.speaking.lock().unwrap();
         for exchange in [&self.from_here, &self.from_there] {
@@ -133,7 +133,7 @@ impl World {
         }
     }
 
-    /// Both tell each other everything, once.
+    /// Runs enough exchanges in both directions to deliver all messages.
     pub(super) async fn settle(&self) {
         for _ in 0..6 {
             for (from, to) in [(&self.from_here, &self.there), (&self.from_there, &self.here)] {
@@ -143,7 +143,7 @@ impl World {
         }
     }
 
-    /// Waits until nothing waits.
+    /// Waits until both outboxes are empty and no key is changing.
     pub(super) async fn agree(&self) {
         let agreed = async {
             while !self.is_settled() {
@@ -170,7 +170,7 @@ pub(super) fn peer_of(region: &RegionServer, peer: &RegionServer) -> RegionPeer 
     RegionPeer::clone(view.region_peer(peer.name()).unwrap())
 }
 
-/// Makes a key. Its material stays in the region, unless it gets replicas.
+/// Creates a key. Its material stays in the Region unless the key is replicated.
 pub(super) async fn create_key(region: &RegionServer, multi_region: bool) -> KeyId {
     let id = KeyId::from_random(random::bytes().unwrap(), multi_region);
     let account: AccountId = ACCOUNT.parse().unwrap();
@@ -192,7 +192,7 @@ pub(super) async fn create_key(region: &RegionServer, multi_region: bool) -> Key
     id
 }
 
-/// Makes a key with a replica in another region.
+/// Creates a key with a replica in another Region.
 pub(super) async fn replicate(from: &RegionServer, to: &str) -> KeyId {
     let id = create_key(from, true).await;
     let command = proto::ReplicateKey {
@@ -205,7 +205,7 @@ pub(super) async fn replicate(from: &RegionServer, to: &str) -> KeyId {
     id
 }
 
-/// Rotates a key. Whether that is acknowledged.
+/// Rotates a key. Returns whether the command was accepted.
 pub(super) async fn rotate(region: &RegionServer, id: KeyId) -> bool {
     let view = region.view();
     let Some(key) = view.key(&id) else { return false };
@@ -214,13 +214,13 @@ pub(super) async fn rotate(region: &RegionServer, id: KeyId) -> bool {
     propose(region, command::Operation::RotateKey(command)).await
 }
 
-/// Asks another region to become the primary. Whether that is acknowledged.
+/// Asks another Region to become the primary. Returns whether the command was accepted.
 pub(super) async fn promote(region: &RegionServer, id: KeyId, to: &Region) -> bool {
     let command = proto::UpdatePrimaryRegion { key: Some(id.into()), region: to.to_string() };
     propose(region, command::Operation::UpdatePrimaryRegion(command)).await
 }
 
-/// Goes on without another region. Whether that is acknowledged.
+/// Fails over from a lost Region. Returns whether the command was accepted.
 pub(super) async fn fail_over(region: &RegionServer, lost: &Region) -> bool {
     let command = proto::FailOver { region: lost.to_string(), keys: Vec::new() };
     propose(region, command::Operation::FailOver(command)).await
