@@ -1,11 +1,11 @@
-//! Who asks, and who is named in a `Principal` element.
+//! Callers, and how `Principal` elements match them.
 
 use keystead_types::{AccountId, PARTITION, Principal};
 
 use crate::error::{At, PolicyError, Reason};
 use crate::json::Json;
 
-/// The kinds of those who ask.
+/// The kinds of callers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Kind {
     Root,
@@ -18,14 +18,14 @@ enum Kind {
     Anonymous,
 }
 
-/// Who asks, with all the names that a policy can know them by.
+/// The principal of a request, with all names by which a policy can refer to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Caller {
     kind: Kind,
     account: Option<AccountId>,
-    /// An ARN; of a service or an identity provider, its name.
+    /// The ARN, or the name of a service or identity provider.
     name: String,
-    /// `AIDA…` or `AROA…`: what stored policies may name a user or role by.
+    /// The unique id (`AIDA…` or `AROA…`) by which stored policies may name a user or role.
     unique_id: Option<String>,
 }
 
@@ -58,7 +58,7 @@ impl Caller {
         Self::new(Kind::FederatedUser, Some(account), arn)
     }
 
-    /// Somebody for whom an identity provider answers, who has no principal here yet.
+    /// A user whom an identity provider has authenticated, and who has no principal here yet.
     pub fn federated_provider(provider: &str) -> Self {
         Self::new(Kind::FederatedProvider, None, provider.to_owned())
     }
@@ -68,12 +68,12 @@ impl Caller {
         Self::new(Kind::Service, None, name.to_owned())
     }
 
-    /// Nobody known.
+    /// An unauthenticated caller.
     pub fn anonymous() -> Self {
         Self::new(Kind::Anonymous, None, String::new())
     }
 
-    /// Adds the unique id of the user, or of the role whose session it is.
+    /// Sets the unique id of the user, or of the session's role.
     pub fn with_unique_id(self, id: &str) -> Self {
         Self { unique_id: Some(id.to_owned()), ..self }
     }
@@ -82,7 +82,7 @@ impl Caller {
         Self { kind, account, name, unique_id: None }
     }
 
-    /// The account that the caller belongs to, if to any.
+    /// Returns the caller's account, if it has one.
     pub fn account(&self) -> Option<AccountId> {
         self.account
     }
@@ -92,12 +92,12 @@ impl Caller {
         &self.name
     }
 
-    /// The value of `aws:PrincipalArn`: of a session, its role.
+    /// Returns the value of `aws:PrincipalArn`. For a session, this is the ARN of its role.
     pub fn principal_arn(&self) -> &str {
         self.role_arn().unwrap_or(&self.name)
     }
 
-    /// Whether it is an account itself.
+    /// Whether the caller is an account's root.
     pub fn is_root(&self) -> bool {
         self.kind == Kind::Root
     }
@@ -139,11 +139,11 @@ fn role_arn(account: AccountId, name: &str) -> String {
 /// How closely a policy names a caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Named {
-    /// By the account: whether it may is for the account's own policies to say.
+    /// By its account, whose own policies must also allow the request.
     ByAccount,
-    /// As everybody, or by the role.
+    /// By `*`, or by its role.
     Directly,
-    /// As this user or session: no boundary or session policy was meant to limit it.
+    /// As this exact user or session. Boundaries and session policies do not limit this.
     Itself,
 }
 
@@ -162,15 +162,15 @@ pub enum NamedPrincipal {
     Service(String),
     /// An identity provider.
     Federated(String),
-    /// A canonical user, who does not exist here.
+    /// A canonical user. Keystead has none, so this never matches.
     CanonicalUser(String),
 }
 
 impl NamedPrincipal {
-    /// Reads a principal as it stands under `AWS`: `*`, an account, an ARN or a unique id.
+    /// Parses a principal under `AWS`: `*`, an account, an ARN or a unique id.
     ///
     /// # Errors
-    /// If it is none of these.
+    /// The text is none of these.
     pub fn parse_aws(text: &str) -> Result<Self, Reason> {
         if text == "*" {
             return Ok(Self::Everybody);
@@ -187,14 +187,14 @@ impl NamedPrincipal {
         principal_arn(text).ok_or_else(|| Reason::text("a principal", text))
     }
 
-    /// Whether it is a federated user, who exists only in the session that a user requested.
+    /// Whether this is a federated user, who exists only in a session that a user requested.
     pub fn is_federated_user(&self) -> bool {
         let Self::Arn(arn) = self else { return false };
         let parsed = keystead_types::Arn::parse(arn);
         parsed.is_some_and(|arn| arn.resource.starts_with("federated-user/"))
     }
 
-    /// The account that it is of, where it says one.
+    /// Returns the principal's account, if its name contains one.
     pub fn account(&self) -> Option<AccountId> {
         match self {
             Self::Account(account) => Some(*account),
@@ -203,10 +203,10 @@ impl NamedPrincipal {
         }
     }
 
-    /// How this names a caller, if it does.
+    /// Returns how closely this principal matches a caller, or `None` if it does not match.
     pub(crate) fn names(&self, caller: &Caller) -> Option<Named> {
         match self {
-            // Who belongs to no account needs more than that: services are named as such.
+            // `*` is not enough for a caller without an account: services must be named.
             Self::Everybody if caller.account.is_none() => Some(Named::ByAccount),
             Self::Everybody => Some(Named::Directly),
             Self::Account(account) => {
@@ -235,7 +235,7 @@ impl NamedPrincipal {
     }
 }
 
-/// Characters that IAM allows in the names of its entities, and in their paths.
+/// Whether a text has only the characters that IAM allows in names and paths.
 fn is_name(text: &str) -> bool {
     let allowed = |b: u8| b.is_ascii_alphanumeric() || b"+=,.@_-".contains(&b);
     !text.is_empty() && text.bytes().all(allowed)
@@ -288,18 +288,18 @@ impl Principals {
         Ok(Self { negated, named })
     }
 
-    /// Whether it is `*`.
+    /// Whether the element is a `Principal` that contains `*`.
     pub(crate) fn are_all(&self) -> bool {
         !self.negated && self.named.contains(&NamedPrincipal::Everybody)
     }
 
-    /// How closely the element names a caller, if it does.
+    /// Returns how closely the element matches a caller, or `None` if it does not match.
     pub(crate) fn names(&self, caller: &Caller) -> Option<Named> {
         let listed = self.named.iter().filter_map(|named| named.names(caller)).max();
         if !self.negated {
             return listed;
         }
-        // An exemption holds for those only of whom everything is listed: account, role, session.
+        // `NotPrincipal` exempts a caller only if its account, role and session are all listed.
         let any = |test: &dyn Fn(&NamedPrincipal) -> bool| self.named.iter().any(test);
         let account = || {
             caller.account.is_none_or(|account| any(&|n| *n == NamedPrincipal::Account(account)))

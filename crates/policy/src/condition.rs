@@ -1,4 +1,4 @@
-//! One key of one operator of a `Condition` element.
+//! Conditions. Each tests one key with one operator of a `Condition` element.
 
 use std::net::IpAddr;
 
@@ -15,7 +15,7 @@ use crate::value::{self, Decimal};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Condition {
-    /// As written, for explanations.
+    /// The operator as written, for explanations.
     pub(crate) operator: String,
     pub(crate) key: String,
     lookup: String,
@@ -33,7 +33,7 @@ enum Quantifier {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Test {
-    /// Which of being absent and being present will do.
+    /// The accepted values: `true` matches an absent key, and `false` a present one.
     Null(Vec<bool>),
     Match {
         negated: bool,
@@ -67,7 +67,7 @@ enum Order {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct ArnPattern(Vec<Pattern>);
 
-/// What the name of an operator says, without its prefix and suffix.
+/// The comparison that an operator performs, without its prefix and suffix.
 #[derive(Debug, Clone, Copy)]
 enum Family {
     Text { like: bool, ignore_case: bool },
@@ -165,8 +165,8 @@ impl Condition {
         Ok(Self { operator, key, lookup, quantifier, if_exists, test })
     }
 
-    /// A value with a variable that has no value equals nothing and is like nothing, so that a negated
-    /// operator matches.
+    /// Evaluates the condition. A value with an unresolved variable matches nothing, so a negated
+    /// operator holds for it.
     pub(crate) fn holds(&self, context: &Context, rules: Rules) -> bool {
         let entry = context.entry(&self.lookup);
         let (negated, values) = match &self.test {
@@ -186,14 +186,14 @@ impl Condition {
         match self.quantifier {
             Quantifier::ForAll => given.all(holds),
             Quantifier::ForAny => given.any(holds),
-            // Several values without a quantifier: the negation of an operator must stay its
-            // exact opposite.
+            // With several values and no quantifier, a negated operator must remain the exact
+            // opposite of the plain one.
             Quantifier::None if negated => given.all(holds),
             Quantifier::None => given.any(holds),
         }
     }
 
-    /// The most steps that [`Self::holds`] takes.
+    /// Returns an upper bound for the steps of [`Self::holds`].
     pub(crate) fn steps(&self, context: &Context) -> u64 {
         let (Test::Match { values, .. }, Some(entry)) = (&self.test, context.entry(&self.lookup))
         else {
@@ -203,7 +203,7 @@ impl Condition {
         values.cost(context).of(entry.values.len(), bytes).saturating_add(LOOKUP)
     }
 
-    /// The keys of the context that it asks about, in lower case.
+    /// Returns the context keys that the condition uses, in lower case.
     pub(crate) fn context_keys(&self) -> Vec<String> {
         let patterns: Vec<&Pattern> = match &self.test {
             Test::Match { values: Values::Text(all) | Values::TextIgnoringCase(all), .. } => {
@@ -218,13 +218,13 @@ impl Condition {
         variables.chain([self.lookup.clone()]).collect()
     }
 
-    /// Whether it lets in only those whom it names by ARN.
+    /// Whether the condition admits only the principals that it names by ARN.
     pub(crate) fn names_principals(&self) -> bool {
         let by_name = matches!(&self.test, Test::Match { negated: false, .. });
         self.lookup == "aws:principalarn" && by_name && !self.if_exists
     }
 
-    /// Whether it may hold for a principal with this context, while by [`Rules::Version8`] it never does.
+    /// Whether the condition may hold in this context, but never does under [`Rules::Version8`].
     pub(crate) fn is_corrected(&self, known: &Context) -> bool {
         match &self.test {
             Test::Null(_) => false,
@@ -284,8 +284,8 @@ impl Values {
         })
     }
 
-    /// Whether [`Rules::Version8`] do not look at these values: where no value has all its variables,
-    /// and of a negated operator where not every one does.
+    /// Whether [`Rules::Version8`] fail the condition because of unresolved variables: in every
+    /// value or, for a negated operator, in any value.
     fn is_void(&self, negated: bool, context: &Context) -> bool {
         let (mut any, mut missing) = (false, false);
         let mut see = |known| if known { any = true } else { missing = true };
@@ -301,7 +301,7 @@ impl Values {
         !any || (negated && missing)
     }
 
-    /// What [`Self::any_matches`] costs.
+    /// Returns the cost of [`Self::any_matches`].
     fn cost(&self, context: &Context) -> Cost {
         let cost = |pattern: &Pattern| pattern.cost(context);
         let parsed = |count: usize| Cost { per_text: LOOKUP + count as u64, per_byte: 1 };

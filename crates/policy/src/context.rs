@@ -1,4 +1,4 @@
-//! The facts about a request that conditions and variables ask for.
+//! The request context: the values that conditions and variables refer to.
 
 use std::collections::HashMap;
 
@@ -15,7 +15,7 @@ pub(crate) struct Entry {
 }
 
 impl Context {
-    /// A context without any key.
+    /// Creates an empty context.
     pub fn new() -> Self {
         Self::default()
     }
@@ -25,35 +25,35 @@ impl Context {
         self.entries.entry(key.to_lowercase()).or_default().values.push(value.into());
     }
 
-    /// Adds the value that a parameter has when a request leaves it out. For some keys `Null`
-    /// sees the parameter as absent then.
+    /// Adds the default value of a parameter that the request omitted. For some keys, `Null` still
+    /// treats the parameter as absent.
     pub fn add_default(&mut self, key: &str, value: impl Into<String>) {
         let entry = self.entries.entry(key.to_lowercase()).or_default();
         entry.values.push(value.into());
         entry.defaulted = true;
     }
 
-    /// All keys in lower case, with their values and whether they are a default's, in no order.
+    /// Returns each key (in lower case), its values and whether they are defaults, in any order.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &[String], bool)> {
         self.entries.iter().map(|(key, entry)| (&**key, &*entry.values, entry.defaulted))
     }
 
-    /// Takes a key away.
+    /// Removes a key.
     pub fn remove(&mut self, key: &str) {
         self.entries.remove(&key.to_lowercase());
     }
 
-    /// The values of a key; empty when there is none.
+    /// Returns the values of a key; empty if the key is absent.
     pub fn values(&self, key: &str) -> &[String] {
         self.entry(&key.to_lowercase()).map_or(&[], |entry| &entry.values)
     }
 
-    /// Of a name in lower case.
+    /// Looks up a key, which must be in lower case.
     pub(crate) fn entry(&self, key: &str) -> Option<&Entry> {
         self.entries.get(key).filter(|entry| !entry.values.is_empty())
     }
 
-    /// What a variable stands for: the one value of its key, of a name in lower case.
+    /// Resolves a variable, whose key must be in lower case and have exactly one value.
     pub(crate) fn variable(&self, key: &str) -> Option<&str> {
         match self.entry(key)?.values.as_slice() {
             [value] => Some(value),

@@ -1,4 +1,4 @@
-//! Statements that have another meaning than by [`Rules::Version8`]. Their authors may rely on the old one.
+//! Finds statements whose meaning differs from [`Rules::Version8`], on which authors may rely.
 
 use keystead_types::AccountId;
 
@@ -7,20 +7,20 @@ use crate::context::Context;
 use crate::document::{Document, Effect, Statement};
 use crate::rules::{OWN_ACCOUNT_ONLY, Rules};
 
-/// A statement, by its place from zero and its own name.
+/// A statement's zero-based index and its `Sid`.
 pub type Place<'a> = (usize, Option<&'a str>);
 
 impl Document {
-    /// The statements that may have another meaning for a principal with this context: they compare
-    /// something with a variable that has no value.
+    /// Returns the statements whose meaning may have changed for a principal with this context,
+    /// because they use a variable that has no value.
     pub fn read_otherwise<'a>(&'a self, known: &Context) -> Vec<Place<'a>> {
         let statements = self.statements.iter().enumerate();
         let differing = statements.filter(|(_, statement)| statement.differs(known));
         differing.map(|(place, statement)| (place, statement.sid.as_deref())).collect()
     }
 
-    /// The statements that allow other accounts what only the owner of a key can be allowed, with whom
-    /// of other accounts they name.
+    /// Returns the statements that allow other accounts an action that is reserved for the key's
+    /// owner, each with the principals of other accounts that it names.
     pub fn without_effect(&self, owner: AccountId) -> Vec<(Place<'_>, Vec<&NamedPrincipal>)> {
         let statements = self.statements.iter().enumerate();
         let allowing = statements.filter(|(_, statement)| {
@@ -43,7 +43,7 @@ impl Statement {
         unresolved || self.conditions.iter().any(|condition| condition.is_corrected(known))
     }
 
-    /// Whether it is about something that other accounts cannot be allowed.
+    /// Whether the statement covers an action that other accounts cannot be allowed.
     fn is_for_owners(&self) -> bool {
         let context = Context::new();
         self.actions.as_ref().is_some_and(|actions| {

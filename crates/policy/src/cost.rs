@@ -1,4 +1,4 @@
-//! What one comparison costs, in the steps of [`decision_steps`](crate::decision_steps).
+//! The cost of one comparison, in the steps of [`decision_steps`](crate::decision_steps).
 
 use std::iter::Sum;
 use std::ops::Add;
@@ -6,7 +6,7 @@ use std::ops::Add;
 /// The steps for looking at a statement, or for looking up a condition key.
 pub(crate) const LOOKUP: u64 = 16;
 
-/// The steps for comparing something with a text.
+/// The steps for a comparison with a text: a fixed part, and a part for each byte.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Cost {
     pub(crate) per_text: u64,

@@ -1,7 +1,7 @@
-//! The decision over all policies of a request.
+//! Evaluates all policies that apply to a request.
 //!
-//! Every statement is looked at on every request, so that explaining a decision is the same run
-//! with somebody watching.
+//! Every statement is evaluated for every request, so an explanation is the same evaluation with an
+//! observer.
 
 use crate::caller::{Named, Principals};
 use crate::condition::Condition;
@@ -12,20 +12,20 @@ use crate::question::{
 };
 use crate::rules::{Rules, is_for_owner_only};
 
-/// Decides.
+/// Decides whether the policies allow a request.
 pub fn decide<'a>(query: &Query<'_>, policies: &Policies<'a>) -> Verdict<'a> {
     judge(query, policies, |_| {})
 }
 
-/// Decides, and tells what each statement and grant had to do with it.
+/// Decides like [`decide`], and also returns the result of each statement and grant.
 pub fn explain<'a>(query: &Query<'_>, policies: &Policies<'a>) -> (Verdict<'a>, Vec<Step<'a>>) {
     let mut steps = Vec::new();
     let verdict = judge(query, policies, |step| steps.push(step));
     (verdict, steps)
 }
 
-/// Whether the caller could put a key policy again if `policies.key` were the key's policy. The
-/// action asked about does not matter.
+/// Whether the caller could still call `PutKeyPolicy` if `policies.key` were the key's policy. The
+/// action in `query` is ignored.
 pub fn can_put_key_policy(query: &Query<'_>, policies: &Policies<'_>) -> bool {
     let mut context = query.context.clone();
     context.remove("kms:PolicyName");
@@ -34,11 +34,11 @@ pub fn can_put_key_policy(query: &Query<'_>, policies: &Policies<'_>) -> bool {
     decide(&query, policies).is_allow()
 }
 
-/// What the statements of one source, or the grants, say.
+/// The statements of one source, or the grants, that match a request.
 #[derive(Default, Clone, Copy)]
 struct Found<'a> {
     deny: Option<StatementRef<'a>>,
-    /// The first that allows, by how closely it names the caller.
+    /// The first allow for each level of [`PrincipalMatch`].
     by_account: Option<By<'a>>,
     directly: Option<By<'a>>,
     itself: Option<By<'a>>,
@@ -55,14 +55,14 @@ impl<'a> Found<'a> {
     }
 }
 
-/// A request on its way through the statements.
+/// The evaluation of one request.
 struct Run<'q, 'w, W> {
     query: &'q Query<'q>,
     action: String,
     watch: &'w mut W,
 }
 
-/// What the caller's boundary or session lacks that would let the request pass, if anything.
+/// Returns the permissions boundary or session policy that blocks the request, if any.
 pub(crate) fn limit(query: &Query<'_>, policies: &Policies<'_>) -> Option<Missing> {
     let mut unwatched = |_: Step<'_>| {};
     let mut run = Run::new(query, &mut unwatched);
@@ -110,7 +110,7 @@ fn judge<'a>(
     }
 }
 
-/// Whether what can only limit lets the request pass.
+/// Whether the permissions boundary and the session policies each permit the request.
 #[derive(Clone, Copy)]
 struct Limits {
     boundary: bool,
@@ -126,7 +126,7 @@ impl Limits {
     }
 }
 
-/// One way to be allowed: by what, and what else it takes.
+/// One way in which a request can be allowed: the allow, and its further requirements.
 struct Way<'a> {
     by: Option<By<'a>>,
     needs_own: bool,
@@ -141,11 +141,11 @@ fn ways<'a>(
 ) -> Vec<Way<'a>> {
     let at_home = query.caller.account() == Some(query.owner);
     let Some((kind, key)) = key else {
-        // What no key policy protects is for the owning account's policies alone.
+        // Without a key policy, only the policies of the owning account can allow.
         let by = own.filter(|_| at_home);
         return vec![Way { by, needs_own: false, limited: true }];
     };
-    // Whoever belongs to no account has no policies of its own that could allow anything.
+    // A caller without an account has no identity policies that could allow anything.
     let of_no_account =
         query.caller.is_service() || (kind == Kind::Trust && query.caller.is_provider());
     let foreign = !at_home && !of_no_account;
@@ -158,7 +158,7 @@ fn ways<'a>(
     ]
 }
 
-/// Takes the first way that is open, or tells what the last attempt lacked.
+/// Returns the first path that allows the request, or what the last candidate lacked.
 fn settle<'a>(ways: &[Way<'a>], own: Option<By<'a>>, limits: Limits) -> Verdict<'a> {
     let mut missing = Missing::Key;
     if let [Way { needs_own: false, by: None, .. }] = ways {
@@ -228,7 +228,7 @@ impl<W> Run<'_, '_, W> {
         found
     }
 
-    /// The cheap questions first.
+    /// Checks whether a statement applies, with the cheapest tests first.
     fn applies<'a>(&self, statement: &'a Statement) -> Result<Named, Miss<'a>> {
         let context = self.query.context;
         let inert = statement.actions.is_none() || statement.resources.is_none();
@@ -240,7 +240,7 @@ impl<W> Run<'_, '_, W> {
         if !actions.is_none_or(|actions| actions.apply(&self.action, context, rules)) {
             return Err(Miss::Action);
         }
-        // An identity policy is about whoever it is attached to.
+        // An identity policy applies to the caller to which it is attached.
         let named = match &statement.principals {
             None => Named::Directly,
             Some(principals) => principals.names(self.query.caller).ok_or(Miss::Principal)?,
@@ -257,8 +257,8 @@ impl<W> Run<'_, '_, W> {
 }
 
 impl Statement {
-    /// How closely it names a caller whom its principals name like this. Who is let in by ARN is meant
-    /// as such, though `Principal` says `*`.
+    /// Refines how closely the statement names the caller. A caller that a condition admits by ARN
+    /// counts as named itself, although `Principal` is `*`.
     fn closeness(&self, named: Named, rules: Rules) -> Named {
         let everybody = self.principals.as_ref().is_some_and(Principals::are_all);
         let by_condition = || self.conditions.iter().any(Condition::names_principals);

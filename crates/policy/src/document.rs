@@ -1,4 +1,4 @@
-//! Policy documents: read strictly, once, into the form that is evaluated.
+//! Policy documents: parsed strictly, once, into the form that is evaluated.
 
 use crate::caller::{NamedPrincipal, Principals};
 use crate::condition::Condition;
@@ -12,12 +12,12 @@ use crate::trust;
 
 /// The largest key policy, in bytes.
 pub const MAX_KEY_POLICY_BYTES: usize = 32_768;
-/// The largest identity policy of any kind, in bytes, white space not counted. Some kinds have
-/// smaller limits, which are the caller's to know.
+/// The largest identity policy of any kind, in bytes, white space not counted. The caller must
+/// enforce the smaller limits of some kinds.
 pub const MAX_IDENTITY_POLICY_BYTES: usize = 10_240;
 /// The largest trust policy of a role, in bytes, white space not counted.
 pub const MAX_TRUST_POLICY_BYTES: usize = 2_048;
-/// The largest text that is looked at.
+/// The largest text that is parsed, including white space.
 const MAX_TEXT_BYTES: usize = 131_072;
 
 /// A policy, ready to be evaluated.
@@ -33,19 +33,19 @@ pub(crate) struct Statement {
     pub(crate) effect: Effect,
     /// `None` in identity policies.
     pub(crate) principals: Option<Principals>,
-    /// A key policy may leave actions or resource out; the statement does nothing then. A trust
-    /// policy is about the role that has it, so that its resources are any.
+    /// A key policy may omit actions or resources; the statement then has no effect. A trust policy
+    /// applies only to its own role, so its resources match everything.
     pub(crate) actions: Option<Patterns>,
     pub(crate) resources: Option<Patterns>,
     pub(crate) conditions: Vec<Condition>,
 }
 
-/// What a statement does where it applies.
+/// The effect of a statement that applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
-    /// It allows.
+    /// Allows the request.
     Allow,
-    /// It denies, whatever else allows.
+    /// Denies the request, overriding any allow.
     Deny,
 }
 
@@ -53,20 +53,20 @@ impl Document {
     /// Reads and compiles a policy.
     ///
     /// # Errors
-    /// Says what is wrong and where. To users it is a malformed policy document, except that a
-    /// key or trust policy that is [`Reason::TooLarge`] exceeds a limit.
+    /// The error gives the reason and the position. Users see a malformed policy document, except
+    /// that [`Reason::TooLarge`] for a key or trust policy is reported as an exceeded limit.
     pub fn parse(kind: Kind, text: &str) -> Result<Self, PolicyError> {
         Self::parse_by(Rules::Current, kind, text)
     }
 
-    /// Whether a text is a policy that members of a cluster of version 8 would refuse.
+    /// Whether a text is a valid policy that members of a version 8 cluster would reject.
     pub fn is_unknown_to_version8(kind: Kind, text: &str) -> bool {
         let Ok(document) = Self::parse(kind, text) else { return false };
         Self::parse_by(Rules::Version8, kind, text).is_err()
             || document.principals().any(NamedPrincipal::is_federated_user)
     }
 
-    /// Reads a policy as the release with these rules does.
+    /// Parses a policy as the release with these rules does.
     ///
     /// # Errors
     /// As [`Document::parse`].
@@ -88,7 +88,7 @@ impl Document {
         }
         let variables = match version {
             Some("2012-10-17") => true,
-            // The older language, which is also the default, does not know variables.
+            // The older language version, which is the default, has no variables.
             Some("2008-10-17") | None => false,
             Some(other) => {
                 let reason = Reason::text("a version of the policy language", other);
@@ -104,7 +104,7 @@ impl Document {
         Ok(document)
     }
 
-    /// The policies of IAM name each statement once.
+    /// Rejects duplicate statement ids, which only key policies may have.
     fn check_sids(&self, at: &At<'_>) -> Result<(), PolicyError> {
         if self.kind == Kind::Key {
             return Ok(());
@@ -118,13 +118,13 @@ impl Document {
         Ok(())
     }
 
-    /// What the policy can be attached to.
+    /// Returns the kind of the policy.
     pub fn kind(&self) -> Kind {
         self.kind
     }
 
-    /// A policy that denies everything to everybody: what stands in for a text that was a policy
-    /// once and is none to this version.
+    /// Returns a policy that denies everything. It replaces a stored policy that this release can
+    /// no longer parse.
     pub fn denying(kind: Kind) -> Self {
         let statement = Statement {
             sid: None,
@@ -137,20 +137,20 @@ impl Document {
         Self { kind, statements: vec![statement] }
     }
 
-    /// A policy that allows nothing.
+    /// Returns a policy that allows nothing.
     pub fn allowing_nothing(kind: Kind) -> Self {
         Self { kind, statements: Vec::new() }
     }
 
-    /// All principals that it names, for whoever can tell whether they exist.
+    /// Returns all principals that the policy names, so that the caller can check that they exist.
     pub fn principals(&self) -> impl Iterator<Item = &NamedPrincipal> {
         let principals =
             self.statements.iter().filter_map(|statement| statement.principals.as_ref());
         principals.flat_map(|principals| &principals.named)
     }
 
-    /// The same policy, with each principal of an ARN that `id_of` knows named by its unique id:
-    /// who comes later under the same name is somebody else.
+    /// Replaces each principal ARN that `id_of` resolves with its unique id. A principal that is
+    /// created later with the same name then does not match.
     #[must_use]
     pub fn bound(mut self, id_of: impl Fn(&str) -> Option<String>) -> Self {
         let principals = self.statements.iter_mut().filter_map(|s| s.principals.as_mut());
@@ -164,7 +164,7 @@ impl Document {
         self
     }
 
-    /// The keys of the context that it asks about, in lower case; one may come twice.
+    /// Returns the context keys that the policy uses, in lower case. Keys may repeat.
     pub fn context_keys(&self) -> impl Iterator<Item = String> {
         self.statements.iter().flat_map(|statement| {
             let resources = statement.resources.iter().flat_map(|all| &all.patterns);
@@ -173,8 +173,8 @@ impl Document {
         })
     }
 
-    /// Whether the decision may depend on the request's [`Context`](crate::Context): whoever asks
-    /// policies that do not ask may leave it empty.
+    /// Whether a decision may depend on the request's [`Context`](crate::Context). If no policy
+    /// needs the context, the caller may leave it empty.
     pub fn needs_context(&self) -> bool {
         self.statements.iter().any(|statement| {
             let resources = statement.resources.iter().flat_map(|all| &all.patterns);
@@ -197,7 +197,7 @@ fn check_text(kind: Kind, text: &str) -> Result<(), Reason> {
     text.chars().find(|c| !allowed(*c)).map_or(Ok(()), |c| Err(Reason::Character(c)))
 }
 
-/// The elements of a statement as they were found.
+/// The unparsed elements of a statement.
 #[derive(Default)]
 struct Elements<'a> {
     sid: Option<&'a Json>,
@@ -269,7 +269,7 @@ fn sid(kind: Kind, json: Option<&Json>, at: &At<'_>) -> Result<Option<String>, P
     if kind != Kind::Key && !text.bytes().all(|b| b.is_ascii_alphanumeric()) {
         return at.refuse(Reason::text("a statement id of letters and digits", text));
     }
-    // An empty one identifies nothing.
+    // An empty `Sid` counts as none.
     Ok((!text.is_empty()).then(|| text.to_owned()))
 }
 

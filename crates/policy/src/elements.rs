@@ -1,4 +1,4 @@
-//! The elements of a statement that say what it is about: actions and resources.
+//! The action and resource elements of a statement.
 
 use crate::context::Context;
 use crate::error::{At, PolicyError, Reason};
@@ -13,7 +13,7 @@ pub(crate) struct Patterns {
     pub(crate) patterns: Vec<Pattern>,
 }
 
-/// An element that was found, with its name and whether it is the negated one of its pair.
+/// The element of a pair that is present: its value, its name, and whether it is negated.
 pub(crate) type Chosen<'a> = Option<(&'a Json, &'static str, bool)>;
 
 pub(crate) fn choose<'a>(
@@ -32,7 +32,7 @@ pub(crate) fn choose<'a>(
 }
 
 impl Patterns {
-    /// What everything matches.
+    /// Returns an element that matches everything.
     pub(crate) fn any() -> Self {
         Self { negated: false, patterns: vec![Pattern::any()] }
     }
@@ -49,8 +49,8 @@ impl Patterns {
         Ok(Some(Self { negated, patterns }))
     }
 
-    /// A pattern with a variable that has no value matches nothing: `Resource` covers nothing then, and
-    /// `NotResource` everything.
+    /// Whether the element covers `text`. A pattern with an unresolved variable matches nothing, so
+    /// `Resource` then covers nothing and `NotResource` covers everything.
     pub(crate) fn apply(&self, text: &str, context: &Context, rules: Rules) -> bool {
         let mut patterns = self.patterns.iter();
         if !self.negated {
@@ -63,7 +63,7 @@ impl Patterns {
     }
 }
 
-/// `*` or `service:Name` with wildcards in the name. Actions are compared in lower case.
+/// Parses `*` or `service:Name`, with wildcards in the name. Actions are compared in lower case.
 pub(crate) fn action(text: &str) -> Result<Pattern, Reason> {
     let well_formed = text == "*"
         || text.split_once(':').is_some_and(|(service, name)| {
@@ -79,13 +79,13 @@ pub(crate) fn action(text: &str) -> Result<Pattern, Reason> {
     Pattern::parse(&text.to_ascii_lowercase(), Syntax { wildcards: true, variables: false })
 }
 
-/// Whether a text, as `Action` has it, is or covers an action.
+/// Whether the `Action` pattern `text` matches the action `known`.
 pub fn matches_action(text: &str, known: &str) -> bool {
     let pattern = action(text);
     pattern.is_ok_and(|pattern| pattern.matches(&known.to_ascii_lowercase(), &Context::new()))
 }
 
-/// `*` or an ARN, which may stop early: what it leaves out may be anything.
+/// Parses `*` or an ARN. Sections that are omitted at the end of the ARN match anything.
 pub(crate) fn resource(text: &str, variables: bool) -> Result<Pattern, Reason> {
     let pattern = Pattern::parse(text, Syntax { wildcards: true, variables })?;
     if pattern.is_any() {

@@ -1,12 +1,12 @@
-//! Why a text is no policy, and where in it.
+//! Errors of the policy parser, with their position in the document.
 
 use std::fmt;
 
-/// A text that is no policy. The place is written as in `Statement[2].Condition.StringLike`.
+/// An invalid policy. The position is written as in `Statement[2].Condition.StringLike`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{at}: {reason}")]
 pub struct PolicyError {
-    /// The place; `policy` for the whole.
+    /// The position; `policy` for the whole document.
     pub at: String,
     /// What is wrong there.
     pub reason: Reason,
@@ -16,11 +16,11 @@ pub struct PolicyError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Reason {
-    /// The text is longer than its kind may be. For a key policy the service calls it a limit
-    /// exceeded, not a malformed document.
+    /// The text exceeds the size limit of its kind. For a key policy, the service reports an
+    /// exceeded limit instead of a malformed document.
     #[error("the policy is larger than {0} bytes")]
     TooLarge(usize),
-    /// A character that policies must not hold.
+    /// A character that policies must not contain.
     #[error("the character {0:?} is not allowed in a policy")]
     Character(char),
     /// Not JSON at all.
@@ -32,39 +32,39 @@ pub enum Reason {
     /// An element that the language does not have.
     #[error("no such element")]
     Unknown,
-    /// An element that must be there is not.
+    /// A required element is missing.
     #[error("the element is missing")]
     Missing,
-    /// An element that must not be in this kind of policy, or not beside another one.
+    /// An element that is not allowed in this kind of policy, or together with another one.
     #[error("not allowed here: {0}")]
     Forbidden(&'static str),
-    /// A value of another JSON type than it must be.
+    /// A value of the wrong JSON type.
     #[error("must be {0}")]
     Type(&'static str),
-    /// A list with nothing in it.
+    /// An empty list.
     #[error("the list is empty")]
     Empty,
-    /// A text that is not what it must be.
+    /// A string with an invalid value.
     #[error("{text:?} is not {what}")]
     Text {
-        /// What it must be.
+        /// A description of the expected value.
         what: &'static str,
         /// The start of the text.
         text: String,
     },
-    /// A condition that is true whenever the request leaves out what it asks about.
+    /// A condition that holds whenever the request omits its key.
     #[error("OverlyPermissiveCondition: ForAllValues must not be used with single-valued keys")]
     OverlyPermissive,
 }
 
 impl Reason {
     pub(crate) fn text(what: &'static str, text: &str) -> Self {
-        // Enough to recognise the culprit, never a megabyte of it.
+        // Keep enough of the text to recognise it, but bound the size of the error.
         Self::Text { what, text: text.chars().take(128).collect() }
     }
 }
 
-/// A place in a document, spelt out only when something is wrong there.
+/// A position in a document. It is formatted only when there is an error.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum At<'a> {
     Top,
@@ -104,7 +104,7 @@ impl fmt::Display for At<'_> {
     }
 }
 
-/// Names come from the document and may be of any length.
+/// Writes a truncated name, because names come from the document and may have any length.
 fn short(name: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     name.chars().take(128).try_for_each(|c| fmt::Write::write_char(f, c))
 }

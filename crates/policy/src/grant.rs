@@ -1,4 +1,4 @@
-//! Grants: what one principal may do with one key, aside from all policies.
+//! Grants, which allow one principal to use one key independently of policies.
 
 use crate::caller::Named;
 use crate::document::Effect;
@@ -25,15 +25,15 @@ impl<'a> Grant<'a> {
         if source { Ok(named) } else { Err(Miss::SourceArn) }
     }
 
-    /// What it has to do with a request, as explanations tell it.
+    /// Returns the explanation step that says whether this grant covers a request.
     pub fn step(&self, query: &Query<'_>) -> Step<'a> {
         let miss = self.covers(query).err();
         Step { by: By::Grant(self.id), effect: Effect::Allow, miss }
     }
 
-    /// Whether another grant on the same key allows nothing that this one does not: no other
-    /// operations, and under constraints at least as strict. What is as strict in other words, such
-    /// as a context key in another case, does not count.
+    /// Whether another grant on the same key allows no more than this one: no other operations, and
+    /// constraints at least as strict. Constraints are compared literally, so a context key in a
+    /// different case does not count as equal.
     pub fn includes(&self, other: &Grant<'_>) -> bool {
         let operations = other.operations.iter().all(|op| self.operations.contains(op));
         let equals = self.encryption_context_equals.is_none_or(|wanted| {
@@ -50,7 +50,7 @@ impl<'a> Grant<'a> {
     }
 
     fn context_fits(&self, given: &[(&str, &str)]) -> bool {
-        // Both ways and in number: keys that differ only in case are the same to a grant.
+        // Compare in both directions and by count, because grants ignore the case of keys.
         let equals = self.encryption_context_equals.is_none_or(|wanted| {
             contains(given, wanted) && contains(wanted, given) && given.len() == wanted.len()
         });

@@ -1,5 +1,5 @@
-//! JSON as it was written: in an object, elements keep their order and may come twice, so that
-//! the parser can refuse them with their place. `serde_json` bounds the nesting.
+//! JSON as it was written: objects keep their order and their duplicates, so that the parser can
+//! reject a duplicate with its position. `serde_json` bounds the nesting.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ use crate::error::{At, PolicyError, Reason};
 pub(crate) enum Json {
     Null,
     Bool(bool),
-    /// As text, since conditions compare it as text.
+    /// Kept as text, because conditions compare it as text.
     Number(String),
     Text(String),
     List(Vec<Json>),
@@ -30,7 +30,7 @@ impl Json {
         }
     }
 
-    /// An object's elements, none of them twice.
+    /// Returns an object's elements, and rejects duplicates.
     pub(crate) fn object(&self, at: &At<'_>) -> Result<&[(String, Self)], PolicyError> {
         let Self::Object(fields) = self else {
             return at.refuse(Reason::Type("an object"));
@@ -43,7 +43,7 @@ impl Json {
         }
     }
 
-    /// One value or a list of them, with the place of each.
+    /// Reads a single value or each item of a list, passing its position to `read`.
     pub(crate) fn one_or_many<T>(
         &self,
         at: &At<'_>,

@@ -1,10 +1,10 @@
-//! The condition keys that there are: names, types, and how many values they have.
+//! The known condition keys: names, types, and whether they are multi-valued.
 
 use crate::error::Reason;
 use crate::kind::Kind;
 use crate::rules::{Language, Rules};
 
-/// What a condition key holds.
+/// The type of a condition key's values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names say it")]
 pub enum KeyType {
@@ -16,14 +16,14 @@ pub enum KeyType {
     IpAddress,
 }
 
-/// A condition key, or with a name that ends in `:` or `/`, a family of them.
+/// A condition key or, if the name ends in `:` or `/`, a family of keys.
 #[derive(Debug, Clone, Copy)]
 pub struct ConditionKey {
-    /// As written in documentation; compared without regard to case.
+    /// The name as documented. It is compared without regard to case.
     pub name: &'static str,
-    /// What its values are.
+    /// The type of the key's values.
     pub kind: KeyType,
-    /// Whether a request may have several values for it.
+    /// Whether a request may have several values for the key.
     pub multi_valued: bool,
 }
 
@@ -37,8 +37,7 @@ const fn many(name: &'static str) -> ConditionKey {
     ConditionKey { name, kind: String, multi_valued: true }
 }
 
-/// The keys of this service, those of STS, and the global ones, as far as a cluster of version 8 knows
-/// them.
+/// The KMS, STS and global condition keys that a version 8 cluster knows.
 const CONDITION_KEYS: &[ConditionKey] = &[
     one("kms:BypassPolicyLockoutSafetyCheck", Bool),
     one("kms:CallerAccount", String),
@@ -130,7 +129,7 @@ const CONDITION_KEYS: &[ConditionKey] = &[
     many("sts:TransitiveTagKeys"),
 ];
 
-/// The others.
+/// The condition keys that a version 8 cluster does not know.
 const LATER_CONDITION_KEYS: &[ConditionKey] = &[
     one("kms:EncapsulationAlgorithm", String),
     one("aws:AssumedRoot", Bool),
@@ -151,7 +150,7 @@ const LATER_CONDITION_KEYS: &[ConditionKey] = &[
     one("sts:TaskPolicyArn", Arn),
 ];
 
-/// The key of this name, if it is one of ours.
+/// Looks up a known KMS, STS or global condition key.
 pub fn condition_key(name: &str) -> Option<&'static ConditionKey> {
     CONDITION_KEYS.iter().chain(LATER_CONDITION_KEYS).find(|key| key.is_called(name))
 }
@@ -166,9 +165,9 @@ impl ConditionKey {
     }
 }
 
-/// Refuses what cannot be a key. The keys of other services are accepted: they are just never
-/// there. A slip in one of ours would make a negated condition always true. In a trust policy those
-/// of STS are ours, and those of identity providers begin with an issuer, which may have a path.
+/// Validates the name of a condition key. Keys of other services are accepted; they are never
+/// present. Unknown KMS and global keys (and STS keys in a trust policy) are rejected, because a
+/// typo would make a negated condition always true. An issuer's prefix may contain a path.
 pub(crate) fn check(language: Language, name: &str) -> Result<(), Reason> {
     let Language { kind, rules, .. } = language;
     let bad = || Reason::text("a condition key", name);
@@ -189,14 +188,14 @@ pub(crate) fn check(language: Language, name: &str) -> Result<(), Reason> {
     if well_formed && (!ours || known()) { Ok(()) } else { Err(bad()) }
 }
 
-/// Keys for which `Null` does not see a default.
+/// Whether `Null` treats this key as absent when it has its default value.
 pub(crate) fn null_ignores_default(name: &str) -> bool {
     ["kms:BypassPolicyLockoutSafetyCheck", "kms:ExpirationModel"]
         .iter()
         .any(|key| key.eq_ignore_ascii_case(name))
 }
 
-/// Single-valued families for which `ForAllValues` is refused.
+/// Whether the key is in a single-valued family for which `ForAllValues` is rejected.
 pub(crate) fn refuses_for_all(name: &str) -> bool {
     ["kms:EncryptionContext:", "aws:RequestTag/"].iter().any(|family| {
         name.get(..family.len()).is_some_and(|start| start.eq_ignore_ascii_case(family))

@@ -3,10 +3,10 @@
 /// What a policy is attached to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// A key: every statement says to whom it applies.
+    /// A key. Every statement names its principals.
     Key,
-    /// A user, group, role, boundary or session: it applies to the entity that it is attached to.
+    /// A user, group, role, boundary or session. The policy applies to that entity.
     Identity,
-    /// A role: every statement says who may take it on, and is about no other resource.
+    /// A role. Every statement says who may assume the role, and names no other resource.
     Trust,
 }

@@ -1,8 +1,8 @@
-//! Who may do what. Pure functions over documents and requests; no I/O, no clock.
+//! The policy language and its evaluator: pure functions, without I/O or a clock.
 //!
-//! [`Document::parse`] reads a policy strictly and compiles it, once. [`decide`] answers a
-//! [`Query`] from the compiled [`Policies`] that have a say; [`explain`] is the same run with a
-//! record of every statement.
+//! [`Document::parse`] parses a policy strictly and compiles it once. [`decide`] evaluates a
+//! [`Query`] against the compiled [`Policies`] that apply. [`explain`] runs the same evaluation and
+//! records the result of every statement.
 #![forbid(unsafe_code)]
 
 mod caller;
@@ -49,8 +49,8 @@ pub use steps::{MAX_DECISION_STEPS, decision_steps};
 
 use keystead_types::{AccountId, PARTITION};
 
-/// The key policy that a key has when its creator gave none: the account's root, and through it
-/// the account's IAM policies, decide.
+/// Returns the key policy for a key whose creator gave none. It gives access to the account's root,
+/// and so delegates to the account's IAM policies.
 pub fn default_key_policy(account: AccountId) -> String {
     format!(
         r#"{{

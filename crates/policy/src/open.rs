@@ -1,4 +1,4 @@
-//! Statements that are open to everybody.
+//! Finds the statements of a key policy that allow public access.
 
 use crate::caller::Caller;
 use crate::condition::Condition;
@@ -7,8 +7,8 @@ use crate::document::{Document, Effect, Statement};
 use crate::question::{Source, StatementRef};
 use crate::rules::Rules;
 
-/// Condition keys that tell who asks or from where, and whose values those who ask cannot choose.
-/// What a foreign account says of itself, such as names and tags of its users, keeps nobody out.
+/// Condition keys that identify the caller or its origin, and whose values a caller cannot choose.
+/// Values that another account controls, such as the names and tags of its users, restrict nothing.
 const NARROWING: [&str; 22] = [
     "kms:calleraccount",
     "kms:viaservice",
@@ -22,7 +22,7 @@ const NARROWING: [&str; 22] = [
     "aws:principalorgpaths",
     "aws:principalservicename",
     "aws:principalservicenameslist",
-    // Where a policy compares it with the caller's account.
+    // This key restricts callers when a policy compares it with the caller's account.
     "aws:resourceaccount",
     "aws:sourceaccount",
     "aws:sourcearn",
@@ -36,10 +36,9 @@ const NARROWING: [&str; 22] = [
 ];
 
 impl Document {
-    /// The statements of a key's policy that allow a stranger something in any of these contexts,
-    /// as far as their conditions are about who that is or from where. Conditions about anything
-    /// else narrow nothing: whoever asks can fulfil them. What denials take away again is not
-    /// looked at.
+    /// Returns the statements of a key policy that allow `stranger` an action in any of `contexts`.
+    /// Only conditions on the caller's identity or origin are evaluated, because a caller can
+    /// satisfy all others. Deny statements are ignored.
     pub fn open_to(
         &self,
         stranger: &Caller,
@@ -85,7 +84,7 @@ mod tests {
 
     const KEY: &str = "arn:aws:kms:us-east-1:111122223333:key/k";
 
-    /// Whether a statement of this principal and these conditions is open.
+    /// Whether a statement with this principal and these conditions allows public access.
     fn is_open(principal: &str, conditions: &str) -> bool {
         let text = format!(
             r#"{{"Version": "2012-10-17", "Statement": [
@@ -122,13 +121,13 @@ mod tests {
             (r#""IpAddress": {"aws:SourceIp": "10.0.0.0/8"}"#, true),
             (r#""StringEquals": {"aws:ResourceAccount": "${aws:PrincipalAccount}"}"#, true),
             (r#""Bool": {"aws:PrincipalIsAWSService": "true"}"#, true),
-            // Those that hold for about everybody.
+            // Conditions that hold for almost every caller.
             (r#""StringLike": {"kms:CallerAccount": "*"}"#, false),
             (r#""StringNotEquals": {"KMS:callerAccount": "111122223333"}"#, false),
             (r#""IpAddress": {"aws:SourceIp": "0.0.0.0/0"}"#, false),
             (r#""StringEqualsIfExists": {"aws:SourceVpc": "vpc-1"}"#, false),
             (r#""StringEquals": {"aws:ResourceAccount": "111122223333"}"#, false),
-            // Those that whoever asks can fulfil.
+            // Conditions that any caller can satisfy.
             (r#""Bool": {"aws:SecureTransport": "true"}"#, false),
             (r#""StringEquals": {"kms:EncryptionContext:dept": "finance"}"#, false),
             (r#""StringEquals": {"aws:PrincipalTag/team": "x"}"#, false),

@@ -1,4 +1,4 @@
-//! Texts with wildcards and variables, taken apart once.
+//! Patterns with wildcards and variables, parsed once.
 //!
 //! The value of a variable stays a piece of plain text: it is never read as a pattern, and a
 //! colon in it does not begin a new section of an ARN.
@@ -18,7 +18,7 @@ enum Atom {
     Variable(String, Option<String>),
 }
 
-/// What a text may contain.
+/// The features that a pattern may use.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Syntax {
     pub(crate) wildcards: bool,
@@ -76,17 +76,17 @@ impl Pattern {
         }
     }
 
-    /// What matches every text.
+    /// Returns the pattern `*`, which matches every text.
     pub(crate) fn any() -> Self {
         Self(vec![Atom::Any])
     }
 
-    /// Exactly `*`.
+    /// Whether the pattern is exactly `*`.
     pub(crate) fn is_any(&self) -> bool {
         self.0 == [Atom::Any]
     }
 
-    /// Whether all its variables have a value.
+    /// Whether all variables in the pattern have a value.
     pub(crate) fn resolvable(&self, context: &Context) -> bool {
         self.0.iter().all(|atom| match atom {
             Atom::Variable(key, default) => default.is_some() || context.variable(key).is_some(),
@@ -94,12 +94,12 @@ impl Pattern {
         })
     }
 
-    /// Whether it matches the whole text. A variable without a value matches nothing.
+    /// Whether the pattern matches the whole text. A variable without a value matches nothing.
     pub(crate) fn matches(&self, text: &str, context: &Context) -> bool {
         self.resolvable(context) && matches(&self.0, text, context)
     }
 
-    /// Whether it has no wildcards and stands for this text, in any case. The variables are not
+    /// Whether the pattern has no wildcards and equals `text`, ignoring case. Variables are not
     /// expanded into one string: many variables with a long value would fill the memory.
     pub(crate) fn equals_ignoring_case(&self, text: &str, context: &Context) -> bool {
         let mut rest = text.chars().flat_map(char::to_lowercase);
@@ -110,7 +110,7 @@ impl Pattern {
             && rest.next().is_none()
     }
 
-    /// What [`Self::matches`] costs. A run between two `*` may be tried at every byte of the text.
+    /// Returns the cost of [`Self::matches`]. A run between two `*` may be tried at every byte.
     pub(crate) fn cost(&self, context: &Context) -> Cost {
         let steps = |run: &[Atom]| run.iter().map(|atom| atom.steps(context)).sum::<u64>();
         let mut searched = self.0.split(|atom| *atom == Atom::Any);
@@ -120,7 +120,7 @@ impl Pattern {
         Cost { per_text: 1 + steps(&self.0), per_byte: per_byte.unwrap_or(0) }
     }
 
-    /// The keys of its variables, in lower case.
+    /// Returns the keys of the pattern's variables, in lower case.
     pub(crate) fn variables(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|atom| match atom {
             Atom::Variable(key, _) => Some(key.as_str()),
@@ -132,7 +132,7 @@ impl Pattern {
         self.0.iter().any(|atom| matches!(atom, Atom::Variable(..)))
     }
 
-    /// Cuts at the first colons into `count` sections at most.
+    /// Splits the pattern at its first colons into at most `count` sections.
     pub(crate) fn sections(&self, count: usize) -> Vec<Self> {
         let mut done = Vec::new();
         let mut current = Self::default();
@@ -142,7 +142,7 @@ impl Pattern {
                 continue;
             };
             let mut rest = text.as_str();
-            // In the last section colons are characters like others.
+            // Colons in the last section are ordinary characters.
             while let Some((before, after)) = rest.split_once(':')
                 && done.len() + 1 < count
             {
@@ -160,7 +160,7 @@ impl Pattern {
         done
     }
 
-    /// Adds `:*` so many times: a resource ARN that stops early means all that begins so.
+    /// Appends `:*` `missing` times: a partial resource ARN matches every ARN that begins with it.
     pub(crate) fn complete(mut self, missing: usize) -> Self {
         for _ in 0..missing {
             self.push_text(":");
@@ -178,7 +178,7 @@ impl Pattern {
     }
 }
 
-/// Splits `${inside}rest`. A quoted default may hold a brace.
+/// Splits `${inside}rest`. A quoted default may contain a brace.
 fn variable(text: &str) -> Result<(&str, &str), Reason> {
     let body = text.strip_prefix("${").unwrap_or(text);
     let mut quoted = false;
@@ -231,8 +231,8 @@ impl Atom {
     }
 }
 
-/// Between two `*` every run of atoms has a fixed length, so the leftmost place of each will do,
-/// and no choice is ever taken back.
+/// Matches without backtracking: every run of atoms between two `*` has a fixed length, so its
+/// leftmost match suffices.
 fn matches(atoms: &[Atom], text: &str, context: &Context) -> bool {
     let mut runs = atoms.split(|atom| *atom == Atom::Any).peekable();
     let front = |run: &[Atom], text| {
@@ -256,7 +256,7 @@ fn matches(atoms: &[Atom], text: &str, context: &Context) -> bool {
     true
 }
 
-/// What follows the first place where a run of atoms matches.
+/// Returns the text after the first match of a run of atoms.
 fn find<'t>(
     run: &[Atom],
     text: &'t str,

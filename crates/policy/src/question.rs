@@ -1,4 +1,4 @@
-//! What is asked, of which policies and grants, and what comes of it.
+//! The inputs and the results of a decision: queries, policies, grants and verdicts.
 
 use keystead_types::AccountId;
 
@@ -7,51 +7,51 @@ use crate::context::Context;
 use crate::document::{Document, Effect};
 use crate::rules::Rules;
 
-/// One question: may this caller do this, to this?
+/// An authorisation query: may this caller perform this action on this resource?
 #[derive(Debug, Clone, Copy)]
 pub struct Query<'a> {
-    /// Who asks.
+    /// The principal that makes the request.
     pub caller: &'a Caller,
     /// The IAM action, such as `kms:Encrypt`.
     pub action: &'a str,
-    /// The ARN of the resource, or `*` of an action on no resource.
+    /// The ARN of the resource, or `*` for an action without a resource.
     pub resource: &'a str,
-    /// The account that owns the resource; of an action on no resource, the caller's own.
+    /// The account that owns the resource, or the caller's account if there is no resource.
     pub owner: AccountId,
-    /// What conditions and variables may ask about.
+    /// The values for conditions and variables.
     pub context: &'a Context,
     /// The request's encryption context, for the constraints of grants.
     pub encryption_context: &'a [(&'a str, &'a str)],
-    /// By which rules policies are read.
+    /// The rules by which policies are evaluated.
     pub rules: Rules,
 }
 
-/// A policy under the name that explanations give it.
+/// A policy with the name that explanations show for it.
 #[derive(Debug, Clone, Copy)]
 pub struct Attached<'a> {
-    /// Such as the ARN or name of the policy.
+    /// The display name, such as the policy's ARN or name.
     pub name: &'a str,
     /// The policy.
     pub document: &'a Document,
 }
 
-/// All that may allow or deny a request.
+/// All policies and grants that may allow or deny a request.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Policies<'a> {
-    /// The resource's own policy: a key's, or of a role its trust policy; `None` for a resource
-    /// that has none, or that does not exist.
+    /// The resource's policy: a key policy, or a role's trust policy. `None` if the resource has no
+    /// policy or does not exist.
     pub key: Option<&'a Document>,
-    /// The caller's: its own, those attached to it, and its groups'.
+    /// The caller's identity policies: inline, attached, and those of its groups.
     pub identity: &'a [Attached<'a>],
     /// The caller's permissions boundary.
     pub boundary: Option<Attached<'a>>,
-    /// Those that its session was made with. Any of them may allow.
+    /// The caller's session policies. An allow in any of them suffices.
     pub session: &'a [Attached<'a>],
-    /// The key's grants, or those of them that may matter.
+    /// The key's grants, or at least those that may apply.
     pub grants: &'a [Grant<'a>],
 }
 
-/// The role in which a policy takes part.
+/// The part that a policy plays in a decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
     /// The key's policy.
@@ -69,47 +69,47 @@ pub enum Source {
 /// A statement of a policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StatementRef<'a> {
-    /// Whose policy.
+    /// The kind of policy that contains the statement.
     pub source: Source,
     /// The name of the policy; empty for the resource's own.
     pub document: &'a str,
-    /// The place among the statements, from zero.
+    /// The zero-based position of the statement.
     pub index: usize,
-    /// The statement's own name.
+    /// The statement's `Sid`.
     pub sid: Option<&'a str>,
 }
 
-/// What can allow or deny.
+/// The statement, grant or identity that allows or denies a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum By<'a> {
     /// A statement of a policy.
     Statement(StatementRef<'a>),
     /// A grant, by id.
     Grant(&'a str),
-    /// Being the account itself.
+    /// The caller is the account's root.
     Root,
 }
 
-/// The answer, and what gave it.
+/// The result of a decision, with its cause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict<'a> {
     /// Allowed.
     Allow {
-        /// By what on the key's side, or if the resource has no policy, on the caller's.
+        /// The allow on the resource's side, or on the caller's if the resource has no policy.
         by: By<'a>,
-        /// By what on the caller's side, where that was needed too.
+        /// The allow on the caller's side, if that was needed too.
         and: Option<By<'a>>,
     },
-    /// Denied by a statement. Those of the caller's own side are named first.
+    /// Denied by a statement. A deny in the caller's own policies is reported first.
     ExplicitDeny(StatementRef<'a>),
-    /// Not allowed.
+    /// Denied because nothing allows the request.
     ImplicitDeny(Missing),
 }
 
-/// What would have to allow a request that nothing denies.
+/// The permission that an implicitly denied request lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Missing {
-    /// Being of the account that owns the resource.
+    /// Membership of the account that owns the resource.
     Account,
     /// The resource's own policy, or a grant.
     Key,
@@ -128,13 +128,13 @@ pub enum Missing {
 /// Why a statement or grant does not apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Miss<'a> {
-    /// It has no actions or no resources.
+    /// The statement has no actions or no resources.
     Inert,
-    /// It is about others.
+    /// The principal does not match.
     Principal,
-    /// It is about other actions.
+    /// The action does not match.
     Action,
-    /// It is about other resources.
+    /// The resource does not match.
     Resource,
     /// This condition does not hold.
     Condition {
@@ -145,41 +145,41 @@ pub enum Miss<'a> {
     },
     /// A grant's constraint on the encryption context is not met.
     EncryptionContext,
-    /// A grant is for another source.
+    /// A grant's source ARN does not match.
     SourceArn,
 }
 
 /// One statement or grant in an explanation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Step<'a> {
-    /// Which.
+    /// The statement or grant.
     pub by: By<'a>,
-    /// What it would do.
+    /// Its effect if it applies.
     pub effect: Effect,
-    /// Why it did not apply, if it did not.
+    /// Why the statement or grant did not apply; `None` if it did.
     pub miss: Option<Miss<'a>>,
 }
 
 impl Verdict<'_> {
-    /// Whether the request may go on.
+    /// Whether the request is allowed.
     pub fn is_allow(&self) -> bool {
         matches!(self, Self::Allow { .. })
     }
 }
 
-/// A grant on the key that is asked about. Whether it exists and may be used yet is for the
-/// caller to know; whether it covers the request is decided here.
+/// A grant on the queried key. The caller checks that it exists and is already usable. This crate
+/// decides whether it covers the request.
 #[derive(Debug, Clone, Copy)]
 pub struct Grant<'a> {
-    /// Its id, for explanations.
+    /// The grant id, for explanations.
     pub id: &'a str,
-    /// To whom.
+    /// The principal that may use the grant.
     pub grantee: &'a NamedPrincipal,
-    /// What, as in `Decrypt`.
+    /// The allowed operations, such as `Decrypt`.
     pub operations: &'a [&'a str],
-    /// The encryption context must be this one.
+    /// The encryption context must equal these pairs.
     pub encryption_context_equals: Option<&'a [(&'a str, &'a str)]>,
-    /// The encryption context must have these pairs.
+    /// The encryption context must contain these pairs.
     pub encryption_context_subset: Option<&'a [(&'a str, &'a str)]>,
     /// The request must be made for this resource.
     pub source_arn: Option<&'a str>,

@@ -1,7 +1,7 @@
-//! A key policy's text with other names for the principals in it, and nothing else changed.
+//! Renames the principals in the text of a key policy, and changes nothing else.
 
-/// Writes a policy again, its principals under `AWS` by the names that `rename` has for them. White
-/// space, order and all other texts stay as they are; what is no policy stays as it is, too.
+/// Replaces the principals under `AWS` with the names that `rename` returns. White space, order and
+/// all other strings are preserved. Text that is not a policy is returned unchanged.
 pub fn rename_principals(text: &str, rename: impl Fn(&str) -> Option<String>) -> String {
     let mut scan = Scan { rest: text, out: String::with_capacity(text.len()), rename };
     match scan.value(Place::Top) {
@@ -10,7 +10,7 @@ pub fn rename_principals(text: &str, rename: impl Fn(&str) -> Option<String>) ->
     }
 }
 
-/// What a value is within a policy.
+/// The position of a JSON value within a policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Place {
     Top,
@@ -38,7 +38,7 @@ impl Place {
     }
 }
 
-/// A reader of JSON that copies what it reads. `None` of its methods means that it is no JSON.
+/// A JSON reader that copies what it reads. Its methods return `None` for invalid JSON.
 struct Scan<'a, R> {
     rest: &'a str,
     out: String,
@@ -71,7 +71,7 @@ impl<'a, R: Fn(&str) -> Option<String>> Scan<'a, R> {
         }
     }
 
-    /// All that stands between brackets, of which the opening one comes next.
+    /// Reads an object or an array, starting at its opening bracket.
     fn members(&mut self, end: char, mut one: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
         self.copy(1);
         if self.peek()? == end {
@@ -92,7 +92,7 @@ impl<'a, R: Fn(&str) -> Option<String>> Scan<'a, R> {
         }
     }
 
-    /// A string as it stands there, and what it says.
+    /// Reads a string. Returns its raw text and its decoded value.
     fn string(&mut self) -> Option<(&'a str, String)> {
         let mut escaped = false;
         let inside = self.rest.strip_prefix('"')?;
@@ -110,7 +110,7 @@ impl<'a, R: Fn(&str) -> Option<String>> Scan<'a, R> {
         (self.peek()? == next).then(|| self.copy(1))
     }
 
-    /// Copies white space; what comes then.
+    /// Copies white space and returns the next character.
     fn peek(&mut self) -> Option<char> {
         let start = self.rest.find(|c: char| !c.is_ascii_whitespace())?;
         self.copy(start);

@@ -1,4 +1,4 @@
-//! Who may retire a grant.
+//! Decides who may retire a grant.
 
 use keystead_types::AccountId;
 
@@ -6,10 +6,10 @@ use crate::caller::{Named, NamedPrincipal};
 use crate::decide::{decide, limit};
 use crate::question::{By, Grant, Missing, Policies, Query, Verdict};
 
-/// Whether the caller may retire a grant: as the principal that it names for that, as a grantee to
-/// whom it gives `RetireGrant`, or as the account that issued it. Where one of these is an account,
-/// its users may as far as their own policies let them. A boundary and session policies limit it as
-/// they limit what a grant allows; a key policy has no say.
+/// Decides whether the caller may retire a grant: as its retiring principal, as a grantee with
+/// `RetireGrant`, or as the issuing account. If one of these is an account, its users also need an
+/// allow in their own policies. Boundaries and session policies apply as they do to any use of a
+/// grant. The key policy is ignored.
 pub fn may_retire<'a>(
     query: &Query<'_>,
     policies: &Policies<'a>,

@@ -1,20 +1,20 @@
-//! By which rules policies are read: as AWS documents them, or with the mistakes of a release.
+//! The rules for evaluating policies: as AWS documents them, or with the bugs of an older release.
 
 use crate::kind::Kind;
 
 /// A set of rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Rules {
-    /// As AWS documents them. Requests are decided by these.
+    /// The rules as AWS documents them. Requests are decided by these.
     #[default]
     Current,
-    /// Those by which a cluster of version 8 decides what it stores. Its members must all store the
-    /// same, and some may run the release that reads policies like this:
+    /// The rules by which a version 8 cluster decides what it stores. All members must store the
+    /// same state, and some may run the release that evaluates policies as follows:
     ///
     /// - A negated condition never holds where a variable has no value, nor does `…IfExists`.
     /// - `NotResource` covers nothing where a variable has no value.
     /// - Another account can be allowed every operation.
-    /// - Boundaries and session policies limit whom `Principal: "*"` lets in by `aws:PrincipalArn`.
+    /// - Boundaries and session policies limit callers that `*` with `aws:PrincipalArn` admits.
     /// - Some condition keys, dates and actions of trust policies are not known.
     Version8,
 }
@@ -24,12 +24,12 @@ pub enum Rules {
 pub(crate) struct Language {
     pub(crate) rules: Rules,
     pub(crate) kind: Kind,
-    /// The older version of the language has none.
+    /// Whether policy variables are supported. The older language version has none.
     pub(crate) variables: bool,
 }
 
-/// What AWS KMS's API reference marks "Cross-account use: No", of the operations on keys: only the
-/// account that owns the key can be allowed it.
+/// The operations on keys that the AWS KMS API reference marks "Cross-account use: No". Only the
+/// account that owns the key can be allowed to call them.
 pub(crate) const OWN_ACCOUNT_ONLY: [&str; 25] = [
     "kms:cancelkeydeletion",
     "kms:createalias",
@@ -58,7 +58,7 @@ pub(crate) const OWN_ACCOUNT_ONLY: [&str; 25] = [
     "kms:updateprimaryregion",
 ];
 
-/// Whether only the account that owns the resource can be allowed an action, of a name in lower case.
+/// Whether an action, given in lower case, is reserved for the account that owns the resource.
 pub(crate) fn is_for_owner_only(action: &str) -> bool {
     OWN_ACCOUNT_ONLY.contains(&action)
 }

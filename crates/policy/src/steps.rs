@@ -12,7 +12,7 @@ use crate::question::{Grant, Policies, Query};
 /// The most steps that one decision may take.
 pub const MAX_DECISION_STEPS: u64 = 100_000_000;
 
-/// The steps of a decision, or `None` if it could take more than [`MAX_DECISION_STEPS`].
+/// Returns a bound for the steps of a decision, or `None` if it exceeds [`MAX_DECISION_STEPS`].
 pub fn decision_steps(query: &Query<'_>, policies: &Policies<'_>) -> Option<u64> {
     let mut meter = Meter(0);
     let action = query.action.to_ascii_lowercase();
@@ -28,7 +28,7 @@ pub fn decision_steps(query: &Query<'_>, policies: &Policies<'_>) -> Option<u64>
     Some(meter.0)
 }
 
-/// The steps so far. Counting stops at the limit, so that it is bounded as well.
+/// A step counter. It stops at the limit, so that the work of counting is bounded too.
 struct Meter(u64);
 
 impl Meter {
@@ -42,7 +42,7 @@ impl Meter {
         self.count(cost.of(1, text.len()))
     }
 
-    /// A statement about other actions costs only its actions.
+    /// A statement whose actions do not match costs only the comparison of its actions.
     fn statement(&mut self, statement: &Statement, action: &str, query: &Query<'_>) -> Option<()> {
         self.count(LOOKUP)?;
         let (Some(actions), Some(resources)) = (&statement.actions, &statement.resources) else {

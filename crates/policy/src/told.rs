@@ -1,4 +1,4 @@
-//! Decisions in words, for audit trails and explanations.
+//! Formats decisions as text, for audit trails and explanations.
 
 use std::fmt;
 

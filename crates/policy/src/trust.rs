@@ -1,11 +1,11 @@
-//! Trust policies: who may take on a role. The evaluator takes one in the place of a key's policy.
+//! Trust policies say who may assume a role. They are evaluated in place of a key policy.
 //!
-//! - In the account of the role, a trust policy that names the caller (the user, its role, its
-//!   session, `*`) suffices; one that names the account leaves it to the caller's own policies.
+//! - In the role's account, a trust policy that names the caller (the user, its role, its session
+//!   or `*`) suffices. One that names the account delegates to the caller's own policies.
 //! - From another account, the trust policy has to name the caller or its account, and the caller's
 //!   own policies have to allow it, too. The root of an account needs none.
-//! - Somebody for whom an identity provider answers, and a service, are allowed by being named as
-//!   such, and by nothing else.
+//! - A service, or a user of an identity provider, is allowed only if the policy names that service
+//!   or provider.
 //! - An explicit deny anywhere wins.
 
 use crate::elements::{self, Chosen};
@@ -14,7 +14,7 @@ use crate::json::Json;
 use crate::pattern::Pattern;
 use crate::rules::Rules;
 
-/// What a trust policy can be about.
+/// The actions that a trust policy may name.
 const TRUST_ACTIONS: [&str; 6] = [
     "sts:AssumeRole",
     "sts:AssumeRoleWithWebIdentity",
@@ -25,10 +25,10 @@ const TRUST_ACTIONS: [&str; 6] = [
     "sts:SetContext",
 ];
 
-/// How many of them [`Rules::Version8`] know.
+/// How many of [`TRUST_ACTIONS`] are known under [`Rules::Version8`].
 const KNOWN_TO_VERSION8: usize = 4;
 
-/// Refuses the elements that only other kinds of policies have.
+/// Rejects the elements that only other kinds of policies may have.
 pub(crate) fn check(
     actions: Chosen<'_>,
     resources: [Option<&Json>; 2],
@@ -46,7 +46,7 @@ pub(crate) fn check(
     Ok(())
 }
 
-/// A pattern that one of [`TRUST_ACTIONS`] matches.
+/// Parses an action pattern, which must match one of [`TRUST_ACTIONS`].
 pub(crate) fn action(text: &str, rules: Rules) -> Result<Pattern, Reason> {
     let (pattern, folded) =
         (elements::action(text)?, elements::action(&text.to_ascii_lowercase())?);

@@ -1,12 +1,12 @@
-//! The typed values that conditions compare. None of them uses floating point, a clock or the
-//! locale, so that every replica answers the same.
+//! The typed values that conditions compare. They use no floating point, clock or locale, so every
+//! member gets the same result.
 
 /// A decimal number as billionths.
 pub(crate) type Decimal = i128;
 
 const FRACTION_DIGITS: usize = 9;
 
-/// Up to 18 digits before the point and nine after it.
+/// Parses a decimal with up to 18 digits before the point and nine after it.
 pub(crate) fn decimal(text: &str) -> Option<Decimal> {
     let (negative, digits) = match text.strip_prefix('-') {
         Some(digits) => (true, digits),
@@ -25,9 +25,9 @@ pub(crate) fn decimal(text: &str) -> Option<Decimal> {
     Some(if negative { -value } else { value })
 }
 
-/// A time as billionths of a second since 1970: a number of seconds, or one of the forms of ISO 8601
-/// that the W3C's note on dates has, as in `2026-11`, `2026-11-24`, `2026-11-24T10:00Z`,
-/// `2026-11-24T10:00:00.5+01:00`. Without a time zone it is UTC.
+/// Parses a time into nanoseconds since 1970. Accepts a number of seconds, or the ISO 8601 forms in
+/// the W3C's note on dates: `2026-11`, `2026-11-24`, `2026-11-24T10:00Z`,
+/// `2026-11-24T10:00:00.5+01:00`. A time without a zone is UTC.
 pub(crate) fn instant(text: &str) -> Option<Decimal> {
     let zoned = zoned_instant(text);
     zoned.or_else(|| match text.split_once('T') {
@@ -38,7 +38,7 @@ pub(crate) fn instant(text: &str) -> Option<Decimal> {
     })
 }
 
-/// The same for a date with an optional time and time zone.
+/// Like [`instant`], but a date needs a day and a time needs a zone.
 pub(crate) fn zoned_instant(text: &str) -> Option<Decimal> {
     if let Some(seconds) = decimal(text) {
         return Some(seconds);
@@ -62,7 +62,7 @@ pub(crate) fn zoned_instant(text: &str) -> Option<Decimal> {
     Some(day_start * 1_000_000_000 + in_day)
 }
 
-/// `hh:mm`, `hh:mm:ss` or `hh:mm:ss.f`, then `Z` or an offset.
+/// Parses `hh:mm`, `hh:mm:ss` or `hh:mm:ss.f`, followed by `Z` or an offset.
 fn time_of_day(text: &str) -> Option<Decimal> {
     let (clock, offset_minutes) = match text.strip_suffix('Z') {
         Some(clock) => (clock, 0),
@@ -83,7 +83,7 @@ fn time_of_day(text: &str) -> Option<Decimal> {
             decimal(seconds)?
         }
     };
-    // A leap second counts as the one after it.
+    // A leap second counts as the following second.
     if seconds > 60_999_999_999 {
         return None;
     }
@@ -113,19 +113,19 @@ fn days_in_month(year: i64, month: i64) -> i64 {
 }
 
 fn days_since_1970(year: i64, month: i64, day: i64) -> i64 {
-    // Years that begin in March have their leap day last.
+    // Count years from March, so that the leap day comes last.
     let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
     let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
     let before_month = (153 * month + 2) / 5;
     365 * year + leap_days + before_month + day - 1 - 719_468
 }
 
-/// `true` or `false` in any case.
+/// Parses `true` or `false`, ignoring case.
 pub(crate) fn boolean(text: &str) -> Option<bool> {
     [true, false].into_iter().find(|value| text.eq_ignore_ascii_case(&value.to_string()))
 }
 
-/// Whether a text is base64 in its one canonical form, so that equal texts are equal bytes.
+/// Whether a text is canonical base64, so that comparing texts is the same as comparing bytes.
 pub(crate) fn is_base64(text: &str) -> bool {
     let body = text.trim_end_matches('=');
     let padding = text.len() - body.len();

@@ -1,5 +1,5 @@
-//! The evaluator against the naive one, on random cases.
-//! `KEYSTEAD_POLICY_CASES` sets how many, `KEYSTEAD_POLICY_SEED` where to start.
+//! Compares the evaluator with the naive one on random cases. `KEYSTEAD_POLICY_CASES` sets their
+//! number, and `KEYSTEAD_POLICY_SEED` the first seed.
 
 mod support;
 
@@ -24,7 +24,7 @@ fn both_evaluators_agree() {
         *answers.entry(got).or_default() += 1;
     }
     println!("{answers:?}");
-    // Cases that mostly come out the same way would tell little.
+    // The test would prove little if most cases had the same result.
     for answer in [Answer::Allow, Answer::ExplicitDeny, Answer::ImplicitDeny] {
         assert!(answers[&answer] * 10 > count, "{answers:?}");
     }

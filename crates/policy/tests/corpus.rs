@@ -7,8 +7,8 @@ use serde_json::Value;
 use support::given::{case, list, text};
 use support::{Compiled, naive};
 
-/// Verdicts of the first release, those of today, and what they are about. Clusters of version 8 decide
-/// by the former what they store: no line of this is ever changed.
+/// Cases with the verdicts of the first release and of the current one. Version 8 clusters decide
+/// what they store by the first verdicts, so no line of this file may ever change.
 const VERDICTS: &str = include_str!("data/verdicts.txt");
 
 #[test]

@@ -1,6 +1,6 @@
-//! Grants that are made from grants give nothing that the first of them did not, and who may end
-//! one. `KEYSTEAD_GRANT_TREES` sets how many lines of grants are tried, `KEYSTEAD_POLICY_SEED`
-//! where to start.
+//! Tests that grants created from grants allow no more than their ancestors, and who may retire a
+//! grant. `KEYSTEAD_GRANT_TREES` sets the number of grant chains, and `KEYSTEAD_POLICY_SEED` the
+//! first seed.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use fastrand::Rng;
@@ -24,7 +24,7 @@ const SOURCES: [&str; 2] = ["arn:aws:s3:::one", "arn:aws:s3:::two"];
 
 type Pairs = Vec<(&'static str, &'static str)>;
 
-/// A grant to the user of its place in the line.
+/// A grant in a chain. Its position in the chain determines its grantee.
 #[derive(Debug, Clone, Default)]
 struct Given {
     operations: Vec<&'static str>,
@@ -45,7 +45,7 @@ impl Given {
         }
     }
 
-    /// What somebody might make of a grant: much like it, and in some way more or less.
+    /// Derives a similar grant, which may allow more or less than this one.
     fn child(&self, rng: &mut Rng) -> Self {
         let (mut child, other) = (self.clone(), Self::random(rng));
         for _ in 0..rng.u8(..3) {
@@ -55,7 +55,7 @@ impl Given {
                 3 => child.equals.clone_from(&other.equals),
                 4 => child.subset.clone_from(&other.subset),
                 5 => child.source = other.source,
-                // The other form of a constraint, and a stricter one.
+                // Swap the two forms of the constraint, or make it stricter.
                 6 => (child.equals, child.subset) = (child.subset, child.equals),
                 _ => child.subset.get_or_insert_default().push(PAIRS[rng.usize(..PAIRS.len())]),
             }
@@ -78,7 +78,7 @@ impl Given {
     }
 }
 
-/// An encryption context, as a map has it.
+/// Returns a random encryption context with unique keys.
 fn pairs(rng: &mut Rng) -> Pairs {
     let mut pairs = (0..rng.usize(..4)).map(|_| PAIRS[rng.usize(..PAIRS.len())]).collect();
     one_value_each(&mut pairs);
@@ -98,7 +98,7 @@ fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
 }
 
-/// The grantees of a line of grants, and a key policy that is about none of them.
+/// The grantees of a chain of grants, and a key policy that names none of them.
 struct World {
     callers: Vec<Caller>,
     names: Vec<NamedPrincipal>,
@@ -120,7 +120,7 @@ impl World {
         }
     }
 
-    /// Whether the grant at this place of the line lets its grantee do this.
+    /// Whether the grant at position `place` in the chain allows its grantee this request.
     fn allows(&self, place: usize, given: &Given, asked: &Asked) -> bool {
         let action = format!("kms:{}", asked.operation);
         let query = Query {
@@ -138,7 +138,6 @@ impl World {
     }
 }
 
-/// What is asked of a grant.
 #[derive(Debug)]
 struct Asked {
     operation: &'static str,
@@ -147,7 +146,7 @@ struct Asked {
 }
 
 impl Asked {
-    /// Half of the time with what the grant asks for.
+    /// Creates a random request that meets each constraint of the grant about half of the time.
     fn random(rng: &mut Rng, of: &Given) -> Self {
         let wanted = of.equals.as_ref().or(of.subset.as_ref());
         let mut context = Context::new();
@@ -201,18 +200,18 @@ fn grants_made_from_grants_allow_no_more() {
         }
     }
     println!("{made} made, {refused} refused, {deepest} lines of {DEPTH}, {allowed} uses allowed");
-    // Trees without branches, and leaves that allow nothing, would tell little.
+    // The test would prove little if chains were short or their last grants allowed nothing.
     assert!(made > count && refused > count && deepest * 5 > count && allowed > count);
 }
 
-/// One row: who asks, what else says something, and what comes out.
+/// One test case: the caller, the grant and policies, and the expected result.
 struct Row {
     who: Caller,
     retiring: Option<String>,
     operations: &'static [&'static str],
     issuer: &'static str,
     policy: Option<&'static str>,
-    /// The action that alone a boundary, and that alone a session policy allows.
+    /// The only action that the boundary allows, and the only one that the session policy allows.
     boundary: Option<&'static str>,
     session: Option<&'static str>,
     expected: Result<(), Option<Missing>>,
@@ -245,17 +244,17 @@ fn who_may_retire_a_grant() {
     let named = || Some(user(HOME, "alice"));
     let by_account = || Some(HOME.to_owned());
     let rows = [
-        // The retiring principal needs nothing else, but for no one to deny it.
+        // The retiring principal needs no other permission, but an explicit deny wins.
         row(alice(), named(), plain, AWAY, None, Ok(())),
         row(alice(), named(), plain, AWAY, deny, Err(None)),
         row(Caller::user(account(HOME), "bob"), named(), plain, AWAY, allow, no(Missing::Key)),
         row(Caller::user(account(AWAY), "alice"), named(), plain, HOME, allow, no(Missing::Key)),
-        // An account as retiring principal is its root, and whomever its policies let.
+        // If it is an account, its root may retire, and so may users whose policies allow it.
         row(root(HOME), by_account(), plain, AWAY, None, Ok(())),
         row(alice(), by_account(), plain, AWAY, None, no(Missing::Identity)),
         row(alice(), by_account(), plain, AWAY, allow, Ok(())),
         row(alice(), by_account(), plain, AWAY, deny, Err(None)),
-        // The grantee only if the grant says so.
+        // The grantee may retire only if the grant includes `RetireGrant`.
         row(Caller::user(account(HOME), "grantee"), nobody.clone(), retires, AWAY, None, Ok(())),
         row(
             Caller::user(account(HOME), "grantee"),
@@ -265,15 +264,15 @@ fn who_may_retire_a_grant() {
             allow,
             no(Missing::Key),
         ),
-        // The account that issued it, again as far as its policies let.
+        // The issuing account may retire, again subject to its policies.
         row(root(HOME), nobody.clone(), plain, HOME, None, Ok(())),
         row(alice(), nobody.clone(), plain, HOME, None, no(Missing::Identity)),
         row(alice(), nobody.clone(), plain, HOME, allow, Ok(())),
         row(alice(), nobody.clone(), plain, HOME, deny, Err(None)),
-        // Nobody else, not even the account that owns the key.
+        // No other caller may retire, not even the account that owns the key.
         row(root(HOME), nobody.clone(), plain, AWAY, None, no(Missing::Key)),
         row(root(AWAY), nobody.clone(), retires, HOME, None, no(Missing::Key)),
-        // What limits the caller limits it here as well.
+        // Boundaries and session policies apply here too.
         bounded(row(alice(), named(), plain, AWAY, None, Ok(())), "kms:RetireGrant"),
         bounded(row(alice(), named(), plain, AWAY, None, no(Missing::Boundary)), "kms:Decrypt"),
         in_session(row(alice(), named(), plain, AWAY, None, Ok(())), "kms:RetireGrant"),
@@ -285,7 +284,7 @@ fn who_may_retire_a_grant() {
     }
 }
 
-/// Lets the caller of a row retire a grant to a user `grantee` on a key of `HOME`.
+/// Decides whether the row's caller may retire a grant to the user `grantee` on a key of `HOME`.
 fn retire(row: &Row) -> Result<(), Option<Missing>> {
     let grantee = NamedPrincipal::parse_aws(&user(HOME, "grantee")).unwrap();
     let retiring = row.retiring.as_ref().map(|name| NamedPrincipal::parse_aws(name).unwrap());
@@ -302,7 +301,7 @@ fn retire(row: &Row) -> Result<(), Option<Missing>> {
     let boundary = row.boundary.map(|action| document("Allow", action));
     let session = row.session.map(|action| document("Allow", action));
     let session: Vec<_> = session.iter().map(attached).collect();
-    // Of the owner's account, and without any say.
+    // The key policy allows the owner's account, but must have no effect.
     let key = keystead_policy::default_key_policy(account(HOME));
     let key = Document::parse(Kind::Key, &key).unwrap();
     let policies = Policies {

@@ -98,7 +98,7 @@ fn policies_may_be_as_long_as_their_limit() {
     let of_key = |length| padded(statement(ALLOW), length);
     assert!(is_one(Kind::Key, &of_key(MAX_KEY_POLICY_BYTES)));
     assert!(!is_one(Kind::Key, &of_key(MAX_KEY_POLICY_BYTES + 1)));
-    // White space counts only towards what is read at all.
+    // White space counts only towards the overall limit on the text.
     let own = |sid: usize| {
         let sid = "a".repeat(sid);
         statement(&format!(r#""Sid": "{sid}", "Effect": "Allow", "Action": "*", "Resource": "*""#))
@@ -194,7 +194,7 @@ fn condition_keys_and_values_are_read_to_the_last_character() {
     let mut context = Context::new();
     context.add("app:done", "false");
     assert!(holds(r#"{"StringEquals": {"app:done": false}}"#, &context));
-    // Of some keys, `Null` does not see the value that a request leaves out.
+    // For some keys, `Null` treats a default value as absent.
     context.add_default("kms:RotationPeriodInDays", "365");
     context.add_default("kms:ExpirationModel", "KEY_MATERIAL_EXPIRES");
     assert!(holds(r#"{"Null": {"kms:RotationPeriodInDays": false}}"#, &context));
@@ -232,7 +232,7 @@ fn a_grant_is_for_its_own_encryption_context() {
     for (given, fits) in [("app", true), ("App", true), ("other", false)] {
         let given = [(given, "x")];
         let query = Query { encryption_context: &given, ..query(&caller, "kms:Encrypt", &context) };
-        // Grants are those of a key, which has a policy.
+        // Grants belong to a key, and a key always has a policy.
         let none = key(&statement(r#""Effect": "Allow", "Principal": {"AWS": "444455556666"}"#));
         let policies = Policies { key: Some(&none), grants: &[grant], ..Policies::default() };
         assert_eq!(decide(&query, &policies).is_allow(), fits, "{given:?}");
@@ -313,7 +313,7 @@ fn only_the_own_policies_limit_who_retires_a_grant() {
     );
     let own = own.unwrap();
     let identity = [Attached { name: "own", document: &own }];
-    // The key is of another account, and the grant is to all of the caller's.
+    // The key belongs to another account, and the grantee is the caller's whole account.
     let query = Query {
         owner: "444455556666".parse().unwrap(),
         ..query(&caller, "kms:RetireGrant", &context)

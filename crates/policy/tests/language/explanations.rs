@@ -1,4 +1,4 @@
-//! What a decision says of itself, and the questions built on decisions.
+//! Tests of explanations, and of the checks that are built on decisions.
 
 use keystead_policy::{
     Attached, By, Caller, Context, Document, Effect, Kind, Miss, Missing, Policies, Query, Rules,

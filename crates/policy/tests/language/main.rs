@@ -1,4 +1,4 @@
-//! What is a policy and what is not, the traps that evaluators fall into, and explanations.
+//! Tests of the policy language: valid and invalid policies, common pitfalls, and explanations.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod details;

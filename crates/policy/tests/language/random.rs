@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 use crate::alice;
 
-/// JSON that is often nearly a policy.
+/// Generates JSON that often resembles a policy.
 fn nearly_a_policy() -> impl Strategy<Value = serde_json::Value> {
     use serde_json::Value;
     let words = prop::sample::select(vec![

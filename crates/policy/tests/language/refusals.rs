@@ -1,4 +1,4 @@
-//! What is no policy, and how that is told.
+//! Invalid policies and their error messages.
 
 use keystead_policy::{Document, Kind, NamedPrincipal, Reason};
 
@@ -131,7 +131,7 @@ fn identity_policies_have_rules_of_their_own() {
     {
         assert_eq!(parse(&statement(lacking)).unwrap_err().reason, Reason::Missing);
     }
-    // White space does not count there, and counts in key policies.
+    // White space counts towards the size limit only in key policies.
     let padded = format!("{}{}", statement(allow), " ".repeat(33_000));
     assert!(parse(&padded).is_ok());
     let padded = Document::parse(Kind::Key, &padded).unwrap_err();

@@ -4,7 +4,7 @@ use keystead_policy::{Caller, Context, Policies, Query, Rules, Verdict, decide};
 
 use crate::{KEY, alice, key, statement};
 
-/// Asks for kms:Encrypt of a key that has one statement more than one that allows all.
+/// Whether statement `rest` allows `kms:Encrypt`. A deny is paired with an allow for everything.
 pub(super) fn ask(caller: &Caller, rest: &str, context: &Context, resource: &str) -> bool {
     let text = if rest.contains("Deny") {
         format!(
@@ -28,7 +28,7 @@ pub(super) fn ask(caller: &Caller, rest: &str, context: &Context, resource: &str
 
 #[test]
 fn a_provider_is_not_another_that_begins_alike() {
-    // Providers have no key policies to pass, so the principal itself is asked.
+    // A key policy never allows a provider, so test the principal match with a deny.
     let caller = Caller::federated_provider("accounts.google.com.evil.com");
     let deny = r#""Effect": "Deny", "Principal": {"Federated": "accounts.google.com"},
         "Action": "kms:*", "Resource": "*""#;

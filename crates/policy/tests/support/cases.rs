@@ -1,4 +1,4 @@
-//! Random cases from small pools, so that everything meets everything else often.
+//! Generates random cases from small pools of values, so that policies and requests often match.
 
 use fastrand::Rng;
 use serde_json::{Map, Value, json};
@@ -130,9 +130,9 @@ const GIVEN_ARNS: [&str; 8] = [
     "junk",
 ];
 
-/// Where the choices come from.
+/// A source of random choices.
 pub trait Draw {
-    /// One of as many numbers, from zero.
+    /// Returns a number in `0..count`.
     fn below(&mut self, count: usize) -> usize;
 }
 
@@ -150,17 +150,17 @@ fn chance(rng: &mut dyn Draw, percent: usize) -> bool {
     rng.below(100) < percent
 }
 
-/// Half of the time what matches most, so that the rest of a statement comes to bear.
+/// Picks the widely matching `likely` half of the time, so the rest of a statement matters.
 fn often(rng: &mut dyn Draw, likely: &'static str, pool: &[&'static str]) -> &'static str {
     if chance(rng, 50) { likely } else { pick(rng, pool) }
 }
 
-/// A case made of the bits of a seed.
+/// Generates the case for a seed.
 pub fn case(seed: u64) -> Case {
     drawn(&mut Rng::with_seed(seed))
 }
 
-/// A case of what is drawn.
+/// Generates a case from a source of choices.
 pub fn drawn(rng: &mut dyn Draw) -> Case {
     let who = who(rng);
     let unique_id = match who {
@@ -242,7 +242,7 @@ fn aws_principal(rng: &mut dyn Draw, account: &str) -> String {
     }
 }
 
-/// One value alone, or several in a list.
+/// Generates a single value or a list of values.
 fn one_or_many(rng: &mut dyn Draw, most: usize, make: impl Fn(&mut dyn Draw) -> Value) -> Value {
     if chance(rng, 50) {
         return make(rng);
@@ -274,7 +274,7 @@ fn principal(rng: &mut dyn Draw) -> Value {
     Value::Object(element)
 }
 
-/// Those for whom a NotPrincipal makes sense: often all faces of one caller.
+/// Generates a `NotPrincipal` element, often with the account, role and session of one caller.
 fn not_principal(rng: &mut dyn Draw) -> Value {
     if chance(rng, 30) {
         return principal(rng);
@@ -287,12 +287,12 @@ fn not_principal(rng: &mut dyn Draw) -> Value {
     ]})
 }
 
-/// What a document belongs to.
+/// The kind of document to generate.
 #[derive(Clone, Copy)]
 struct Of {
-    /// The resource, whose policy names principals.
+    /// Whether it is the resource's policy, which names principals.
     resource: bool,
-    /// The question is about a role.
+    /// Whether the resource is a role.
     trust: bool,
 }
 

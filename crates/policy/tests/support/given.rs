@@ -1,4 +1,4 @@
-//! Cases as files and other programs give them.
+//! Parses test cases from the JSON that files and other programs supply.
 
 use serde_json::Value;
 
@@ -7,17 +7,17 @@ use super::{Answer, Case, GivenGrant, Who};
 const OWNER: &str = "111122223333";
 const KEY: &str = "arn:aws:kms:us-east-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
 
-/// Cases hold static texts; a test's data may live until its end.
+/// Leaks a string, because cases hold static strings. The leak is harmless in a test.
 fn keep(text: &str) -> &'static str {
     text.to_owned().leak()
 }
 
-/// A string.
+/// Returns a JSON string as a static string.
 pub fn text(value: &Value) -> &'static str {
     keep(value.as_str().expect("a string"))
 }
 
-/// `111122223333:user/alice`, `111122223333:role/app/session`, a service, or `anonymous`.
+/// Parses `111122223333:user/alice`, `111122223333:role/app/session`, a service, or `anonymous`.
 fn who(name: &str) -> Who {
     let Some((account, resource)) = name.split_once(':') else {
         return if name == "anonymous" { Who::Nobody } else { Who::Service(keep(name)) };
@@ -32,7 +32,7 @@ fn who(name: &str) -> Who {
     }
 }
 
-/// What is alone or in a list.
+/// Converts a single value or an array to a list.
 pub fn list(value: &Value) -> Vec<Value> {
     match value {
         Value::Null => vec![],
@@ -56,7 +56,7 @@ fn grant(value: &Value) -> GivenGrant {
     }
 }
 
-/// What a file under `tests/policies` says of one of its decisions.
+/// Builds the case for one decision in a file under `tests/policies`.
 pub fn case(file: &Value, decision: &Value) -> Case {
     let context = decision["context"].as_object().cloned().unwrap_or_default();
     let values = |value| list(value).iter().map(|value| text(value).to_owned()).collect();
@@ -78,7 +78,7 @@ pub fn case(file: &Value, decision: &Value) -> Case {
 }
 
 impl Answer {
-    /// Its name in these files.
+    /// Returns the answer's name in the files under `tests/policies`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Allow => "allow",

@@ -12,7 +12,7 @@ use keystead_policy::{
 };
 use serde_json::Value;
 
-/// Who asks, in the words of the naive evaluator.
+/// The caller, as the naive evaluator represents it.
 #[derive(Debug, Clone)]
 pub enum Who {
     Root(&'static str),
@@ -33,7 +33,7 @@ pub struct GivenGrant {
     pub source_arn: Option<&'static str>,
 }
 
-/// A request with all that has a say in it.
+/// A request with all policies and grants that apply to it.
 #[derive(Debug, Clone)]
 pub struct Case {
     pub who: Who,
@@ -60,7 +60,7 @@ pub enum Answer {
     ImplicitDeny,
 }
 
-/// What the crate under test needs for a case, compiled.
+/// A case, compiled for the evaluator under test.
 pub struct Compiled {
     key: Option<Document>,
     identity: Vec<Document>,
@@ -100,14 +100,14 @@ impl Compiled {
         })
     }
 
-    /// The answer by some rules.
+    /// Evaluates the case under `rules`.
     pub fn by(&self, case: &Case, rules: Rules) -> Answer {
         self.with(case, |query, policies| {
             Answer::from(decide(&Query { rules, ..*query }, policies))
         })
     }
 
-    /// Asks something about the case.
+    /// Calls `ask` with the query and the policies of the case.
     pub fn with<T>(&self, case: &Case, ask: impl FnOnce(&Query<'_>, &Policies<'_>) -> T) -> T {
         let attached = |document| Attached { name: "p", document };
         let identity: Vec<_> = self.identity.iter().map(attached).collect();

@@ -1,6 +1,6 @@
-//! The policy language once more, read from its description: slow, without compiling anything,
-//! and without a line of the crate's. Quoted is AWS's IAM User Guide, "IAM policy elements: Variables
-//! and tags", section "Policy variables with no value".
+//! A second evaluator, written from the description of the language. It is slow, compiles nothing
+//! and shares no code with the crate. Quotations are from AWS's IAM User Guide, "IAM policy
+//! elements: Variables and tags", section "Policy variables with no value".
 
 use serde_json::{Map, Value};
 
@@ -46,12 +46,12 @@ pub fn answer(case: &Case) -> Answer {
     if !home && case.action.starts_with("kms:") && !CROSS_ACCOUNT.contains(&case.action) {
         return Answer::ImplicitDeny;
     }
-    // Step 3: what only limits.
+    // Step 3: the boundary and the session policies.
     let limits = (boundary.is_empty() || !matching(case, &boundary, "Allow").is_empty())
         && (session.is_empty() || !matching(case, &session, "Allow").is_empty());
     let root = matches!(case.who, Who::Root(_));
     let own = root || !matching(case, &identity, "Allow").is_empty();
-    // Those who have no account and no policies are allowed by being named.
+    // Callers without an account have no policies; naming them is enough.
     let service =
         matches!(case.who, Who::Service(_)) || (case.trust && matches!(case.who, Who::Provider(_)));
     let yes = |condition| if condition { Answer::Allow } else { Answer::ImplicitDeny };
@@ -86,8 +86,8 @@ pub fn answer(case: &Case) -> Answer {
     yes(granted)
 }
 
-/// Whether a condition says by ARN whom a statement is for: AWS's IAM User Guide, "Policy evaluation for
-/// requests within a single account", on permissions that are granted like that.
+/// Whether a condition names the statement's principals by ARN. See AWS's IAM User Guide, "Policy
+/// evaluation for requests within a single account".
 fn by_principal_arn(statement: &Value) -> bool {
     let operators = statement["Condition"].as_object().into_iter().flatten();
     let positive = operators.filter(|(operator, _)| {
@@ -157,7 +157,7 @@ fn lists(element: &Value, test: &dyn Fn(&str, &str) -> bool) -> bool {
     }
 }
 
-/// The statements of this effect that apply.
+/// Returns the statements with this effect that apply.
 fn matching<'a>(case: &Case, documents: &[&'a Value], effect: &str) -> Vec<&'a Value> {
     let mut found = vec![];
     for document in documents {
@@ -173,7 +173,7 @@ fn matching<'a>(case: &Case, documents: &[&'a Value], effect: &str) -> Vec<&'a V
 
 fn applies(case: &Case, statement: &Value, variables: bool) -> bool {
     let has = |name| statement.get(name).is_some();
-    // A trust policy is about the role that has it.
+    // A trust policy applies to its own role.
     let of_role = case.trust && (has("Principal") || has("NotPrincipal"));
     let somewhere = has("Resource") || has("NotResource") || of_role;
     if !(has("Action") || has("NotAction")) || !somewhere {
@@ -243,7 +243,7 @@ fn completed(arn: &str) -> String {
     if arn == "*" {
         return arn.to_owned();
     }
-    // The colons inside variables are none.
+    // Colons inside variables do not count.
     let mut depth = 0;
     let mut colons = 0;
     for c in arn.chars() {
@@ -352,7 +352,7 @@ fn condition(case: &Case, operator: &str, key: &str, list: &Value, variables: bo
     let negated = base.contains("Not");
     let base = base.replace("Not", "");
     let takes_variables = base.starts_with("String") || base.starts_with("Arn");
-    // A value with a variable that has none is "effectively null. There is no equal or like value."
+    // An unresolved value is "effectively null. There is no equal or like value."
     let known: Vec<&String> = texts
         .iter()
         .filter(|text| !takes_variables || tokens(case, text, true, variables).is_some())
@@ -420,7 +420,7 @@ fn number(text: &str) -> Option<f64> {
     text.parse().ok()
 }
 
-/// Only the forms that the cases use.
+/// Parses a time into seconds. Supports only the forms that the cases use.
 fn seconds(text: &str) -> Option<f64> {
     if let Some(seconds) = number(text) {
         return Some(seconds);
