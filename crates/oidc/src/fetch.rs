@@ -1,4 +1,4 @@
-//! Fetching small documents of issuers: one GET, no redirects, bounded in size and time.
+//! Fetches small documents from issuers: one GET, no redirects, bounded in size and time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,12 +18,12 @@ use super::json::Json;
 
 /// The largest document, in bytes.
 pub(super) const MAX_DOCUMENT: usize = 512 * 1024;
-/// How long it may take to get one.
+/// The timeout for fetching one document.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Kubernetes serves its keys only as the second type (RFC 7517, section 8.5).
 const MEDIA_TYPES: &str = "application/json, application/jwk-set+json";
 
-/// Why a document was not fetched: for the log alone.
+/// Why a document could not be fetched. Only the log shows this error.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FetchError {
     #[error("cannot fetch keys from {0}: must be an https URL, or http on the loopback address")]
@@ -42,8 +42,8 @@ pub(super) enum FetchError {
     Discovery,
 }
 
-/// A URL where nobody on the way changes or reads anything: it has a host, and is `https` or, on the
-/// loopback, `http`.
+/// Parses a URL that is safe from eavesdropping and tampering: it has a host, and uses `https`, or
+/// `http` on the loopback address.
 pub fn secure_url(text: &str) -> Option<Uri> {
     let uri: Uri = text.parse().ok()?;
     let authority = uri.authority()?;
@@ -59,12 +59,12 @@ pub fn secure_url(text: &str) -> Option<Uri> {
     (secure && !authority.as_str().contains('@')).then_some(uri)
 }
 
-/// Where keys may be fetched from.
+/// Parses a URL from which keys may be fetched.
 pub(super) fn key_url(text: &str) -> Result<Uri, FetchError> {
     secure_url(text).ok_or_else(|| FetchError::Url(text.to_owned()))
 }
 
-/// The URL of an issuer's keys, by its discovery document (OpenID Connect Discovery, section 4).
+/// Reads the URL of an issuer's keys from its discovery document (OIDC Discovery, section 4).
 pub(super) async fn discover(
     issuer: &Issuer,
     tls: &Arc<ClientConfig>,
@@ -80,21 +80,21 @@ pub(super) async fn discover(
     discovered(&at, text("jwks_uri").ok_or(FetchError::Discovery)?)
 }
 
-/// Where a discovery document says that the keys are. An issuer that is served by HTTPS may not send
-/// this node to services of its own machine, which HTTP on the loopback address reaches.
+/// Validates the key URL in a discovery document. An HTTPS issuer may not name an HTTP URL, which
+/// would direct this node to services on its own loopback address.
 fn discovered(issuer: &Uri, keys: &str) -> Result<Uri, FetchError> {
     let url = key_url(keys)?;
     let insecure = issuer.scheme_str() == Some("https") && url.scheme_str() != Some("https");
     if insecure { Err(FetchError::Url(keys.to_owned())) } else { Ok(url) }
 }
 
-/// Whether a URL is of the same server as an issuer's.
+/// Whether a URL has the same scheme, host and port as the issuer.
 pub(super) fn is_at(url: &Uri, issuer: &Issuer) -> bool {
     let own = issuer.url().parse::<Uri>().ok();
     own.is_some_and(|own| own.scheme() == url.scheme() && own.authority() == url.authority())
 }
 
-/// The document at a URL, for those who have this token, if it takes one.
+/// Fetches the document at a URL, and sends `token` as a bearer token if there is one.
 pub(super) async fn get(
     url: &Uri,
     tls: &Arc<ClientConfig>,
@@ -151,7 +151,7 @@ where
     tokio::pin!(answer);
     tokio::select! {
         answer = &mut answer => answer,
-        // The connection may end once the answer is there.
+        // The connection may close as soon as the response has arrived.
         _ = connection => answer.await,
     }
 }

@@ -1,6 +1,6 @@
-//! The keys of issuers, as this node has them. They are read and fetched in the background. A request waits
-//! for that where its token is of a key that is not there yet: the issuer may just have taken it into use.
-//! Keys stay until others come, also where the node starts again: what cannot be fetched goes on working.
+//! This node's cache of issuer keys, which are loaded in the background. A request whose token
+//! names an unknown key waits for a fetch, because the issuer may just have rotated its keys. Keys
+//! stay until they are replaced, even across restarts, so tokens work while fetches fail.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -23,32 +23,28 @@ use super::jwks::KeySet;
 use super::jwt::Token;
 use super::kept::KeyStore;
 
-/// How often keys are fetched anew.
+/// How often keys are refreshed.
 const INTERVAL: Duration = Duration::from_secs(300);
-/// How often they are tried for that were never had, unless somebody asks for them.
+/// How often to retry an issuer whose keys were never fetched, unless a request needs them.
 const RETRY: Duration = Duration::from_secs(60);
-/// How soon after an attempt another one is made, because keys are missing.
+/// The minimum time between fetches that a missing key triggers.
 const PAUSE: Duration = Duration::from_secs(3);
-/// Keys of one issuer that requests may wait for until its keys are fetched in their turn.
+/// The most unknown key ids per issuer that requests may wait for between periodic refreshes.
 const MAX_MISSED: usize = 100;
-/// How long a request waits for them.
+/// How long a request waits for a missing key.
 const PATIENCE: Duration = Duration::from_secs(8);
-/// How often it is looked for what is to be done, and whether files have changed.
+/// How often to check for due fetches and changed files.
 const TICK: Duration = Duration::from_secs(1);
-/// Issuers whose keys are fetched at a time.
 const AT_ONCE: usize = 64;
 
-/// An issuer whose keys come from where the operator says.
+/// An issuer whose key source the operator has configured.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IssuerConfig {
-    /// Whose keys they are.
     pub issuer: Issuer,
-    /// Where they come from.
     pub keys: KeySource,
-    /// PEM file with the authorities of the issuer's certificate; those of the system where it is
-    /// not given.
+    /// A PEM file with the CAs of the issuer's certificate. The default is the system's CAs.
     pub ca_file: Option<PathBuf>,
-    /// A file with a token that the issuer asks for, read each time.
+    /// A file with a bearer token that the issuer requires. It is read for each fetch.
     pub token_file: Option<PathBuf>,
 }
 
@@ -64,10 +60,10 @@ pub enum KeySource {
 }
 
 impl IssuerConfig {
-    /// Checks that the file with the keys can be used, if they are in one.
+    /// Checks that the key file is usable, if the keys come from a file.
     ///
     /// # Errors
-    /// It cannot be read, or holds something else.
+    /// The file cannot be read, or is not a key set.
     pub fn check_file(&self) -> Result<(), IssuerConfigError> {
         let KeySource::File(path) = &self.keys else { return Ok(()) };
         let read = std::fs::read(path).map_err(|error| error.to_string());
@@ -77,34 +73,30 @@ impl IssuerConfig {
     }
 }
 
-/// What is wrong with a document that holds no keys.
+/// The error message for a document that is not a usable key set.
 const NO_KEYS: &str = "not a JSON Web Key Set, or one with too many keys";
 
 /// Why a configured issuer cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum IssuerConfigError {
-    /// The URL of the keys.
     #[error("issuer {0}: {1} is neither https nor http on the loopback")]
     Url(Issuer, String),
-    /// The authorities.
     #[error("issuer {0}: the certificates of {path} cannot be read", path = .1.display())]
     Authorities(Issuer, PathBuf),
-    /// The file with the keys.
     #[error("issuer {0}: cannot use the key set {path}: {2}", path = .1.display())]
     Keys(Issuer, PathBuf, String),
-    /// No authorities at all.
     #[error("TLS for the issuers of tokens cannot be set up")]
     Tls(#[from] rustls::Error),
 }
 
-/// All issuers whose tokens may be asked about.
+/// The key sets of all issuers that are configured or registered in the state.
 pub struct Issuers {
     configured: BTreeMap<Issuer, Origin>,
-    /// For the issuers that only the state knows. Reading the system's CAs takes some 10 ms.
+    /// The TLS settings for issuers that are not configured. Loading the system's CAs takes 10 ms.
     system: OnceLock<Option<Arc<ClientConfig>>>,
     known: Mutex<BTreeMap<Issuer, IssuerState>>,
     wanted: Notify,
-    /// Changes whenever an attempt to get keys is over.
+    /// Changes whenever a fetch ends.
     over: watch::Sender<()>,
 }
 
@@ -116,7 +108,7 @@ struct Origin {
 }
 
 impl Origin {
-    /// The token to send, if there is one.
+    /// Reads the bearer token to send, if one is configured.
     async fn token(&self) -> Result<Option<Zeroizing<String>>, String> {
         let Some(path) = &self.token else { return Ok(None) };
         let token = tokio::fs::read_to_string(path).await.map(Zeroizing::new);
@@ -132,24 +124,24 @@ enum Place {
     File(PathBuf),
 }
 
-/// What is known of one issuer.
+/// The cached keys and the fetch status of one issuer.
 #[derive(Default)]
 struct IssuerState {
     keys: Option<Arc<KeySet>>,
-    /// When the last attempt to get them began.
+    /// When the last fetch began.
     tried: Option<Instant>,
     /// A request waits for a missing key.
     wanted: bool,
-    /// Ids of keys for which that was tried since the keys were last fetched in their turn.
+    /// Key ids that a fetch failed to find since the last periodic refresh.
     missed: BTreeSet<String>,
     under_way: bool,
     /// The last attempt failed.
     failing: bool,
-    /// What a file was when it was read.
+    /// The modification time and size of the key file when it was read.
     stamp: Option<(SystemTime, u64)>,
 }
 
-/// No issuer but those that the state knows, and the authorities of the system.
+/// Knows only the issuers in the state, and trusts the system's CAs.
 impl Default for Issuers {
     fn default() -> Self {
         Self {
@@ -163,7 +155,7 @@ impl Default for Issuers {
 }
 
 impl Issuers {
-    /// These issuers, and those that the state knows.
+    /// Creates the cache for the configured issuers and those in the state.
     ///
     /// # Errors
     /// See [`IssuerConfigError`].
@@ -194,13 +186,13 @@ impl Issuers {
         Ok(Self { configured, system: Some(system).into(), ..Self::default() })
     }
 
-    /// The keys of an issuer, as last fetched.
+    /// Returns an issuer's keys, as last fetched.
     pub fn keys(&self, issuer: &Issuer) -> Option<Arc<KeySet>> {
         self.lock().get(issuer)?.keys.clone()
     }
 
-    /// Waits until the key of a token is there, if its issuer is known and may have taken it into use since
-    /// its keys were fetched. Whether the token is good is another question.
+    /// Waits until the signing key of a token is available, if its issuer is known and may have
+    /// added the key since the last fetch. Does not verify the token.
     pub async fn expect(&self, token: &str) {
         let Ok(token) = Token::read(token) else { return };
         let (issuer, key, begun) = (token.issuer(), token.key_id(), Instant::now());
@@ -220,8 +212,9 @@ impl Issuers {
         self.keys(issuer).is_some_and(|keys| key.is_none_or(|id| keys.has(id)))
     }
 
-    /// Starts to fetch the keys of a known issuer for a request that lacks one, and returns whether the request
-    /// should wait. It should not if an attempt was made since then, or if another request waits for the same key.
+    /// Requests a fetch for a request that lacks a key of a known issuer. Returns whether to wait:
+    /// not if a fetch began after `since`, if this key was already missed, or if too many keys
+    /// were.
     fn want(&self, issuer: &Issuer, key: Option<&str>, since: Instant) -> bool {
         let mut known = self.lock();
         let Some(known) = known.get_mut(issuer) else { return false };
@@ -240,15 +233,15 @@ impl Issuers {
         true
     }
 
-    /// Whether the newest keys of an issuer may be missing.
+    /// Whether the issuer's newest keys may be missing from the cache.
     pub fn is_behind(&self, issuer: &Issuer) -> bool {
         self.lock()
             .get(issuer)
             .is_some_and(|known| known.failing || known.under_way || known.wanted)
     }
 
-    /// The issuers that are configured or registered and whose turn it is, at most so many, from now
-    /// on under way. What is neither any more is forgotten.
+    /// Returns up to `most` issuers that are due for a fetch, and marks them as in flight. Forgets
+    /// issuers that are neither configured nor registered any more.
     fn due(&self, view: &View, most: usize, store: &dyn KeyStore) -> Vec<(Issuer, Origin)> {
         let registered = view.oidc_providers().map(|provider| provider.issuer.clone());
         let all: BTreeSet<Issuer> = registered.chain(self.configured.keys().cloned()).collect();
@@ -272,7 +265,7 @@ impl Issuers {
                 due.push((entry.tried, issuer, origin));
             }
         }
-        // Those that do not answer keep nobody else from their turn.
+        // Longest wait first, so that issuers that do not respond cannot starve the others.
         due.sort_by_key(|(tried, ..)| *tried);
         due.truncate(most);
         for (_, issuer, _) in &due {
@@ -286,8 +279,8 @@ impl Issuers {
         due.into_iter().map(|(_, issuer, origin)| (issuer, origin)).collect()
     }
 
-    /// Takes what came of an attempt; keys that were there stay where it failed. Of attempts that
-    /// fail one after the other the log has the first one.
+    /// Records the result of a fetch. A failure keeps the previous keys. Only the first of
+    /// consecutive failures is logged.
     fn done(&self, issuer: &Issuer, region: &Region, came: Result<Option<FetchedKeys>, String>) {
         let mut known = self.lock();
         let Some(known) = known.get_mut(issuer) else { return };
@@ -305,7 +298,7 @@ impl Issuers {
                 if !known.failing {
                     tracing::warn!(%error, %issuer, %region, "cannot fetch the issuer's keys");
                 }
-                // A file that is put back as it was is read again.
+                // Clear the stamp, so that a file that is restored unchanged is read again.
                 (known.stamp, known.failing) = (None, true);
             }
         }
@@ -324,7 +317,7 @@ impl IssuerState {
     fn is_due(&self, origin: &Origin) -> bool {
         let since = self.tried.map(|tried| tried.elapsed());
         let pause = match (&origin.place, &self.keys) {
-            // Whether it has changed costs nothing to see.
+            // Checking whether a file has changed is cheap.
             (Place::File(_), _) => TICK / 2,
             _ if self.wanted => PAUSE,
             (_, None) => RETRY,
@@ -334,14 +327,14 @@ impl IssuerState {
     }
 }
 
-/// Keys that were had.
+/// The result of a successful fetch.
 struct FetchedKeys {
     keys: KeySet,
     stamp: Option<(SystemTime, u64)>,
 }
 
 impl Issuers {
-    /// Has the keys of issuers at hand, for ever.
+    /// Keeps the keys of all issuers up to date, forever.
     pub async fn run(
         &self,
         region: &Region,
@@ -369,7 +362,7 @@ impl Issuers {
         }
     }
 
-    /// Takes the keys that were kept of an issuer, where none are known.
+    /// Loads an issuer's keys from the store, if none are cached.
     fn remember(&self, issuer: &Issuer, origin: &Origin, store: &dyn KeyStore) {
         if matches!(origin.place, Place::File(_)) || self.keys(issuer).is_some() {
             return;
@@ -380,7 +373,7 @@ impl Issuers {
         }
     }
 
-    /// The keys of an issuer; none if they are in a file that has not changed.
+    /// Fetches an issuer's keys. Returns `None` if they are in a file that has not changed.
     async fn get(
         &self,
         issuer: &Issuer,
@@ -405,7 +398,7 @@ impl Issuers {
                 let token = origin.token().await?;
                 let (tls, token) = (&origin.tls, token.as_ref().map(|token| token.as_str()));
                 let url = fetch::discover(issuer, tls, token).await.map_err(chain)?;
-                // The token is the issuer's own, whomever its document names.
+                // Send the token only to the issuer, whichever server its document names.
                 let token = token.filter(|_| fetch::is_at(&url, issuer));
                 (fetch::get(&url, tls, token).await.map_err(chain)?, None)
             }
@@ -418,7 +411,7 @@ impl Issuers {
         Ok(Some(FetchedKeys { keys, stamp }))
     }
 
-    /// What is in a file, and what it is known by, if it has changed.
+    /// Reads a key file, with its modification time and size. Returns `None` if it is unchanged.
     async fn read(
         &self,
         issuer: &Issuer,
@@ -438,7 +431,7 @@ impl Issuers {
     }
 }
 
-/// An error with what is behind it.
+/// Formats an error with its source.
 fn chain(error: fetch::FetchError) -> String {
     match std::error::Error::source(&error) {
         Some(source) => format!("{error}: {source}"),

@@ -1,5 +1,5 @@
-//! JSON that two readers cannot understand differently: an object with a member twice is refused,
-//! at whatever depth.
+//! Unambiguous JSON: an object with a duplicate member is rejected at any depth, so that two
+//! parsers cannot read a text differently.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,7 +9,7 @@ use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor}
 /// The members of an object.
 pub(super) type Members = BTreeMap<String, Json>;
 
-/// A value. What nobody asks for is kept as [`Json::Other`].
+/// A JSON value. Types that no caller needs become [`Json::Other`].
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Json {
     Number(f64),
@@ -21,7 +21,7 @@ pub(super) enum Json {
 }
 
 impl Json {
-    /// The object that a text is; `None` if it is none, or has a member twice.
+    /// Parses a JSON object. Returns `None` for anything else, or if a member is duplicated.
     pub(super) fn object(text: &[u8]) -> Option<Members> {
         match serde_json::from_slice(text).ok()? {
             Self::Object(members) => Some(members),
@@ -29,7 +29,7 @@ impl Json {
         }
     }
 
-    /// The text, if it is one.
+    /// Returns the value if it is a string.
     pub(super) fn text(&self) -> Option<&str> {
         match self {
             Self::Text(text) => Some(text),
@@ -37,7 +37,7 @@ impl Json {
         }
     }
 
-    /// One text, or a list of nothing else.
+    /// Returns the strings if the value is a string or a list of only strings.
     pub(super) fn texts(&self) -> Option<Vec<&str>> {
         match self {
             Self::Text(text) => Some(vec![text]),

@@ -6,24 +6,24 @@ use keystead_crypto::jose::{JwsAlgorithm, JwsKey};
 
 use super::json::{Json, Members};
 
-/// Keys that a set may have.
+/// The most keys that a set may have.
 const MAX_KEYS: usize = 100;
 
-/// The keys of an issuer that signatures can be verified with.
+/// An issuer's keys for verifying signatures.
 #[derive(Debug, Default)]
 pub struct KeySet(Vec<Entry>);
 
 #[derive(Debug)]
 struct Entry {
     id: Option<String>,
-    /// The one algorithm that the key is for, where the issuer says so.
+    /// The only algorithm allowed for the key, if the issuer specifies one.
     algorithm: Option<JwsAlgorithm>,
     key: JwsKey,
 }
 
 impl KeySet {
-    /// Reads a set. Keys of kinds or for uses that are not known here are passed over, as RFC 7517
-    /// has it; what is no set, or one of too many keys, is `None`.
+    /// Parses a key set, skipping keys of unknown types or uses as RFC 7517 says. Returns `None` if
+    /// the text is not a key set, or has too many keys.
     pub(super) fn read(text: &[u8]) -> Option<Self> {
         let set = Json::object(text)?;
         let Json::List(keys) = set.get("keys")? else { return None };
@@ -37,18 +37,17 @@ impl KeySet {
         Some(Self(keys.iter().filter_map(entry).collect()))
     }
 
-    /// How many keys there are.
     pub(super) fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether there is a key with this id, for whatever algorithm.
+    /// Whether the set has a key with this id, for any algorithm.
     pub(super) fn has(&self, id: &str) -> bool {
         self.0.iter().any(|entry| entry.id.as_deref() == Some(id))
     }
 
-    /// The keys that a signature by this algorithm may be of: those of the id or, where the token
-    /// names none, all.
+    /// Returns the keys that fit `algorithm`. If the token names a key id, only keys with that id
+    /// are returned.
     pub(super) fn candidates(
         &self,
         algorithm: JwsAlgorithm,

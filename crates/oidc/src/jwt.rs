@@ -1,8 +1,8 @@
-//! Tokens of issuers: JSON Web Tokens (RFC 7519), signed in the compact form (RFC 7515), by the
-//! advice of RFC 8725.
+//! JSON Web Tokens (RFC 7519) in the signed compact form (RFC 7515), validated as RFC 8725
+//! recommends.
 //!
-//! A token is looked at in two steps: [`Token::read`] tells whose it says it is, [`Token::verify`]
-//! whether that is so. Nothing else of it may be believed in between.
+//! Validation has two steps: [`Token::read`] finds the claimed issuer, and [`Token::verify`] checks
+//! that claim. Nothing else in the token may be trusted in between.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -12,18 +12,18 @@ use keystead_types::{Issuer, UnixMillis};
 use super::json::{Json, Members};
 use super::jwks::KeySet;
 
-/// Characters of a token at most.
+/// The maximum length of a token.
 const MAX_TOKEN: usize = 20_000;
 /// How far an issuer's clock may be ahead, in seconds.
 const LEEWAY: f64 = 60.0;
-/// Bytes of `sub` at most (OpenID Connect Core, section 2).
+/// The maximum length of `sub`, in bytes (OpenID Connect Core, section 2).
 const MAX_SUBJECT: usize = 255;
 /// How long a session of a role may last, in seconds.
 const SESSION_SECONDS: std::ops::RangeInclusive<i32> = 900..=43_200;
-/// Keys that are tried for a token that does not say which one signed it.
+/// The most keys that are tried for a token without a key id.
 const MAX_TRIED: usize = 4;
 
-/// Why a token is not taken.
+/// Why a token is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     #[error(
@@ -51,7 +51,7 @@ pub enum Refused {
     TooEarly,
 }
 
-/// A token that somebody sent. Who made it is not known.
+/// A parsed token that has not been verified.
 #[derive(Debug)]
 pub struct Token<'a> {
     algorithm: JwsAlgorithm,
@@ -63,23 +63,23 @@ pub struct Token<'a> {
     claims: Members,
 }
 
-/// What an issuer says of somebody.
+/// The claims of a verified token.
 #[derive(Debug, PartialEq)]
 pub struct Claims {
     pub issuer: Issuer,
     pub subject: String,
-    /// For whom the token is; at least one.
+    /// The `aud` claim; never empty.
     pub audiences: Vec<String>,
-    /// To whom it was given.
+    /// The `azp` claim: the party to which the token was issued.
     pub authorised_party: Option<String>,
     all: Members,
 }
 
 impl<'a> Token<'a> {
-    /// Reads a token, strictly: there is one way to write each.
+    /// Parses a token strictly: each token has only one valid encoding.
     ///
     /// # Errors
-    /// Everything that is wrong with its form.
+    /// The token is malformed.
     pub fn read(text: &'a str) -> Result<Self, Refused> {
         if text.len() > MAX_TOKEN {
             return Err(Refused::Malformed);
@@ -104,21 +104,21 @@ impl<'a> Token<'a> {
         Ok(Self { algorithm, key_id, signed, signature, issuer, claims })
     }
 
-    /// The id of the key that signed it, where it says one.
+    /// Returns the id of the signing key, if the token names one.
     pub fn key_id(&self) -> Option<&str> {
         self.key_id.as_deref()
     }
 
-    /// Whose it says it is.
+    /// Returns the claimed issuer, which is not verified yet.
     pub fn issuer(&self) -> &Issuer {
         &self.issuer
     }
 
-    /// What the issuer says, if it was the issuer who made the token and its time is not over.
-    /// `keys` are those of [`Token::issuer`]; the token must have expired by neither of the times.
+    /// Verifies the token with the `keys` of [`Token::issuer`] and returns its claims. Expiry is
+    /// checked against `latest`, and the start of validity against `node`.
     ///
     /// # Errors
-    /// What is wrong.
+    /// See [`TokenError`].
     pub fn verify(
         self,
         keys: &KeySet,
@@ -170,23 +170,23 @@ impl<'a> Token<'a> {
     }
 }
 
-/// What an issuer says of the sessions that begin with a token.
+/// The claims that apply to the role sessions created with a token.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct SessionClaims {
-    /// The ARNs of the only roles that it is good for; none where it is good for any.
+    /// The ARNs of the roles that the token may assume; `None` allows any role.
     pub roles: Option<Vec<String>>,
-    /// How long a session lasts at most, in seconds.
+    /// The maximum duration of a session, in seconds.
     pub seconds: Option<i32>,
     pub tags: Vec<(String, String)>,
     pub transitive: Vec<String>,
     pub source_identity: Option<String>,
-    /// The name of the session, where the request gives none.
+    /// The session name to use if the request has none.
     pub session_name: Option<String>,
 }
 
 impl Claims {
-    /// The audience that a provider takes the token for: the party that it was given to, where it
-    /// names one, and else the first of its audiences that is a client of the provider.
+    /// Returns the audience that matches one of a provider's `client_ids`: the authorised party if
+    /// the token names one, and otherwise the first matching audience.
     pub fn audience(&self, client_ids: &[String]) -> Option<&str> {
         let known = |audience: &&String| client_ids.contains(audience);
         let audience = match &self.authorised_party {
@@ -196,10 +196,10 @@ impl Claims {
         audience.map(String::as_str)
     }
 
-    /// What conditions may ask, by their keys, for an audience of [`Claims::audience`].
+    /// Returns the condition keys and values for an audience from [`Claims::audience`].
     ///
-    /// AWS has `aud`, `oaud`, `sub` and `amr`. All other claims that are one text are added here,
-    /// under names that no two claims and no key of another issuer can have.
+    /// AWS has `aud`, `oaud`, `sub` and `amr`. All other string claims are added too, unless their
+    /// names could collide with another claim or with a key of another issuer.
     pub fn conditions(&self, audience: &str) -> Vec<(String, String)> {
         let key = |name: &str| format!("{}:{name}", self.issuer);
         let mut list = vec![(key("aud"), audience.to_owned()), (key("sub"), self.subject.clone())];
@@ -228,7 +228,7 @@ impl Claims {
         Ok(Some(roles.into_iter().map(str::to_owned).collect()))
     }
 
-    /// Written as a number, or as a text of one.
+    /// Reads the session duration, which may be a number or a numeric string.
     fn seconds(&self) -> Result<Option<i32>, Refused> {
         const DURATION: &str = "https://aws.amazon.com/session_duration";
         let refused = || Refused::Claim(DURATION);
@@ -241,8 +241,7 @@ impl Claims {
         seconds.map(Some).ok_or_else(refused)
     }
 
-    /// What the claims that AWS has defined say of the session; a value of another shape than
-    /// theirs is refused.
+    /// Reads the session claims that AWS defines. Rejects values of the wrong type.
     pub fn session(&self) -> Result<SessionClaims, Refused> {
         let mut session =
             SessionClaims { roles: self.roles()?, seconds: self.seconds()?, ..Default::default() };

@@ -1,13 +1,13 @@
-//! Where the keys of issuers outlast the process.
+//! Storage that keeps the keys of issuers across restarts.
 
 use keystead_types::Issuer;
 
-/// Keeps key sets as they were fetched.
+/// Stores key sets exactly as they were fetched.
 pub trait KeyStore: Send + Sync {
-    /// What was kept of an issuer last.
+    /// Returns the stored key set of an issuer.
     fn read(&self, issuer: &Issuer) -> Option<Vec<u8>>;
 
-    /// Keeps a document in place of the one before.
+    /// Replaces the stored key set of an issuer.
     fn write(&self, issuer: &Issuer, document: &[u8]);
 
     /// Removes an issuer that is no longer registered.

@@ -1,4 +1,4 @@
-//! OpenID Connect: the keys of issuers, and what their tokens say.
+//! OpenID Connect: fetches the keys of issuers and verifies their tokens.
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "only the crates of this workspace use it")]
 

@@ -1,5 +1,5 @@
-//! The reading and judging of tokens, without a node. The tokens are made by
-//! `tests/conformance/oidc.py` for all else.
+//! Tests of token parsing and verification, without a node. All other tests get their tokens from
+//! `tests/conformance/oidc.py`.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -42,7 +42,7 @@ impl Signer {
     }
 }
 
-/// `r ‖ s` of a signature in DER.
+/// Converts a DER signature to `r ‖ s`.
 fn fixed(der: &[u8]) -> Vec<u8> {
     let r_len = usize::from(der[3]);
     let number = |bytes: &[u8]| {
@@ -90,7 +90,7 @@ fn a_token_is_taken_as_it_was_made_and_with_no_bit_changed() {
         for bit in 0..8 {
             let mut bytes = token.clone().into_bytes();
             bytes[at] ^= 1 << bit;
-            // What is no text is no parameter of a request.
+            // Invalid UTF-8 cannot be a request parameter.
             let Ok(changed) = String::from_utf8(bytes) else { continue };
             assert!(judged(&changed, &keys).is_err(), "bit {bit} of byte {at}");
         }
@@ -127,7 +127,7 @@ fn the_algorithm_is_one_of_the_key() {
     let critical = with(header(&signer), "crit", json!(["exp"]));
     let token = signer.token(&critical, &claims());
     assert_eq!(judged(&token, &keys).unwrap_err(), Refused::Critical);
-    // A key that a token brings along is nobody's.
+    // A key embedded in the token is ignored.
     let brought = with(json!({"alg": "ES256"}), "jwk", signer.jwk());
     let token = signer.token(&brought, &claims());
     assert_eq!(judged(&token, &set(&[other.jwk()])).unwrap_err(), Refused::Signature);
@@ -197,7 +197,7 @@ fn claims_must_be_there_and_be_of_their_kinds() {
     ] {
         assert_eq!(judged_with(name, member.clone()), refused, "{name} = {member}");
     }
-    // By whichever clock is later.
+    // Expiry is checked against the later clock.
     let token = signer.token(&header(&signer), &claims());
     let later = UnixMillis(NOW.0 + 60_000);
     let refused = Token::read(&token).unwrap().verify(&keys, NOW, later).unwrap_err();
