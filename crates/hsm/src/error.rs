@@ -5,45 +5,45 @@ use std::path::{Path, PathBuf};
 
 use cryptoki::error::Error;
 
-/// Why a token did not do what it was asked for.
+/// An error of a PKCS#11 module or token.
 #[derive(Debug, thiserror::Error)]
 pub enum Pkcs11Error {
     /// The PIN file cannot be read.
     #[error("PIN file {}: {cause}", unless_pin(path))]
     PinFile {
-        /// Its path.
+        /// The path of the PIN file.
         path: PathBuf,
-        /// The system's word on it.
+        /// The I/O error.
         cause: io::Error,
     },
-    /// The module is missing, or is none.
+    /// The module is missing, or is not a PKCS#11 library.
     #[error("{} cannot be loaded as a PKCS#11 module: {}", path.display(), reason(cause))]
     Module {
-        /// Its path.
+        /// The path of the module.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The error from loading the module.
         cause: Error,
     },
-    /// The token is not there.
+    /// No token has the label.
     #[error("token {token:?} not found among {present:?}: connect it, or correct the label")]
     NoToken {
-        /// The label that was looked for.
+        /// The requested label.
         token: String,
-        /// The labels of those that are there.
+        /// The labels of the tokens that are present.
         present: Vec<String>,
     },
-    /// The label does not say which token is meant.
+    /// Several tokens have the label.
     #[error("several tokens have the label {0:?}: give them different labels")]
     SeveralTokens(String),
-    /// The token has refused the PIN, now or before.
+    /// The token rejected the PIN, in this attempt or an earlier one.
     #[error(
         "token {token:?} refuses the PIN in {}: correct the file; this PIN is not tried again \
          before the next start, because wrong ones lock the token", pin_file.display()
     )]
     WrongPin {
-        /// The token.
+        /// The token's label.
         token: String,
-        /// Where the PIN is from.
+        /// The file that contains the PIN.
         pin_file: PathBuf,
     },
     /// One more wrong PIN would lock the token.
@@ -52,35 +52,35 @@ pub enum Pkcs11Error {
          such as by `pkcs11-tool --login --list-objects`"
     )]
     LastTry(String),
-    /// There were too many wrong PINs.
+    /// The token is locked after too many wrong PINs.
     #[error("token {0:?} is locked after too many wrong PINs: its security officer can unlock it")]
     Locked(String),
     /// The token does not have the key.
     #[error("token {token:?} has no AES key {key:?}: create it, or correct the label")]
     NoKey {
-        /// The token.
+        /// The token's label.
         token: String,
-        /// The label that was looked for.
+        /// The requested key label.
         key: String,
     },
-    /// The label does not say which key is meant.
+    /// Several keys have the label.
     #[error("token {token:?} has several AES keys {key:?}: give the others another label")]
     SeveralKeys {
-        /// The token.
+        /// The token's label.
         token: String,
-        /// Their label.
+        /// The label that the keys share.
         key: String,
     },
-    /// The key does not protect anything as it should.
+    /// The key is extractable, is not marked as sensitive, or does not have 256 bits.
     #[error(
         "key {0:?} must be an AES key of 256 bits that cannot leave its token: create another one, \
          such as by `pkcs11-tool --login --keygen --key-type AES:32 --sensitive --label LABEL`"
     )]
     WeakKey(String),
-    /// The token has AES-GCM, but not as others do.
+    /// The token's AES-GCM does not behave as the standard says.
     #[error("token {0:?} cannot be used: it cannot decrypt its own AES-GCM ciphertext")]
     Unusable(String),
-    /// The ciphertext is none.
+    /// The ciphertext has an unknown format.
     #[error("this is no ciphertext of a PKCS#11 token, or one of a later version of Keystead")]
     Format,
     /// The key does not decrypt the ciphertext.
@@ -92,7 +92,7 @@ pub enum Pkcs11Error {
     Refused {
         /// The label of the key.
         key: String,
-        /// The token's word on it.
+        /// The error that the token reported.
         cause: Error,
     },
     /// Something else went wrong in the module or the token.
@@ -100,7 +100,7 @@ pub enum Pkcs11Error {
     Failed(#[from] Error),
 }
 
-/// A path, unless it may be the PIN itself.
+/// Formats the path of the PIN file, unless the setting may hold the PIN itself by mistake.
 fn unless_pin(path: &Path) -> String {
     if path.is_absolute() || path.exists() {
         return path.display().to_string();
@@ -108,7 +108,7 @@ fn unless_pin(path: &Path) -> String {
     "of seal.pkcs11_pin_file".to_owned()
 }
 
-/// An error in a few words: the library would quote a paragraph of the standard.
+/// Formats an error briefly. The library's own message quotes a paragraph of the standard.
 fn reason(error: &Error) -> String {
     match error {
         Error::Pkcs11(code, function) => format!("C_{function:?} failed with {code:?}"),

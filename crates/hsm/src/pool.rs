@@ -1,7 +1,7 @@
 //! The workers of one key store.
 //!
-//! They are processes, not threads. A call into a module cannot be cancelled, a module that crashes takes
-//! its process along, and all sessions of a process share one login: a second PIN would not be checked.
+//! Workers are processes, not threads. A call into a module cannot be cancelled, a module that
+//! crashes kills its process, and a process has one login, so a second PIN would not be checked.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -18,20 +18,20 @@ use tokio::time::timeout;
 
 use crate::protocol::{Failure, Opening, Request, Response, Token, line};
 
-/// The command of this program that calls [`serve`](crate::serve).
+/// The subcommand of this program that calls [`serve`](crate::serve).
 pub const WORKER_COMMAND: &str = "hsm-worker";
 const WORKERS: usize = 4;
 /// While a token fails, a worker is replaced at most once in this time.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// To load a module and log in may take so many times as long as a call.
+/// Loading a module and logging in may take this multiple of the call timeout.
 const START_FACTOR: u32 = 4;
 
 /// The last failed start with one PIN. Locked during a start, so that a wrong PIN is tried once.
 #[derive(Clone, Default)]
 pub struct Logins(Arc<Mutex<Option<(Instant, Failure)>>>);
 
-/// Sessions with one token. They start when they are needed, and end when this is dropped.
+/// A pool of sessions with one token. Sessions start on demand and end when the pool is dropped.
 pub struct Pool {
     opening: Arc<Opening>,
     limit: Duration,
@@ -47,7 +47,7 @@ impl Pool {
         Self { opening, limit, logins, places: Semaphore::new(WORKERS), idle: Arc::default() }
     }
 
-    /// Whether the token has rejected the PIN. It is not tried again.
+    /// Whether the token has rejected the PIN. A rejected PIN is not tried again.
     pub fn has_wrong_pin(&self) -> bool {
         self.logins.0.try_lock().is_ok_and(|failed| matches!(*failed, Some((_, Failure::WrongPin))))
     }
@@ -74,7 +74,7 @@ impl Pool {
             Some(worker) => worker.ask(request).await.ok(),
             None => None,
         };
-        // Modules have many ways to say that a session died. After any error, a new session decides.
+        // Modules report a dead session in many ways, so retry any error with a new session.
         let (kept, response) = match idle.zip(first) {
             Some((worker, response)) if response.is_ok() || worker.started.elapsed() < PAUSE => {
                 (Some(worker), response)
@@ -101,7 +101,7 @@ impl Pool {
         }
         let (opening, idle, limit) = (self.opening.clone(), self.idle.clone(), self.limit);
         let (done, started) = oneshot::channel();
-        // A login goes on when its request times out: the token counts a wrong PIN either way.
+        // A login continues after its request times out: the token counts a wrong PIN either way.
         tokio::spawn(async move {
             let started = match timeout(limit * START_FACTOR, Worker::start(&opening)).await {
                 Ok(started) => started.unwrap_or_else(|error| Err(broken(&error))),
@@ -133,7 +133,7 @@ impl Worker {
     async fn start(opening: &Opening) -> io::Result<Result<Self, Failure>> {
         let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
         ours.set_nonblocking(true)?;
-        // The file of the program may have been replaced by an upgrade.
+        // Use `/proc/self/exe`, because an upgrade may have replaced the program's file.
         let process = Command::new("/proc/self/exe")
             .arg0("keystead")
             .arg(WORKER_COMMAND)

@@ -1,4 +1,4 @@
-//! What a node and a worker say to each other: one line of JSON each way. Both are the same program.
+//! The protocol between a node and a worker: one line of JSON each way. Both are the same program.
 
 use std::path::PathBuf;
 
@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Pkcs11Error;
 
-/// Where a token is.
+/// Identifies a PKCS#11 token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {
-    /// The library that came with it.
+    /// The path of the token's PKCS#11 library.
     pub module: PathBuf,
-    /// Its label.
+    /// The token's label.
     pub label: String,
 }
 
@@ -22,7 +22,7 @@ pub(crate) struct Opening {
     pub(crate) pin: Option<String>,
 }
 
-/// What a token is asked for; `key` is a label. Each request may be repeated.
+/// A request to a token; `key` is a label. Every request is safe to retry.
 #[derive(Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the names of the fields say it")]
 pub enum Request {
@@ -38,7 +38,7 @@ pub enum Request {
     Destroy { key: String },
     /// Returns IV, ciphertext and tag of AES-GCM.
     Encrypt { key: String, plaintext: Vec<u8>, aad: Vec<u8> },
-    /// Takes what `Encrypt` returned.
+    /// Decrypts the output of `Encrypt`.
     Decrypt { key: String, encrypted: Vec<u8>, aad: Vec<u8> },
     /// Returns random bytes.
     Random { count: u32 },
@@ -65,7 +65,7 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// What the module reported.
+    /// Returns the error that the module reported, if any.
     pub fn detail(&self) -> Option<&str> {
         match self {
             Self::Absent(detail) | Self::Locked(detail) | Self::Other(detail) => Some(detail),

@@ -1,5 +1,5 @@
-//! Keys in a PKCS#11 token, such as an HSM. The key of a `pkcs11` seal is encrypted by one of them,
-//! and the ciphertext is of no use to who cannot ask the token.
+//! Keys in a PKCS#11 token, such as an HSM. Such a key encrypts the key of a `pkcs11` seal, so the
+//! ciphertext is useless without access to the token.
 //!
 //! The ciphertext is public. It has 61 bytes:
 //!
@@ -10,9 +10,9 @@
 //! | 13 | 32 | the key of the seal under AES-256-GCM; what it is bound to is additional data |
 //! | 45 | 16 | tag |
 //!
-//! Tokens lock themselves after some wrong PINs, and a node that waits for its seal asks again and
-//! again. So a process does not try a PIN that a token has refused a second time, and the last try
-//! before the lock is left to people.
+//! Tokens lock after a few wrong PINs, and a sealed node retries constantly. A process therefore
+//! never retries a PIN that a token has rejected, and it leaves the last try before lockout to the
+//! operator.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashSet};
@@ -33,26 +33,26 @@ use crate::token::{self, IV_LEN, KEY_LEN, TAG_LEN, decrypt, is_refusal, refuse_w
 
 const VERSION: u8 = 1;
 
-/// The modules in use. Whoever works with a token holds the lock, and a token that does not answer
-/// holds up the others: not every module can be used by several threads, and all sessions of a
+/// The loaded modules. The lock is held during every use of a token, so a token that hangs blocks
+/// the others. This is necessary because not every module is thread-safe, and all sessions of a
 /// process share one login.
 static MODULES: Mutex<BTreeMap<PathBuf, Module>> = Mutex::new(BTreeMap::new());
 
 /// A key in a PKCS#11 token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pkcs11Key {
-    /// The library that came with the token.
+    /// The path of the token's PKCS#11 library.
     pub module: PathBuf,
     /// The label of the token.
     pub token: String,
-    /// The label of an AES-256 key in it.
+    /// The label of an AES-256 key in the token.
     pub key: String,
-    /// A file with the PIN of the token's user; white space around it does not count.
+    /// A file with the user PIN. Surrounding white space is ignored.
     pub pin_file: PathBuf,
 }
 
 impl Pkcs11Key {
-    /// Makes the key if the token has none of this label. Only one node should do so.
+    /// Creates the key unless the token has one with this label. Only one node should call this.
     ///
     /// # Errors
     /// See [`Pkcs11Error`].
@@ -66,7 +66,7 @@ impl Pkcs11Key {
         })
     }
 
-    /// Encrypts the key of a seal in the token. Only with the same `binding` can it be decrypted.
+    /// Encrypts the key of a seal in the token. Decryption needs the same `binding`.
     ///
     /// # Errors
     /// See [`Pkcs11Error`].
@@ -107,7 +107,7 @@ impl Pkcs11Key {
         })
     }
 
-    /// Does `work` with the token, logged in.
+    /// Runs `work` in a logged-in session.
     fn with_session<T>(
         &self,
         open: fn(&Pkcs11, Slot) -> Result<Session, Error>,
@@ -129,12 +129,12 @@ impl Pkcs11Key {
                 module.remember_refused(&self.token, &pin);
                 return Err(self.wrong_pin());
             }
-            // The end of the session, which is the only one, is also the end of the login.
+            // Closing the session also logs out, because it is the only session.
             work(&session)
         });
         if done.is_err() {
-            // Modules remember lost connections and tokens that were not there: the next try starts
-            // from the beginning. If even this fails, there is nothing more to do about it.
+            // Modules remember lost connections and absent tokens, so reset the module for the next
+            // attempt. Nothing more can be done if the reset fails.
             let _ = module.library.clone().finalize();
         }
         done
@@ -153,10 +153,10 @@ impl Pkcs11Key {
     }
 }
 
-/// A module in this process. It stays loaded: not every one survives to be unloaded.
+/// A loaded module. It is never unloaded, because some modules do not survive that.
 struct Module {
     library: Pkcs11,
-    /// Fingerprints of the PINs that were wrong, each with the label of its token.
+    /// Fingerprints of rejected PINs, each combined with the label of its token.
     refused: HashSet<u64>,
 }
 
@@ -173,7 +173,7 @@ impl Module {
         self.refused.insert(self.fingerprint(token, pin));
     }
 
-    /// By the random key of the set: it tells nothing about the PIN outside of this process.
+    /// Hashes a PIN with the set's random key, so the result reveals nothing outside this process.
     fn fingerprint(&self, token: &str, pin: &[u8]) -> u64 {
         self.refused.hasher().hash_one((token, pin))
     }

@@ -15,9 +15,9 @@ use zeroize::Zeroizing;
 use crate::error::Pkcs11Error;
 
 pub(crate) const KEY_LEN: usize = 32;
-/// Bytes of an IV.
+/// The length of an IV, in bytes.
 pub const IV_LEN: usize = 12;
-/// What a token that makes the IV itself is given in its place. Never used as an IV.
+/// The placeholder for a token that generates the IV itself. It is never used as an IV.
 const NO_IV: [u8; IV_LEN] = [0; IV_LEN];
 pub(crate) const TAG_LEN: usize = 16;
 
@@ -25,7 +25,7 @@ pub(crate) fn load(path: &Path) -> Result<Pkcs11, Pkcs11Error> {
     Pkcs11::new(path).map_err(|cause| Pkcs11Error::Module { path: path.to_owned(), cause })
 }
 
-/// Finds the token of a label. Initialises the module first, unless that is done.
+/// Finds the token with this label. Initialises the module first if necessary.
 pub(crate) fn find_token(library: &Pkcs11, label: &str) -> Result<(Slot, TokenInfo), Pkcs11Error> {
     match library.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)) {
         Ok(()) | Err(Error::Pkcs11(RvError::CryptokiAlreadyInitialized, _)) => {}
@@ -34,7 +34,7 @@ pub(crate) fn find_token(library: &Pkcs11, label: &str) -> Result<(Slot, TokenIn
     let mut present = Vec::new();
     let mut found = Vec::new();
     for slot in library.get_slots_with_token()? {
-        // One that does not even say its name must not keep us from the others.
+        // A token that does not respond must not hide the others.
         let Ok(token) = library.get_token_info(slot) else { continue };
         if token.label() == label {
             found.push((slot, token));
@@ -49,7 +49,7 @@ pub(crate) fn find_token(library: &Pkcs11, label: &str) -> Result<(Slot, TokenIn
     }
 }
 
-/// Logs in; `false` if the PIN is wrong. The last try before the token locks itself is left to people.
+/// Logs in. Returns `false` for a wrong PIN. The last try before lockout is left to the operator.
 pub(crate) fn log_in(
     session: &Session,
     token: &TokenInfo,
@@ -64,7 +64,7 @@ pub(crate) fn log_in(
         return Err(Pkcs11Error::LastTry(label));
     }
     match session.login_with_raw(UserType::User, &RawAuthPin::new(Box::new(pin.to_vec()))) {
-        // Somebody else in this process did, or an earlier session was not closed.
+        // Other code in this process may have logged in, or an earlier session was not closed.
         Ok(()) | Err(Error::Pkcs11(UserAlreadyLoggedIn, _)) => Ok(true),
         Err(Error::Pkcs11(PinLocked, _)) => Err(Pkcs11Error::Locked(label)),
         Err(Error::Pkcs11(PinIncorrect | PinInvalid | PinLenRange, _)) => Ok(false),
@@ -110,7 +110,7 @@ pub(crate) fn generate_key(session: &Session, label: &str) -> Result<ObjectHandl
     session.generate_key(&Mechanism::AesKeyGen, &template)
 }
 
-/// Refuses a key if the token says that others could have a copy of it.
+/// Rejects a key that could leave the token, or that does not have 256 bits.
 pub(crate) fn refuse_weak(
     session: &Session,
     key: ObjectHandle,
@@ -129,8 +129,8 @@ pub(crate) fn refuse_weak(
     Ok(())
 }
 
-/// Encrypts, and decrypts the result: some tokens take another IV than they say, or put it somewhere
-/// else. Returns the IV, the ciphertext and the tag.
+/// Encrypts and returns the IV, the ciphertext and the tag. Decrypts the result as a check, because
+/// some tokens use a different IV than they report, or put it elsewhere.
 pub(crate) fn encrypt(
     session: &Session,
     token: &str,
@@ -143,7 +143,7 @@ pub(crate) fn encrypt(
     let mut encrypted = session.encrypt(&aes_gcm(&mut iv, binding)?, key, plaintext);
     if let Err(Error::Pkcs11(RvError::MechanismParamInvalid | RvError::ArgumentsBad, _)) = encrypted
     {
-        // Some tokens, such as AWS CloudHSM, take no IV from outside: they write theirs over zeros.
+        // Some tokens, such as AWS CloudHSM, accept no external IV: they write theirs over zeros.
         iv = NO_IV;
         encrypted = session.encrypt(&aes_gcm(&mut iv, binding)?, key, plaintext);
     }
@@ -171,8 +171,8 @@ fn aes_gcm<'a>(iv: &'a mut [u8; IV_LEN], binding: &'a [u8]) -> Result<Mechanism<
     Ok(Mechanism::AesGcm(GcmParams::new(iv, binding, (TAG_LEN * 8).try_into()?)?))
 }
 
-/// Whether a token says by this that it cannot decrypt something. The general errors are what
-/// SoftHSM and others report for a wrong tag.
+/// Whether an error means that the token cannot decrypt a ciphertext. SoftHSM and others report the
+/// general errors for a wrong tag.
 pub(crate) fn is_refusal(error: &Error) -> bool {
     use RvError::{EncryptedDataInvalid, EncryptedDataLenRange, FunctionFailed, GeneralError};
     matches!(

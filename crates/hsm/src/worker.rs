@@ -1,4 +1,4 @@
-//! A process that has one session with a token, and works for the node that started it.
+//! The worker process: it holds one session with a token and serves the node that started it.
 
 use std::collections::HashMap;
 use std::io::{self, BufRead, BufReader, Write};
@@ -12,11 +12,11 @@ use crate::error::Pkcs11Error;
 use crate::protocol::{Failure, Opening, Request, Response, line};
 use crate::token;
 
-/// Answers requests until the node closes the socket that is standard input. Standard output is of no
-/// use for that: some modules print there.
+/// Answers requests on the socket that is standard input, until the node closes it. Standard output
+/// cannot be used, because some modules print to it.
 ///
 /// # Errors
-/// Standard input is no socket of a node.
+/// Standard input is not a socket to a node.
 pub fn serve() -> io::Result<()> {
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let respond = |response: Response| (&socket).write_all(&line(&response)?);
@@ -34,7 +34,7 @@ struct Worker {
     token: String,
     session: Session,
     counts_wrong_pins: bool,
-    /// By label: a search takes longer with each key in the token.
+    /// Key handles by label. They are cached because searches slow down with each key in the token.
     handles: HashMap<String, ObjectHandle>,
 }
 
@@ -89,7 +89,7 @@ impl Worker {
     }
 
     fn find(&mut self, key: &str) -> Result<Option<ObjectHandle>, Pkcs11Error> {
-        // A token may give the handle of a destroyed key to another one.
+        // A token may reuse the handle of a destroyed key.
         let has_label = |handle: &ObjectHandle| {
             let label = self.session.get_attributes(*handle, &[AttributeType::Label]);
             label.is_ok_and(|label| label == [Attribute::Label(key.into())])
