@@ -55,7 +55,7 @@ impl Bridge {
         Series { name, unit, description, labels: labels.collect() }
     }
 
-    /// The value of a series; `observe` is called for a new one.
+    /// Returns the value of a series. Calls `observe` if the series is new.
     fn value(&self, key: &Key, observe: impl FnOnce(Series, Arc<AtomicU64>)) -> Arc<AtomicU64> {
         let new = || {
             let value = Arc::<AtomicU64>::default();

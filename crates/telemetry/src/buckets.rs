@@ -3,6 +3,6 @@
 /// Metrics with this suffix have buckets in Prometheus. The others were released as summaries.
 pub(crate) const SUFFIX: &str = "_duration_seconds";
 
-/// From a call of Encrypt on an idle node to the deadline of a request.
+/// The bucket bounds range from an Encrypt call on an idle node to the deadline of a request.
 pub(crate) const SECONDS: [f64; 15] =
     [0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];

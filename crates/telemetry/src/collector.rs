@@ -20,19 +20,19 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Why nothing can be sent to a collector.
 #[derive(Debug, thiserror::Error)]
 pub enum CollectorError {
-    /// The file of the CA.
+    /// The CA file cannot be read.
     #[error("otlp.ca_file: cannot read PEM certificates from {}", .0.display())]
     Authorities(PathBuf),
-    /// The file of the headers, which is not named: the setting may hold a header by mistake.
+    /// The headers file cannot be read. Its name is hidden: the setting may be a header by mistake.
     #[error("cannot read the file that otlp.headers_file names")]
     Headers(#[source] std::io::Error),
-    /// One of its lines, which is not shown: it may be a secret.
+    /// A line of the headers file is malformed. The line is hidden, because it may be a secret.
     #[error("otlp.headers_file: line {1} of {path} is not `Name: value`", path = .0.display())]
     Header(PathBuf, usize),
-    /// The library of TLS.
+    /// TLS cannot be set up.
     #[error("cannot set up TLS for the OTLP collector")]
     Tls(#[from] rustls::Error),
-    /// The library of OTLP.
+    /// The OTLP exporter cannot be set up.
     #[error("cannot set up OTLP; check the variables that begin with OTEL_")]
     Exporter(#[from] opentelemetry_otlp::ExporterBuildError),
 }
@@ -48,7 +48,7 @@ pub(crate) struct Collector {
 }
 
 impl Collector {
-    /// Reads the files. It connects when there is something to send.
+    /// Reads the CA and headers files. The client connects when it has something to send.
     pub(crate) fn new(ca: Option<&Path>, headers: Option<&Path>) -> Result<Self, CollectorError> {
         let of_file = |path| roots::of_file(path).ok_or(CollectorError::Authorities(path.into()));
         let roots = ca.map(of_file).transpose()?.unwrap_or_else(roots::of_system);

@@ -41,13 +41,13 @@ impl Metrics {
         Some(Self { prometheus, process })
     }
 
-    /// Measures the process, and sums up the samples of histograms, which otherwise pile up.
+    /// Updates the process metrics, and aggregates histogram samples so they do not pile up.
     pub fn refresh(&self) {
         self.process.collect();
         self.prometheus.run_upkeep();
     }
 
-    /// All metrics in the text format of Prometheus.
+    /// Renders all metrics in the Prometheus text format.
     pub fn render(&self) -> String {
         self.prometheus.render()
     }

@@ -29,13 +29,13 @@ const LAST_EXPORT: Duration = Duration::from_secs(1);
 pub struct Otlp {
     /// The collector's URL, before `/v1/traces` and `/v1/metrics`.
     pub endpoint: String,
-    /// The CA of its certificate, if the system does not trust it.
+    /// The CA of the collector's certificate, if the system does not trust it.
     pub ca_file: Option<PathBuf>,
     /// Headers for each export, one on each line.
     pub headers_file: Option<PathBuf>,
     /// Time between two exports of the metrics.
     pub interval: Duration,
-    /// Of requests without a `traceparent`, one in so many is traced; none if it is 0.
+    /// Traces one in this many requests that have no `traceparent`; 0 traces none.
     pub trace_one_in: usize,
 }
 
@@ -43,7 +43,7 @@ impl Otlp {
     /// Reads the files that the settings name.
     ///
     /// # Errors
-    /// One of them cannot be used.
+    /// A file cannot be used.
     pub fn check(&self) -> Result<(), CollectorError> {
         self.collector().map(drop)
     }
@@ -102,7 +102,7 @@ pub struct Exporters {
 }
 
 impl Exporters {
-    /// Sends what is left, if the collector is quick.
+    /// Flushes the remaining data, waiting at most `SHUTDOWN_TIMEOUT`.
     pub async fn stop(self) {
         let Self { traces, metrics } = self;
         let traces = spawn_blocking(move || traces.shutdown());

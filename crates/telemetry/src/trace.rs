@@ -26,7 +26,7 @@ pub(crate) fn enable(tracer: SdkTracer) {
 pub struct RequestTrace(Option<Context>);
 
 impl RequestTrace {
-    /// Starts it, as a child of the caller's span if the headers name one.
+    /// Starts the span, as a child of the caller's span if the headers name one.
     pub fn start(headers: &HeaderMap) -> Self {
         let Some(tracer) = TRACER.get() else { return Self(None) };
         let parent = headers.get(PARENT).and_then(|value| value.to_str().ok());
@@ -38,14 +38,14 @@ impl RequestTrace {
         Self(span.is_recording().then(|| parent.with_span(span)))
     }
 
-    /// A child span, which ends when the value is dropped.
+    /// Starts a child span, which ends when the returned value is dropped.
     #[must_use]
     pub fn step(&self, name: &'static str) -> impl Send + use<> {
         let traced = self.0.as_ref().zip(TRACER.get());
         traced.map(|(request, tracer)| Box::new(tracer.start_with_context(name, request)))
     }
 
-    /// Ends it, with the code of the request's error if it had one.
+    /// Ends the span, with the request's error code if it failed.
     pub fn end(
         &self,
         service: &'static str,
