@@ -1,4 +1,4 @@
-//! Who makes a request: signatures and tokens, judged by the request's own View.
+//! Identifies the caller by signature, token or certificate, using the request's View.
 
 use keystead_api::query::{Fault, FaultCode};
 use keystead_api::{Error, ErrorCode};
@@ -20,22 +20,22 @@ use crate::sessions::{self, Session};
 use crate::token_proof;
 use crate::web_identity::Place as IdentityPlace;
 
-/// Regions that global services are signed for: the one where they are, and what the AWS SDK for Java
-/// calls `Region.AWS_GLOBAL`.
+/// The Regions in signatures for global services: their home Region, and `Region.AWS_GLOBAL` of the
+/// AWS SDK for Java.
 const GLOBAL_REGIONS: [&str; 2] = ["us-east-1", "aws-global"];
 
-/// The metadata that names the role to take on by an issuer's token.
+/// The gRPC metadata key that names the role to assume with an OIDC token.
 const ROLE: &str = "keystead-role-arn";
 
-/// The service whose clients sign paths as they send them.
+/// The service whose clients sign paths exactly as sent, without normalising them.
 const S3: &str = "s3";
 
-/// Why there is no caller.
+/// The reason why authentication failed.
 #[derive(Debug)]
 pub enum Denied {
-    /// The request is not authentic.
+    /// The credentials or the signature were rejected.
     Rejected(Rejection),
-    /// It could not be found out.
+    /// Any other failure, with the error to return.
     Failed(Error),
 }
 
@@ -60,7 +60,7 @@ impl From<Denied> for Fault {
     }
 }
 
-/// The caller of a request, for wires whose errors are those of AWS JSON.
+/// Authenticates a request whose protocol uses the error codes of AWS JSON.
 pub fn authenticate(
     request: &WireRequest,
     region: &RegionServer,
@@ -77,7 +77,7 @@ pub fn authenticate(
     })
 }
 
-/// The caller, by whatever the request says who makes it with.
+/// Identifies the caller with the authentication method that the request uses.
 fn found(
     request: &WireRequest,
     region: &RegionServer,
@@ -94,7 +94,7 @@ fn found(
     }
 }
 
-/// The caller of a request to a global service, which may be signed for a global Region, too.
+/// Authenticates a request to a global service, which may also be signed for a global Region.
 pub fn authenticate_query(
     request: &WireRequest,
     region: &RegionServer,
@@ -124,10 +124,10 @@ fn signed(
     })
 }
 
-/// The signature of a request that is signed, and when that was.
+/// Returns the signature of a request and its signing time.
 ///
 /// # Errors
-/// There is none, or none that can be read.
+/// The signature is missing or malformed.
 pub fn signature(request: &WireRequest) -> Result<(String, UnixMillis), Rejection> {
     let signed = request.signed();
     let authorization = sigv4::parse(&signed)?;
@@ -139,7 +139,7 @@ fn signed_at(authorization: &Authorization<'_>) -> UnixMillis {
     UnixMillis(seconds.saturating_mul(1000))
 }
 
-/// Who signed a request that a service was sent, and when.
+/// Verifies a request that a service received and forwarded. Returns its signer and signing time.
 pub fn forwarded(
     forwarded: &Forwarded<'_>,
     service: &ServiceName,
@@ -159,15 +159,15 @@ pub fn forwarded(
     Ok((caller, signed_at(&authorization)))
 }
 
-/// A request that a service was sent: all of it that was signed.
+/// The signed parts of a request that a service received.
 pub struct Forwarded<'a> {
-    /// Without its body.
+    /// The request without its body.
     pub request: sigv4::Request<'a>,
-    /// The body's hash as the service tells it.
+    /// The hash of the body, as the service reports it.
     pub payload: Option<&'a str>,
 }
 
-/// What it takes to find out who signed.
+/// The state needed to identify the signer of a request.
 struct Signer<'a> {
     region: &'a RegionServer,
     view: &'a View,
@@ -175,7 +175,7 @@ struct Signer<'a> {
 }
 
 impl Signer<'_> {
-    /// Whoever's key the signature was made with.
+    /// Looks up the signing key, checks the signature with `verify`, and returns the key's owner.
     fn of(
         &self,
         authorization: &Authorization<'_>,
@@ -197,7 +197,7 @@ impl Signer<'_> {
     }
 }
 
-/// `Bearer ACCESS_KEY:SECRET`, where the listener takes such, or a token.
+/// Authenticates `Bearer ACCESS_KEY:SECRET` or a token, on listeners that accept both.
 fn bearer(request: &WireRequest, region: &RegionServer, view: &View) -> Result<Caller, Denied> {
     let given = bearer_of(request)?;
     let Some((id, secret)) = given.split_once(':') else {
@@ -212,7 +212,7 @@ fn bearer(request: &WireRequest, region: &RegionServer, view: &View) -> Result<C
     }
 }
 
-/// The token of an issuer by which a request says who makes it.
+/// Returns the OIDC token that identifies the caller, if the request has one.
 pub fn issued_token(request: &WireRequest) -> Option<&str> {
     token_of(request).filter(|token| token.contains('.'))
 }
@@ -223,7 +223,7 @@ pub fn lacks_proof(request: &WireRequest) -> bool {
     session_token.is_some_and(|token| with_proof(request, token).1.is_none())
 }
 
-/// The bearer token that identifies the caller, unless it is an access key.
+/// Returns the bearer token that identifies the caller, unless it is an access key.
 fn token_of(request: &WireRequest) -> Option<&str> {
     let takes_tokens =
         matches!(request.authentication, Authentication::Token | Authentication::AccessKeyOrToken);
@@ -231,13 +231,13 @@ fn token_of(request: &WireRequest) -> Option<&str> {
     (!given.contains(':')).then_some(given)
 }
 
-/// The session token in a bearer token, and the proof from there or from the metadata.
+/// Returns the session token and its proof, which is in the bearer token or in the metadata.
 fn with_proof<'a>(request: &'a WireRequest, bearer: &'a str) -> (&'a str, Option<&'a str>) {
     let (token, proof) = token_proof::split(bearer);
     (token, proof.or_else(|| request.header(token_proof::METADATA)))
 }
 
-/// What stands after `Bearer`, which may be written in any case (RFC 9110, section 11.1).
+/// Returns the text after `Bearer`. The scheme is case-insensitive (RFC 9110, section 11.1).
 fn bearer_of(request: &WireRequest) -> Result<&str, Denied> {
     let header = request.header("authorization").ok_or(Rejection::MissingAuthentication)?;
     let given = header.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
@@ -245,12 +245,12 @@ fn bearer_of(request: &WireRequest) -> Result<&str, Denied> {
     given.ok_or_else(|| refused("The metadata 'authorization' must be 'Bearer TOKEN'."))
 }
 
-/// A refusal that names what is wrong with a token.
+/// Creates an error that explains why a token was rejected.
 fn refused(text: impl Into<String>) -> Denied {
     Error::new(ErrorCode::UnrecognizedClientException, text.into()).into()
 }
 
-/// A session token, with the proof of its secret.
+/// Authenticates a session token and checks the proof of its secret.
 fn session_token(
     request: &WireRequest,
     region: &RegionServer,
@@ -279,7 +279,7 @@ fn session_token(
     }
 }
 
-/// A session token, or the token of an issuer with the role to take on by it.
+/// Authenticates a session token, or an OIDC token together with the role to assume.
 fn token(
     request: &WireRequest,
     region: &RegionServer,
@@ -304,12 +304,12 @@ fn token(
         _ => refused(fault.message()),
     })?;
     let caller = in_session(request.time, view, session)?;
-    // Nobody has the access key of a session that no token is of.
+    // No credentials are issued for this session, so there is no access key to report.
     Ok(Caller { access_key_id: None, ..caller })
 }
 
-/// The principal that the certificate of the connection names, which must exist still; or the role
-/// that it names, in a session that the role's trust policy must allow still.
+/// Authenticates the client certificate. A principal that the certificate names must still exist.
+/// For a role, the trust policy must still allow the session.
 fn certified(request: &WireRequest, region: &RegionServer, view: &View) -> Result<Caller, Denied> {
     let role = match request.certificate.clone().ok_or(Rejection::MissingAuthentication)? {
         Certified::Principal(named) => return itself(view, &named),
@@ -322,11 +322,10 @@ fn certified(request: &WireRequest, region: &RegionServer, view: &View) -> Resul
     };
     let session = certificate_session::by_certificate(request, region, view, &role);
     let caller = in_session(request.time, view, session.ok_or(Rejection::InvalidToken)?)?;
-    // There is no token, so that nobody has the access key of one.
+    // No credentials are issued for this session, so there is no access key to report.
     Ok(Caller { access_key_id: None, ..caller })
 }
 
-/// A root or a user.
 fn itself(view: &View, named: &PrincipalArn) -> Result<Caller, Denied> {
     let user = view.principal_id(named);
     if matches!(named, PrincipalArn::User(_)) && user.is_none() {
@@ -336,13 +335,13 @@ fn itself(view: &View, named: &PrincipalArn) -> Result<Caller, Denied> {
     Ok(Caller { principal, access_key_id: None, session: None })
 }
 
-/// The session of a token that this region made, and its secret access key.
+/// Decrypts a session token of this Region. Returns the session and its secret access key.
 fn session(region: &RegionServer, token: &str) -> Result<(Session, Zeroizing<String>), Denied> {
     Ok(sessions::open(region.keyring(), token)?.ok_or(Rejection::InvalidToken)?)
 }
 
-/// The caller of a session that still counts. Whoever has waited for its end shall not be let in by
-/// a clock that is behind.
+/// Returns the caller if the session is still valid. Uses the later of the node's clock and the
+/// replicated clock, so that a slow clock cannot admit an expired session.
 fn in_session(time: UnixMillis, view: &View, session: Session) -> Result<Caller, Rejection> {
     let now = time.max(view.clock());
     let principal = session.principal(view, now)?;
@@ -363,7 +362,7 @@ fn caller(view: &View, credential: &Credential) -> Result<Caller, Rejection> {
     Ok(Caller { principal, access_key_id: Some(credential.id.clone()), session: None })
 }
 
-/// A user, the root of an account or a service, of an account that is not suspended.
+/// Returns the user, root or service principal. Fails if its account is suspended.
 fn principal(
     view: &View,
     account: AccountId,
@@ -377,7 +376,7 @@ fn principal(
     Ok(Principal::User { account, name, id: id.to_string().into() })
 }
 
-/// The error of a gRPC call without credentials, or with a token that others could have read.
+/// Returns the error for a gRPC call that has no credentials, or sends a token without TLS.
 fn without_credentials(is_secure: bool) -> Error {
     let text = if is_secure {
         "The call has no credentials. Send the metadata 'authorization: Bearer TOKEN' (`keystead \

@@ -1,22 +1,22 @@
-//! Commands, and on whose behalf they are proposed.
+//! Builds commands and records on whose behalf they are proposed.
 
 use keystead_state::proto::{self, command};
 use keystead_state::{Command, View, least_version};
 
 use crate::caller::Caller;
 
-/// What a call may propose.
+/// A state change that a request may propose.
 pub struct Operation(command::Operation);
 
-/// Who proposes, and the View that allows it.
+/// The caller who proposes a command, and the View on which the caller was authorised.
 pub struct Author<'a> {
     pub caller: &'a Caller,
     pub view: &'a View,
 }
 
 impl Operation {
-    /// Its command on behalf of an operator, who needs no policy. What changed after the log index
-    /// `authorised_at` makes it stale.
+    /// Builds the command on behalf of an operator, who needs no policy. Changes after the log
+    /// index `authorised_at` make the command stale.
     pub fn by_operator(
         self,
         operator: String,
@@ -35,7 +35,7 @@ impl Operation {
 }
 
 impl Author<'_> {
-    /// The command of an operation. An empty request id is of one that must not come twice.
+    /// Builds the command. With an empty request id, the command must not be proposed twice.
     pub fn command(
         &self,
         request_id: impl Into<Vec<u8>>,
@@ -65,7 +65,7 @@ impl Author<'_> {
     }
 }
 
-/// A command's operation, from each of the messages that can be one.
+/// Implements `From` for each message that can be the operation of a command.
 macro_rules! operations {
     ($($name:ident),+ $(,)?) => {
         $(impl From<proto::$name> for Operation {

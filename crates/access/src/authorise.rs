@@ -1,4 +1,4 @@
-//! May this principal do this, to these? And what a denial says: nothing but that.
+//! Authorises requests, and builds denial messages that reveal nothing about the resource.
 
 use keystead_api::{Error, messages};
 use keystead_policy::{By, Missing, Policies, Query, Source, Verdict};
@@ -11,23 +11,23 @@ use crate::resource::{RequestedName, ResolvedTarget, Resource};
 
 use keystead_policy as policy;
 
-/// What everybody's policies are asked about.
+/// Authorises the requests of one principal.
 pub struct Authoriser<'a> {
     principal: &'a Principal,
     asker: Asker<'a>,
 }
 
 impl<'a> Authoriser<'a> {
-    /// Collects what a principal brings along.
+    /// Collects the policies of the principal.
     pub fn new(principal: &'a Principal, circumstances: Circumstances<'a>) -> Self {
         Self { principal, asker: Asker::new(principal, circumstances) }
     }
 
-    /// Checks every resource of a request. What a grant alone allows is noted with it.
+    /// Authorises every resource of a request. Sets `by_grant` where only a grant allows access.
     ///
     /// # Errors
-    /// `AccessDeniedException` with the same text whether or not the resource exists; for those
-    /// who may know, the `NotFoundException` that resolution found.
+    /// `AccessDeniedException`, with the same text whether or not the resource exists. Only
+    /// authorised callers get the `NotFoundException` from resolution.
     pub fn check(&self, resources: &mut [Resource<'_>], record: &mut Record) -> Result<(), Error> {
         for resource in &mut *resources {
             resource.by_grant = self.decide(resource, record)?;
@@ -40,12 +40,12 @@ impl<'a> Authoriser<'a> {
         Ok(())
     }
 
-    /// Whether the principal may do this, where a denial does not end the request.
+    /// Returns whether the action is allowed, for checks whose denial does not end the request.
     pub fn allows(&self, resource: &Resource<'_>) -> bool {
         self.asker.ask(resource, |question| question.decide().is_allow()).unwrap_or(false)
     }
 
-    /// Decides about one resource: the grant that allowed it, if one did.
+    /// Authorises one resource. Returns the grant that allowed access, if any.
     fn decide(
         &self,
         resource: &Resource<'_>,
@@ -62,9 +62,9 @@ impl<'a> Authoriser<'a> {
         answer.unwrap_or_else(|| Err(denial(self.principal, resource, None)))
     }
 
-    /// The text of a denial may depend on nothing but what the caller could ask about anything: it
-    /// is that of the same request for something that does not exist. Whom that request would tell
-    /// that there is nothing knows from any other answer that there is something.
+    /// Builds a denial that does not reveal whether the resource exists: it has the text that the
+    /// same request would get for a missing resource. If that request would be allowed, the real
+    /// verdict is used, because any error other than "not found" already reveals the resource.
     fn unseen_denial(
         &self,
         resource: &Resource<'_>,
@@ -84,7 +84,7 @@ impl<'a> Authoriser<'a> {
     }
 }
 
-/// What a denial says.
+/// Builds the `AccessDeniedException` for a verdict.
 fn denial(principal: &Principal, resource: &Resource<'_>, verdict: Option<&Verdict<'_>>) -> Error {
     let action = resource.action;
     if let Some(Verdict::ExplicitDeny(statement)) = verdict
@@ -111,7 +111,7 @@ fn denial(principal: &Principal, resource: &Resource<'_>, verdict: Option<&Verdi
     }
 }
 
-/// The policy that denies, as AWS speaks of it.
+/// Returns AWS's wording for the type of policy that has the explicit deny.
 fn denying(source: Source) -> Option<&'static str> {
     match source {
         Source::Key => Some("a resource-based policy"),
@@ -122,7 +122,7 @@ fn denying(source: Source) -> Option<&'static str> {
     }
 }
 
-/// The policy that would have to allow it, as AWS speaks of it.
+/// Returns AWS's wording for the type of policy that lacks an allow.
 fn lacking(missing: Missing) -> &'static str {
     match missing {
         Missing::Key | Missing::Trust => "resource-based policy",

@@ -4,13 +4,12 @@ use keystead_types::{AccessKeyId, Principal};
 
 use crate::sessions::{Session, Via};
 
-/// An authenticated caller.
 #[derive(Debug, Clone)]
 pub struct Caller {
     pub principal: Principal,
-    /// The access key, where it was one that told who calls.
+    /// The access key that identified the caller, if any.
     pub access_key_id: Option<AccessKeyId>,
-    /// The session, where it was temporary credentials that told.
+    /// The session, if the caller used temporary credentials.
     pub session: Option<Session>,
 }
 
@@ -20,7 +19,7 @@ impl Caller {
         self.session.as_ref()?.via.as_ref()
     }
 
-    /// The access key that the state knows, which for a session is the one behind it.
+    /// Returns the long-term access key: for a session, the key that the session originates from.
     pub fn stored_key(&self) -> Option<&AccessKeyId> {
         match &self.session {
             Some(session) => session.issuer.as_ref().map(|issuer| &issuer.id),

@@ -1,5 +1,5 @@
-//! Sessions of roles that client certificates name: not issued and kept, as those of STS, but begun
-//! by each request, so that the trust policy of the request's own View decides.
+//! Role sessions for client certificates. Unlike STS sessions, they are not issued: each request
+//! starts a new one, so the trust policy in the request's own View decides.
 
 use std::collections::BTreeMap;
 
@@ -16,20 +16,19 @@ use crate::request::WireRequest;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
 use crate::sessions::{CERTIFICATE_URI, Holder, NO_TOKEN, Session, SessionTag};
 
-/// The service by whose name trust policies let certificates in, as at AWS.
+/// The service principal that a trust policy names to allow certificates, as in AWS.
 pub const SERVICE: &str = "rolesanywhere.amazonaws.com";
 
-/// The action that is asked for.
 const ASSUME: &str = "sts:AssumeRole";
 
 /// The condition key with the URI in the certificate.
 const URI_KEY: &str = "aws:PrincipalTag/x509SAN/URI";
 
-/// How long after a request its session would end. Nobody has a token of it.
+/// The nominal lifetime of a session. No token is issued for it.
 const SECONDS: u64 = 3600;
 
-/// The session in which a certificate's role asks; none where there is no such role, or its trust
-/// policy does not let the certificate in.
+/// Starts a session of the role that a certificate names. Returns `None` if the role does not exist
+/// or its trust policy does not allow the certificate.
 pub fn by_certificate(
     request: &WireRequest,
     region: &RegionServer,
@@ -71,7 +70,7 @@ fn session(request: &WireRequest, view: &View, role: &Role, named: &CertifiedRol
         holder: Holder::Role { id: role.id, session: named.session.clone() },
         issuer: None,
         issued: now,
-        // This View knows of the last revocation, and its trust policy has decided after that.
+        // This View includes the last revocation, so the session must be ordered after it.
         ordered: UnixMillis(view.clock().0.max(role.sessions_valid_after.0)),
         expires: now.plus(SECONDS * 1000),
         chained: false,

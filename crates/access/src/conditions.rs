@@ -1,4 +1,4 @@
-//! What conditions of policies may ask about a request: `kms:` keys and global ones.
+//! Computes the condition keys of a request for policy evaluation: `kms:` keys and global keys.
 
 use std::collections::BTreeMap;
 
@@ -13,17 +13,17 @@ use crate::resource::{RequestedName, ResolvedTarget, Resource};
 use crate::sessions::{Session, SessionTag};
 use crate::unmade::Unmade;
 
-/// Where a service says for whose resource it asks, as AWS's services do.
+/// Condition keys and the headers in which a service names the resource it acts for, as in AWS.
 const SOURCES: [(&str, &str); 2] =
     [("aws:SourceArn", "x-amz-source-arn"), ("aws:SourceAccount", "x-amz-source-account")];
 
-/// What may be asked about a key, whether or not it exists yet.
+/// The properties of a key that conditions can test. The key need not exist yet.
 pub struct KeyFacts<'a> {
     pub id: KeyId,
     pub spec: KeySpec,
     pub usage: KeyUsage,
     pub origin: Origin,
-    /// The Region of the primary, of a multi-Region key.
+    /// The primary Region, if this is a multi-Region key.
     pub primary: Option<&'a Region>,
     pub tags: &'a BTreeMap<String, String>,
 }
@@ -36,40 +36,40 @@ impl<'a> From<&'a Key> for KeyFacts<'a> {
     }
 }
 
-/// A request that nobody sent: what is supposed of it.
+/// The properties of a simulated request.
 #[derive(Debug, Clone, Default)]
 pub struct Supposed {
     pub time: UnixMillis,
-    /// Condition keys with the values that they have whatever else is known.
+    /// Condition keys whose values override the computed ones.
     pub given: Vec<(String, Vec<String>)>,
 }
 
-/// What is asked with.
+/// A real or a simulated request.
 #[derive(Clone, Copy)]
 pub enum Sent<'a> {
     Request(&'a WireRequest),
     Supposed(&'a Supposed),
 }
 
-/// Who asks, when, from where, against which state.
+/// The inputs from which condition keys are computed: caller, request and state.
 #[derive(Clone, Copy)]
 pub struct Circumstances<'a> {
     pub view: &'a View,
     pub region: &'a Region,
-    /// None for those whom policies name and who cannot call this service, such as other services.
+    /// `None` for principals that policies name but that cannot call Keystead, such as services.
     pub principal: Option<&'a Principal>,
-    /// The session in which the principal asks.
+    /// The session of the principal, if any.
     pub session: Option<&'a Session>,
     pub sent: Sent<'a>,
 }
 
 impl Circumstances<'_> {
-    /// All that may be asked about one thing that the request touches.
+    /// Returns all condition keys for one resource of the request.
     pub fn context(&self, resource: &Resource<'_>) -> Context {
         let mut context = Context::new();
         if let Some(principal) = self.principal {
             self.principal(principal, &mut context);
-            // Requests to AWS KMS about no key have it as well.
+            // AWS KMS sets this key even for requests that name no KMS key.
             if resource.action.starts_with("kms:") {
                 context.add("kms:CallerAccount", principal.account().to_string());
                 if let Some(via) = self.via() {
@@ -115,7 +115,7 @@ impl Circumstances<'_> {
         context
     }
 
-    /// What is known of the principal, whatever it asks for.
+    /// Returns the condition keys that depend only on the principal.
     pub fn of_caller(&self) -> Context {
         let mut context = Context::new();
         if let Some(principal) = self.principal {
@@ -125,7 +125,7 @@ impl Circumstances<'_> {
         context
     }
 
-    /// The service that acts for the principal.
+    /// Returns the service that acts for the principal, if any.
     fn via(&self) -> Option<&ServiceName> {
         Some(&self.session?.via.as_ref()?.service)
     }
@@ -137,7 +137,7 @@ impl Circumstances<'_> {
         }
     }
 
-    /// A service as itself. It says for whose resource it asks, in headers that it signs.
+    /// Adds the keys of a service principal. Signed headers name the resource it acts for.
     fn service(&self, account: AccountId, name: &ServiceName, context: &mut Context) {
         context.add("aws:PrincipalIsAWSService", "true");
         context.add("aws:ViaAWSService", "false");
@@ -152,7 +152,7 @@ impl Circumstances<'_> {
         }
     }
 
-    /// Somebody of an account, who may act through a service.
+    /// Adds the keys of a principal of an account, which may act through a service.
     fn known(&self, principal: &Principal, context: &mut Context) {
         let arn = principal.role_arn().unwrap_or_else(|| principal.to_string());
         context.add("aws:PrincipalArn", arn);
@@ -179,7 +179,7 @@ impl Circumstances<'_> {
         self.tags(principal, context);
         if let Some(session) = self.session {
             context.add("aws:TokenIssueTime", session.issued.to_string());
-            // Nobody has a device for a second factor.
+            // Keystead has no MFA devices.
             context.add("aws:MultiFactorAuthPresent", "false");
             if !session.source_identity.is_empty() {
                 context.add("aws:SourceIdentity", &session.source_identity);
@@ -190,7 +190,7 @@ impl Circumstances<'_> {
         }
     }
 
-    /// The tags of the principal, where its session has no other one of the same key.
+    /// Adds the principal's tags. A session tag overrides a tag with the same key.
     fn tags(&self, principal: &Principal, context: &mut Context) {
         const NONE: &BTreeMap<String, SessionTag> = &BTreeMap::new();
         let own = self.session.map_or(NONE, |session| &session.tags);
@@ -207,8 +207,8 @@ impl Circumstances<'_> {
             Sent::Request(request) => request.time,
             Sent::Supposed(supposed) => supposed.time,
         };
-        // Whoever has waited for a time to come shall not be let in by a clock that runs ahead
-        // alone, nor kept in by one that is behind.
+        // Use the later of the node's clock and the replicated clock, so that a node with a slow
+        // clock does not evaluate conditions at a time that has already passed.
         let now = UnixMillis(time.0.max(self.view.clock().0));
         context.add("aws:CurrentTime", now.to_string());
         context.add("aws:EpochTime", now.seconds().to_string());
@@ -223,8 +223,8 @@ impl Circumstances<'_> {
         }
     }
 
-    /// All that may be asked about the next PutKeyPolicy on a key, if it came from where this
-    /// request comes from and said no more than it must.
+    /// Returns the condition keys of a future PutKeyPolicy on the key, assuming that it comes from
+    /// the same source as this request and has only the required parameters.
     pub fn next_policy(&self, key: &KeyFacts<'_>, owner: AccountId) -> Context {
         let mut context = self.of_caller();
         self.sent(&mut context);
@@ -235,7 +235,7 @@ impl Circumstances<'_> {
         context
     }
 
-    /// The same as once it is made.
+    /// Adds the condition keys that the AWS managed key will have once it is created.
     fn unmade(&self, unmade: &Unmade, context: &mut Context) {
         self.key(&KeyFacts::from(&*unmade.key), context);
         context.add("kms:ResourceAliases", unmade.alias.as_str());
@@ -257,7 +257,6 @@ impl Circumstances<'_> {
         self.names(key.id, key.tags, context);
     }
 
-    /// What a key is called: its tags and aliases.
     fn names(&self, id: KeyId, tags: &BTreeMap<String, String>, context: &mut Context) {
         for (name, value) in tags {
             context.add(&format!("aws:ResourceTag/{name}"), value);
@@ -268,7 +267,7 @@ impl Circumstances<'_> {
     }
 }
 
-/// What may be asked about the constraints of a grant that is to end.
+/// Adds the condition keys for the constraints of a grant that is being retired.
 fn constraints(constraints: &GrantConstraints, context: &mut Context) {
     let GrantConstraints { equals, subset, source_arn } = constraints;
     for (name, given) in [

@@ -1,11 +1,11 @@
-//! What a request says about one of the things it touches, as conditions may ask.
+//! The condition keys that come from the parameters of a request.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use keystead_policy::Context;
 
-/// What a request says about one of the things it touches.
+/// The condition keys that a request supplies for one of its resources.
 #[derive(Debug, Clone, Default)]
 pub struct Facts<'a> {
     named: Vec<(&'static str, Cow<'a, str>, ValueOrigin)>,
@@ -13,9 +13,9 @@ pub struct Facts<'a> {
     tags: Vec<(&'a str, &'a str)>,
     tag_keys: &'a [String],
     claims: &'a [(String, String)],
-    /// The Region in which it is asked for, where that is another one.
+    /// Overrides `aws:RequestedRegion` if the action applies to another Region.
     elsewhere: Option<&'a str>,
-    /// The aliases of the key, where it is in another Region.
+    /// Overrides `kms:ResourceAliases` if the key is in another Region.
     aliases: Option<&'a [String]>,
 }
 
@@ -27,49 +27,48 @@ enum ValueOrigin {
 }
 
 impl<'a> Facts<'a> {
-    /// A value of a condition key. An empty one is none.
+    /// Adds a value of a condition key. Ignores an empty value.
     pub fn add(&mut self, key: &'static str, value: impl Into<Cow<'a, str>>) {
         self.push(key, value.into(), ValueOrigin::Stated);
     }
 
-    /// A truth value that is false where the request leaves it out.
+    /// Adds a boolean condition key, which defaults to false.
     pub fn add_flag(&mut self, key: &'static str, flag: Option<bool>) {
         let given = if flag.is_some() { ValueOrigin::Stated } else { ValueOrigin::Default };
         let text = if flag.unwrap_or_default() { "true" } else { "false" };
         self.push(key, text.into(), given);
     }
 
-    /// The encryption context.
     pub fn set_context(&mut self, context: &'a BTreeMap<String, String>) {
         self.encryption_context = Some(context);
     }
 
-    /// Tags that the request sets.
+    /// Sets the tags that the request adds.
     pub fn set_tags(&mut self, tags: impl Iterator<Item = (&'a str, &'a str)>) {
         self.tags = tags.collect();
     }
 
-    /// Keys of tags that the request takes away.
+    /// Sets the keys of the tags that the request removes.
     pub fn set_tag_keys(&mut self, keys: &'a [String]) {
         self.tag_keys = keys;
     }
 
-    /// What an identity provider or an attestation document says of the caller, by condition keys.
+    /// Sets the claims of an identity provider or an attestation document, as condition keys.
     pub fn set_claims(&mut self, claims: &'a [(String, String)]) {
         self.claims = claims;
     }
 
-    /// Another Region than this one, in which something is to be made.
+    /// Sets the other Region in which the request creates a resource.
     pub fn set_region(&mut self, region: &'a str) {
         self.elsewhere = Some(region);
     }
 
-    /// Aliases of a key in another Region.
+    /// Sets the aliases of a key in another Region.
     pub fn set_aliases(&mut self, aliases: &'a [String]) {
         self.aliases = Some(aliases);
     }
 
-    /// What is said of single keys, to be kept for longer than the request.
+    /// Returns an owned copy of only the values from `add` and `add_flag`.
     pub fn kept(&self) -> Facts<'static> {
         let named = self.named.iter().map(|(key, value, given)| {
             let value: Cow<'static, str> = value.clone().into_owned().into();
@@ -78,7 +77,7 @@ impl<'a> Facts<'a> {
         Facts { named: named.collect(), ..Facts::default() }
     }
 
-    /// The encryption context as grants compare it.
+    /// Returns the encryption context as pairs, for comparison with grant constraints.
     pub fn encryption_context(&self) -> Vec<(&str, &str)> {
         let pairs = self.encryption_context.into_iter().flatten();
         pairs.map(|(key, value)| (key.as_str(), value.as_str())).collect()

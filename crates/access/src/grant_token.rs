@@ -1,8 +1,8 @@
-//! Grant tokens: what CreateGrant hands out besides the grant's id.
+//! Grant tokens, which CreateGrant returns along with the grant id.
 //!
-//! base64url of the sealed ids of grant and key (purpose "token", `docs/cryptography.md`). A token is
-//! no secret and allows nothing by itself: grants count at once on every node, so that a token only
-//! names one. Sealing keeps others from making them up.
+//! A token is the sealed grant id and key id in base64url (purpose "token",
+//! `docs/cryptography.md`). It is not secret and gives no access: grants take effect at once on
+//! every node, so a token only names a grant. Sealing prevents forgery.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -11,19 +11,18 @@ use keystead_crypto::keyring::Purpose;
 use keystead_region::region::RegionServer;
 use keystead_types::{GrantId, KeyId};
 
-/// What the sealed ids are bound to.
+/// The associated data that distinguishes grant tokens from other tokens.
 const BINDING: &[u8] = b"grant token";
 
 const LENGTH: usize = 1 + 16 + 32;
 
-/// What a token names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Named {
     pub key: KeyId,
     pub grant: GrantId,
 }
 
-/// A new token for a grant; no two are alike.
+/// Creates a token for a grant. Each call returns a different token.
 pub fn make(region: &RegionServer, key: KeyId, grant: GrantId) -> Result<String, Error> {
     let mut ids = Vec::with_capacity(LENGTH);
     ids.push(u8::from(key.multi_region()));
@@ -36,10 +35,10 @@ pub fn make(region: &RegionServer, key: KeyId, grant: GrantId) -> Result<String,
     Ok(URL_SAFE_NO_PAD.encode(sealed))
 }
 
-/// What a token names, whether or not there is such a grant still.
+/// Returns the ids in a token, whether or not the grant still exists.
 ///
 /// # Errors
-/// `InvalidGrantTokenException` for what this region did not make.
+/// `InvalidGrantTokenException` if this Region did not issue the token.
 pub fn read(region: &RegionServer, token: &str) -> Result<Named, Error> {
     let named = || {
         let sealed = URL_SAFE_NO_PAD.decode(token).ok()?;
@@ -52,7 +51,7 @@ pub fn read(region: &RegionServer, token: &str) -> Result<Named, Error> {
     named().ok_or_else(messages::invalid_grant_token)
 }
 
-/// Refuses tokens that are none. Whether their grants exist makes no difference.
+/// Rejects invalid tokens. Does not check whether their grants exist.
 pub fn check_all(region: &RegionServer, tokens: &[String]) -> Result<(), Error> {
     tokens.iter().try_for_each(|token| read(region, token).map(|_| ()))
 }

@@ -1,4 +1,4 @@
-//! Who makes a request, and whether that is allowed.
+//! Authentication, authorisation and the request pipeline.
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "only the crates of this workspace use it")]
 

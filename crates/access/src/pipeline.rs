@@ -1,4 +1,4 @@
-//! The one way of every request, of KMS, IAM and STS, up to what is its own.
+//! The request pipeline that KMS, IAM and STS share.
 //!
 //! ```text
 //! barrier → View ─ authenticate ─ carry out ─ audit
@@ -6,8 +6,8 @@
 //!     └─── stale: a right is gone ◄───┘
 //! ```
 //!
-//! An attempt pins one View and uses no other. A mutation that the state calls stale goes back to
-//! the barrier and is authorised once more.
+//! Each attempt uses exactly one View. If the state machine rejects a command as stale, the request
+//! returns to the barrier and is authorised again.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -26,15 +26,14 @@ use crate::caller::Caller;
 use crate::record::Record;
 use crate::request::WireRequest;
 
-/// How long a request may take, waiting for a leader included.
+/// The timeout of a request, including the wait for a leader.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// Denials are given at multiples of this time after their requests.
+/// Denials are delayed to a multiple of this interval after the start of the request.
 const DENIAL_GRID: Duration = Duration::from_millis(2);
 
-/// What one request does that others do not.
+/// The steps of the pipeline that differ between services.
 pub trait Way: Sync {
-    /// What it gives.
     type Answer: Send;
     /// The error that a failed request returns.
     type Fault: ServiceError;
@@ -42,7 +41,7 @@ pub trait Way: Sync {
     /// Identifies the caller; `None` for an unsigned request.
     fn authenticate(&self, view: &View) -> Result<Option<Caller>, Self::Fault>;
 
-    /// Carries it out, on this View and no other.
+    /// Executes the request, using only the View of this attempt.
     fn carry_out(
         &self,
         admitted: Admitted,
@@ -50,20 +49,20 @@ pub trait Way: Sync {
     ) -> impl Future<Output = Result<Self::Answer, Failure<Self::Fault>>> + Send;
 }
 
-/// An attempt whose caller is known.
+/// One attempt at a request, after authentication.
 pub struct Admitted {
     pub view: Arc<View>,
     pub caller: Option<Caller>,
-    /// Whether none was made before: a request is counted once.
+    /// Whether this is the first attempt. Quotas count a request only once.
     pub is_first: bool,
 }
 
-/// Why an attempt has no result.
+/// The reason why an attempt failed.
 #[derive(Debug)]
 pub enum Failure<E = Error> {
     /// The request failed with this error.
     Error(E),
-    /// A right was removed meanwhile: authorise once more.
+    /// A permission was removed since the View was taken: the request must be authorised again.
     Stale,
 }
 
@@ -75,15 +74,15 @@ impl<E> From<E> for Failure<E> {
 
 /// An error of a service, in the form of its protocol.
 pub trait ServiceError: From<Error> + Send {
-    /// Its code, as metrics have it.
+    /// Returns the error code, for metrics.
     fn name(&self) -> &'static str;
 
-    /// Whether it says that something is not allowed.
+    /// Returns whether this is an "access denied" error.
     fn is_denial(&self) -> bool;
 
     fn note_in(&self, record: &mut Record);
 
-    /// The error when the audit trail cannot be written.
+    /// Returns the error for a request whose audit record could not be written.
     fn unrecorded() -> Self;
 }
 
@@ -123,7 +122,7 @@ impl ServiceError for Fault {
     }
 }
 
-/// Attempts a request until it is not stale or its time is over.
+/// Runs a request, and retries it while it is stale and the deadline has not passed.
 pub async fn run<W: Way>(
     way: &W,
     region: &RegionServer,
@@ -175,14 +174,14 @@ async fn attempt<W: Way>(
     way.carry_out(Admitted { view, caller, is_first }, record).await
 }
 
-/// Counts a request that a setting of `[security]` would have refused. Its audit record tells the
-/// operator whose client or policy must change first.
+/// Counts a request that a `[security]` setting would have rejected. The warning in the audit
+/// record shows the operator which client or policy must change before the setting is turned on.
 pub fn note_unsafe_use(kind: UnsafeUse, record: &mut Record) {
     metrics::unsafe_use(kind);
     record.warning(kind.warning());
 }
 
-/// Notes that an access key or a role was used, which tells people whether they still need it.
+/// Records the use of an access key or role, so that administrators can find unused ones.
 fn note_use(caller: &Caller, region: &RegionServer, request: &WireRequest, service: &str) {
     let id = match (&caller.principal, &caller.session, &caller.access_key_id) {
         (Principal::Session { id, .. }, _, _) => id.clone(),
@@ -192,7 +191,7 @@ fn note_use(caller: &Caller, region: &RegionServer, request: &WireRequest, servi
     region.identity_uses.note(IdentityUse { id, at: request.time, service: service.into() });
 }
 
-/// Writes the audit line, without which there is no answer.
+/// Writes the audit record and reports metrics. The request fails if the record cannot be written.
 pub async fn conclude<T, F: ServiceError>(
     audit: &AuditTrail,
     request: &WireRequest,
@@ -213,24 +212,24 @@ pub async fn conclude<T, F: ServiceError>(
     if result.as_ref().err().is_some_and(F::is_denial) {
         hide_time(begun).await;
     }
-    // Only now: metrics and traces must not show the time that was hidden.
+    // Report after the delay, so that metrics and traces do not reveal the real duration.
     let error = result.as_ref().err().map(F::name);
     metrics::request(record.operation(), error, begun.elapsed());
     request.trace.end(record.service(), record.operation(), request.request_id, error);
     result
 }
 
-/// Waits until the time that a request took tells nothing. What is there takes longer to be denied
-/// than what is not: its policy and its grants are asked as well.
+/// Delays a denial so that its timing does not reveal whether the resource exists. Denying an
+/// existing resource takes longer, because its policy and grants are evaluated too.
 async fn hide_time(begun: Instant) {
     let passed = begun.elapsed().as_micros() / DENIAL_GRID.as_micros();
     let steps = u32::try_from(passed).unwrap_or(u32::MAX).saturating_add(1);
     tokio::time::sleep_until((begun + DENIAL_GRID.saturating_mul(steps)).into()).await;
 }
 
-/// How long a request that was stale waits before its next attempt. Requests that change one key
-/// make each other stale, and every attempt is a log entry: they go out of each other's way, each by
-/// another part of a time that doubles up to 64 ms.
+/// Returns the delay before a stale request is retried. Concurrent changes of one key make each
+/// other stale, and every attempt costs a log entry. So the limit of the delay doubles up to 64 ms,
+/// and the request id supplies the jitter.
 fn pause(attempts: usize, request: RequestId) -> Duration {
     let most = Duration::from_millis(1 << attempts.min(6));
     let bytes = request.bytes();

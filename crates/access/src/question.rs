@@ -1,5 +1,5 @@
-//! The question that every authorisation comes down to, and all that has a say in its answer. There
-//! is one way to put it together, so that an explanation cannot differ from what happens.
+//! Builds the query for the policy evaluator, with all policies and grants that apply. Real
+//! requests and explanations both use this code, so their results cannot differ.
 
 use std::collections::BTreeMap;
 
@@ -13,18 +13,18 @@ use crate::sessions::SessionPolicy;
 
 use keystead_policy as policy;
 
-/// Who asks, in which circumstances, and what policies that principal brings along.
+/// A caller with its policies and the context of its request.
 pub struct Asker<'a> {
     pub circumstances: Circumstances<'a>,
     caller: Caller,
-    /// A service in its own account.
+    /// For a service: the root of its own account, as which it acts in that account.
     at_home: Option<Caller>,
     own: OwnPolicies,
     session: Vec<SessionPolicy>,
 }
 
 impl<'a> Asker<'a> {
-    /// A principal; one who is gone meanwhile brings nothing.
+    /// Collects the policies of a principal. A deleted principal has none.
     pub fn new(principal: &'a Principal, circumstances: Circumstances<'a>) -> Self {
         let own = circumstances.view.own_policies(principal.entity_id().unwrap_or_default());
         let own = own.unwrap_or_default();
@@ -35,15 +35,15 @@ impl<'a> Asker<'a> {
         Self { circumstances, caller, at_home, own, session }
     }
 
-    /// Somebody whom policies may name, and who is no principal of the Region.
+    /// Creates a requester that policies can name but that is not a principal of this Region.
     pub fn outsider(caller: Caller, circumstances: Circumstances<'a>) -> Self {
         let circumstances = Circumstances { principal: None, ..circumstances };
         let own = OwnPolicies::default();
         Self { circumstances, caller, at_home: None, own, session: Vec::new() }
     }
 
-    /// Puts the question whether the asker may do this to `judge`. There is none where nobody is
-    /// known to own the resource.
+    /// Builds the query for a resource and passes it to `callback`. Returns `None` if the owner of
+    /// the resource is unknown.
     pub fn ask<T>(
         &self,
         resource: &Resource<'_>,
@@ -82,8 +82,8 @@ impl<'a> Asker<'a> {
         Some(judge(&Question { query, policies, retired: retired.as_ref() }))
     }
 
-    /// Who asks, to the owner of what is asked about: a service is the root of its own account, and
-    /// of no account to others.
+    /// Returns the caller as the resource's owner sees it. A service acts as the root of its own
+    /// account, and belongs to no account when it uses the resources of others.
     fn caller(&self, owner: AccountId) -> &Caller {
         self.at_home.as_ref().filter(|root| root.account() == Some(owner)).unwrap_or(&self.caller)
     }
@@ -97,16 +97,14 @@ impl<'a> Asker<'a> {
     }
 }
 
-/// A question, put together.
+/// A query together with the policies and grants that decide it.
 pub struct Question<'q, 'p> {
     pub query: Query<'q>,
     pub policies: Policies<'p>,
-    /// The grant that the question is about, where it is about retiring one.
     retired: Option<&'p (&'p keystead_state::Grant, PreparedGrant<'p>)>,
 }
 
 impl<'p> Question<'_, 'p> {
-    /// The answer.
     pub fn decide(&self) -> Verdict<'p> {
         if let Some(denied) = self.too_much_work() {
             return denied;
@@ -119,8 +117,7 @@ impl<'p> Question<'_, 'p> {
         policy::may_retire(&self.query, &self.policies, &prepared.grant(), retiring, issuer)
     }
 
-    /// The same answer to a question about a key, with what each statement and each grant to the
-    /// asker had to do with it.
+    /// Like `decide` for a key, but also returns the effect of each statement and each grant.
     pub fn explain(&self) -> (Verdict<'p>, Vec<Step<'p>>) {
         match self.too_much_work() {
             Some(denied) => (denied, Vec::new()),
@@ -128,19 +125,19 @@ impl<'p> Question<'_, 'p> {
         }
     }
 
-    /// The denial of a request that would take too long to decide.
+    /// Returns a denial if the evaluation would exceed the step limit.
     fn too_much_work(&self) -> Option<Verdict<'p>> {
         let steps = policy::decision_steps(&self.query, &self.policies);
         steps.is_none().then_some(Verdict::ImplicitDeny(Missing::Steps))
     }
 }
 
-/// The operation that an action is about, as grants name it.
+/// Returns the name of the grant operation for the resource's action.
 fn operation(resource: &Resource<'_>) -> &'static str {
     resource.action.strip_prefix("kms:").unwrap_or_default()
 }
 
-/// The grants on a key, for an operation, that name a principal or its account.
+/// Returns the grants on a key that allow an operation to a principal or its account.
 pub fn grants_to<'v>(
     view: &'v View,
     key: &Key,
@@ -174,7 +171,7 @@ fn grants_named<'v>(
     suitable.map(|grant| &**grant).collect()
 }
 
-/// Whether any of the policies looks at the context; most do not.
+/// Returns whether any policy or grant uses condition keys. Most do not.
 fn asks(policies: &Policies<'_>) -> bool {
     let attached = policies.identity.iter().chain(&policies.boundary).chain(policies.session);
     policies.key.is_some_and(policy::Document::needs_context)
@@ -182,7 +179,7 @@ fn asks(policies: &Policies<'_>) -> bool {
         || policies.grants.iter().any(|grant| grant.source_arn.is_some())
 }
 
-/// A grant as the evaluator takes it, with what it refers to.
+/// Owns the data that the evaluator's `Grant` borrows.
 pub struct PreparedGrant<'a> {
     id: String,
     grant: &'a keystead_state::Grant,

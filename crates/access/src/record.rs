@@ -16,13 +16,12 @@ use serde::Serialize;
 use crate::caller::Caller;
 use crate::sessions::Session;
 
-/// Bytes that a request's parameters take in a line: more than those of any request that can succeed.
+/// The limit on request parameters in a record. Every request that can succeed is below it.
 const PARAMETER_BYTES: usize = 128 * 1024;
 
-/// Characters of a user agent that are kept.
 const USER_AGENT: usize = 1024;
 
-/// One request, in the members of CloudTrail's event format 1.11.
+/// The audit record of one request, in CloudTrail's event format 1.11.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Record {
@@ -75,14 +74,14 @@ struct Identity {
     user_name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     session_context: Option<SessionContext>,
-    /// The service that asks, for itself or for whom else this names.
+    /// The service that made the request, for itself or on behalf of this identity.
     #[serde(skip_serializing_if = "Option::is_none")]
     invoked_by: Option<AsText<ServiceName>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     identity_provider: Option<AsText<OidcProviderArn>>,
 }
 
-/// Of temporary credentials: whose they are, and since when.
+/// The issuer and creation time of temporary credentials.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct SessionContext {
@@ -95,12 +94,12 @@ struct SessionContext {
     source_identity: Option<String>,
 }
 
-/// The OIDC provider that answered for a session.
+/// The OIDC provider that authenticated a session.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct WebIdFederationData {
     federated_provider: AsText<OidcProviderArn>,
-    /// Whom the provider calls the caller, by the condition key that asks for it.
+    /// The subject of the provider's token, keyed by its condition key.
     attributes: BTreeMap<String, String>,
 }
 
@@ -153,31 +152,31 @@ impl SessionContext {
     }
 }
 
-/// What Keystead adds: the log index of the state that the request was evaluated against.
+/// `additionalEventData`, which includes Keystead's own fields, such as the log index of the View.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct AdditionalData {
     #[serde(skip_serializing_if = "Option::is_none")]
     keystead_index: Option<u64>,
-    /// What decided against the request.
+    /// The reason for a denial.
     #[serde(skip_serializing_if = "Option::is_none")]
     keystead_decision: Option<String>,
-    /// The URI in the certificate that told who asked, such as a SPIFFE id.
+    /// The URI in the client certificate, such as a SPIFFE id.
     #[serde(skip_serializing_if = "Option::is_none")]
     keystead_certificate_uri: Option<String>,
-    /// What its reader should look at.
+    /// A warning for the reader of the audit trail.
     #[serde(skip_serializing_if = "Option::is_none")]
     keystead_warning: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     custom_key_store_id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     xks_key_id: Option<String>,
-    /// What a verified attestation document says.
+    /// Fields of the verified attestation document.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     recipient: BTreeMap<String, String>,
 }
 
-/// How the connection was secured.
+/// The TLS version and cipher suite of the connection.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsDetails {
@@ -186,13 +185,13 @@ pub struct TlsDetails {
 }
 
 impl TlsDetails {
-    /// A protocol version and a cipher suite, in the names of the TLS registry.
+    /// Takes the version and the cipher suite as the TLS registry names them.
     pub fn new(version: &str, suite: &str) -> Self {
         Self { tls_version: AsText(version.into()), cipher_suite: AsText(suite.into()) }
     }
 }
 
-/// What is known of a request before anything in it was understood.
+/// The properties of a request that are known before it is parsed.
 pub struct Origin<'a> {
     pub service: &'static str,
     pub operation: &'static str,
@@ -243,12 +242,12 @@ impl Record {
         }
     }
 
-    /// The service that was asked, such as `kms`.
+    /// Returns the name of the service, such as `kms`.
     pub fn service(&self) -> &'static str {
         self.event_source.split('.').next().unwrap_or_default()
     }
 
-    /// The operation that was called, or `Unknown`.
+    /// Returns the name of the operation, or `Unknown`.
     pub fn operation(&self) -> &'static str {
         self.event_name
     }
@@ -280,8 +279,7 @@ impl Record {
         }
     }
 
-    /// Somebody for whom an OIDC provider answers: for whom its token is, and whom it calls the
-    /// caller.
+    /// Records a caller that an OIDC provider authenticated.
     pub fn web_identity(&mut self, provider: &OidcProviderArn, audience: &str, subject: &str) {
         self.user_identity = Identity {
             kind: "WebIdentityUser",
@@ -305,7 +303,7 @@ impl Record {
         self.response_elements = elements;
     }
 
-    /// The log index of the state that the request was evaluated against, once there is one.
+    /// Returns the log index of the View that the request used, if it got one.
     pub fn evaluated_at(&self) -> Option<u64> {
         self.additional_event_data.as_ref()?.keystead_index
     }
@@ -314,32 +312,32 @@ impl Record {
         self.additional_event_data.get_or_insert_default().keystead_index = Some(index);
     }
 
-    /// Why the request is denied: for the audit trail alone.
+    /// Records the reason for a denial. Only the audit trail shows this reason.
     pub fn decision(&mut self, verdict: &Verdict<'_>) {
         self.additional_event_data.get_or_insert_default().keystead_decision =
             Some(verdict.to_string());
     }
 
-    /// Adds a sentence about what its reader should look at.
+    /// Appends a warning for the reader of the audit trail.
     pub fn warning(&mut self, text: &str) {
         let warning = &mut self.additional_event_data.get_or_insert_default().keystead_warning;
         let earlier = warning.take();
         *warning = Some(earlier.map_or_else(|| text.to_owned(), |first| format!("{first} {text}")));
     }
 
-    /// The custom key store of a key that the request touched, and its external key.
+    /// Records the custom key store and the external key of a key that the request used.
     pub fn key_store(&mut self, id: &str, xks_key_id: Option<&str>) {
         let data = self.additional_event_data.get_or_insert_default();
         data.custom_key_store_id = Some(id.to_owned());
         data.xks_key_id = xks_key_id.map(str::to_owned);
     }
 
-    /// The attested recipient of the response.
+    /// Records the attested recipient of the response.
     pub fn recipient(&mut self, members: BTreeMap<String, String>) {
         self.additional_event_data.get_or_insert_default().recipient = members;
     }
 
-    /// A key or alias that the request touched.
+    /// Adds a key or alias to the resources of the record.
     pub fn resource(&mut self, account: AccountId, arn: KmsArn) {
         self.resources.push(ResourceEntry::key(account, arn));
     }
@@ -357,14 +355,13 @@ impl Record {
         self.error_message = error.message().map(str::to_owned);
     }
 
-    /// An error of a protocol with spellings of its own.
+    /// Records an error of a protocol that has its own error codes.
     pub fn fault(&mut self, code: &str, text: &str) {
         self.error_code = Some(code.to_owned());
         self.error_message = Some(text.to_owned());
     }
 }
 
-/// The first characters of a text.
 fn start_of(text: &str, characters: usize) -> &str {
     text.char_indices().nth(characters).map_or(text, |(end, _)| &text[..end])
 }

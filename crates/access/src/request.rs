@@ -1,4 +1,4 @@
-//! A request as it came from the wire, whichever wire it was.
+//! A request as it was received, in any protocol.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -19,43 +19,42 @@ use rustls::ServerConnection;
 
 use crate::record::{self, Record, TlsDetails};
 
-/// How a request says who makes it.
+/// The authentication method of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Authentication {
     /// AWS Signature Version 4.
     Signature,
-    /// `authorization: Bearer`, an access key with its secret, or a token.
+    /// `authorization: Bearer` with a token, or with an access key and its secret.
     AccessKeyOrToken,
-    /// `authorization: Bearer`, a session token, or that of an issuer.
+    /// `authorization: Bearer` with a session token or an OIDC token.
     Token,
-    /// The certificate of the connection.
+    /// The client certificate of the connection.
     Certificate,
-    /// Nothing that counts on this connection, whether it has TLS or not.
+    /// No credentials that are accepted on this connection.
     Missing {
-        /// Whether it has.
+        /// Whether the connection uses TLS.
         is_secure: bool,
     },
 }
 
-/// A whole request, its body read.
+/// A request with its complete body.
 #[derive(Debug)]
 pub struct WireRequest {
     pub request_id: RequestId,
     pub authentication: Authentication,
     pub method: http::Method,
     pub uri: http::Uri,
-    /// The signature that the query string has, where such are taken.
+    /// The signature from the query string, if the protocol accepts presigned URLs.
     pub presigned: Option<sigv4::Presigned>,
     pub headers: HeaderMap,
     pub body: Bytes,
-    /// What went wrong while the body was read.
+    /// The error that occurred while the body was read, if any.
     pub broken: Option<Error>,
     pub time: UnixMillis,
-    /// Whom the caller's certificate names, if it showed one.
+    /// The identity in the client certificate, if there is one.
     pub certificate: Option<Certified>,
-    /// By which it came.
     pub connection: Arc<Connection>,
-    /// Where it comes from, proxies left aside.
+    /// The original client, behind any proxies.
     client: Client,
     http2: bool,
     tls: Option<TlsDetails>,
@@ -63,14 +62,14 @@ pub struct WireRequest {
     pub trace: RequestTrace,
 }
 
-/// The header by which AWS's SDKs mark the attempts of one call.
+/// The header that AWS SDKs set to the same value in all retries of one call.
 const INVOCATION_ID: &str = "amz-sdk-invocation-id";
 
-/// The gRPC metadata that does the same.
+/// The gRPC metadata key with the same purpose as [`INVOCATION_ID`].
 const GRPC_REQUEST_ID: &str = "keystead-request-id";
 
 impl WireRequest {
-    /// A request with its body, or with what kept the body from being read.
+    /// Creates a request from its body, or from the error that prevented reading the body.
     ///
     /// # Errors
     /// The random generator failed.
@@ -80,7 +79,7 @@ impl WireRequest {
         client: Client,
         (connection, tls): (Arc<Connection>, Option<Secured>),
     ) -> Result<Self, Error> {
-        // One draw for both: a call of the generator costs more than the bytes.
+        // Generate both ids at once: the call to the generator costs more than the bytes.
         let drawn = random::bytes::<32>().map_err(|_| messages::internal())?;
         let (request_id, event_id) = drawn.split_at(16);
         let id = |bytes: &[u8]| {
@@ -114,27 +113,26 @@ impl WireRequest {
         })
     }
 
-    /// The same request, authenticated in this way.
+    /// Sets the authentication method.
     pub fn with(self, authentication: Authentication) -> Self {
         Self { authentication, ..self }
     }
 
-    /// Where it comes from.
+    /// Returns the IP address of the client.
     pub fn source(&self) -> IpAddr {
         self.client.address
     }
 
-    /// Whether it came over TLS, to this node or to the proxy that ends it.
+    /// Returns whether the client used TLS, to this node or to a proxy that terminates TLS.
     pub fn is_secure(&self) -> bool {
         self.client.secure.unwrap_or(self.tls.is_some())
     }
 
-    /// A header's text.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name)?.to_str().ok()
     }
 
-    /// The request as Signature Version 4 sees it.
+    /// Returns the parts of the request that Signature Version 4 covers.
     pub fn signed(&self) -> sigv4::Request<'_> {
         sigv4::Request {
             method: self.method.as_str(),
@@ -151,7 +149,7 @@ impl WireRequest {
         }
     }
 
-    /// Whether the client marks it, so that it is known when it comes again.
+    /// Returns whether the client sent an id by which a retry can be recognised.
     pub fn may_be_repeated(&self) -> bool {
         self.invocation().is_some()
     }
@@ -160,7 +158,7 @@ impl WireRequest {
         self.header(INVOCATION_ID).or_else(|| self.header(GRPC_REQUEST_ID))
     }
 
-    /// What is the same for the same request sent again, and for no other.
+    /// Returns a value that only this request and its retries share.
     ///
     /// # Errors
     /// The random generator failed.
@@ -178,12 +176,12 @@ impl WireRequest {
         Ok(digest::sha256(&identity))
     }
 
-    /// The audit record of this request, with what is known so far.
+    /// Starts the audit record of a KMS request.
     pub fn record(&self, operation: &'static str, region: &Region) -> Record {
         self.record_of("kms.amazonaws.com", operation, region)
     }
 
-    /// The same, of another service.
+    /// Starts the audit record of a request to the given service.
     pub fn record_of(
         &self,
         service: &'static str,
@@ -203,7 +201,7 @@ impl WireRequest {
         })
     }
 
-    /// What time it is for the request: what ends at some time has ended when either clock says so.
+    /// Returns the later of the node's clock and the replicated clock, so either can cause expiry.
     pub fn now(&self, view: &View) -> UnixMillis {
         self.time.max(view.clock())
     }
@@ -213,7 +211,7 @@ impl WireRequest {
 #[derive(Debug, Clone)]
 pub struct Secured {
     pub details: TlsDetails,
-    /// Whom the caller's certificate names, if it showed one.
+    /// The identity in the client certificate, if there is one.
     pub certified: Option<Certified>,
 }
 
@@ -229,7 +227,7 @@ impl Secured {
     }
 }
 
-/// A protocol version or cipher suite, in the names of the TLS registry.
+/// Converts rustls's name of a version or cipher suite to the name in the TLS registry.
 fn name_of(item: impl std::fmt::Debug) -> String {
     let name = format!("{item:?}");
     match name.as_str() {

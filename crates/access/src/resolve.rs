@@ -1,7 +1,7 @@
-//! From what a request names to what it means: keys, aliases, ciphertexts.
+//! Resolves the key ids, aliases, ciphertexts and grants that a request names.
 //!
-//! Resolution tells nobody anything: what is absent is carried on as such, and only the
-//! authorisation decides whether the caller may learn of it.
+//! Resolution does not fail for a missing resource. It returns `ResolvedTarget::NotFound`, and
+//! authorisation decides whether the caller may learn that the resource is missing.
 
 use std::sync::Arc;
 
@@ -19,20 +19,20 @@ use crate::unmade::Unmade;
 
 pub use crate::target::Target;
 
-/// The actions after which a key cannot be used: conditions may ask whether it still is.
+/// The actions that make a key unusable. They have `kms:TrailingDaysWithoutKeyUsage`.
 const ENDS_USE: [&str; 2] = ["kms:DisableKey", "kms:ScheduleKeyDeletion"];
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// Who asks, and where.
+/// Resolves names for one account on one View.
 #[derive(Clone, Copy)]
 pub struct Resolver<'a> {
     pub view: &'a View,
     pub region: &'a RegionServer,
     pub account: AccountId,
-    /// Whether a service asks for somebody.
+    /// Whether a service makes the request on behalf of a principal.
     pub via_service: bool,
-    /// Material that has expired by then is gone.
+    /// Key material that has expired by this time is treated as deleted.
     pub now: UnixMillis,
 }
 
@@ -40,11 +40,11 @@ impl Resolver<'_> {
     /// Resolves one target.
     ///
     /// # Errors
-    /// A name that could not be that of anything.
+    /// The name is malformed.
     pub fn resolve<'t>(&self, target: Target<'t>) -> Result<Resource<'t>, Error> {
         let (asked, owner, found) = match target.name {
             Name::Account => (RequestedName::Anything, Some(self.account), ResolvedTarget::Account),
-            // A service makes its key in an account when it first uses it.
+            // A service's first use of its AWS managed key creates that key.
             Name::Key { reference, aliases: true } if self.via_service => {
                 self.key_or_unmade(reference)?
             }
@@ -53,7 +53,7 @@ impl Resolver<'_> {
             Name::Ciphertext(id) => {
                 let key = self.known_key(&id);
                 let owner = key.as_ref().map(|key| key.account);
-                // Never shown: without an owner nothing allows it, and the denial says so.
+                // This error is never returned: a resource without an owner is always denied.
                 let absent =
                     || ResolvedTarget::Absent(Error::bare(ErrorCode::AccessDeniedException));
                 (RequestedName::Ciphertext, owner, key.map_or_else(absent, ResolvedTarget::Key))
@@ -87,7 +87,7 @@ impl Resolver<'_> {
         Ok(Resource { action, facts, by_grant: None, asked, owner, found, unused_days })
     }
 
-    /// For how many whole days a key has not been used, as far as this node knows; none if it never was.
+    /// Returns the whole days since the last use that this node knows of; `None` if never used.
     fn unused_days(&self, key: &KeyId) -> Option<u64> {
         let last = self.region.last_use(self.view, key)?;
         Some(self.now.0.saturating_sub(last.at.0) / DAY_MS)
@@ -110,7 +110,7 @@ impl Resolver<'_> {
         Ok(self.key_by_id(self.account, id))
     }
 
-    /// Accounts have no say in which keys others have.
+    /// Also resolves an AWS managed key that does not exist yet, but only in the caller's account.
     fn key_or_unmade(
         &self,
         reference: &str,
@@ -126,7 +126,7 @@ impl Resolver<'_> {
         Ok((asked, owner, found))
     }
 
-    /// Whether there is such a grant is for those to know who may retire it, or manage the key.
+    /// Resolves a grant. Only callers who may retire it or manage the key learn whether it exists.
     fn grant(
         &self,
         key: &str,
@@ -141,7 +141,7 @@ impl Resolver<'_> {
         Ok((asked, owner, found))
     }
 
-    /// Whoever has the token may learn that the grant is gone.
+    /// Resolves a grant token. Any holder of the token may learn that the grant no longer exists.
     fn granted(
         &self,
         token: &str,
@@ -158,7 +158,8 @@ impl Resolver<'_> {
         ))
     }
 
-    /// Of the caller's own account, or a service.
+    /// Resolves a retiring principal. Its owner is the ARN's account, or the caller's for a
+    /// service.
     fn retiring(
         &self,
         name: &str,
@@ -199,7 +200,7 @@ impl Resolver<'_> {
         }
     }
 
-    /// The key of this id, as it is now.
+    /// Returns the key as of `self.now`.
     fn known_key(&self, id: &KeyId) -> Option<Arc<Key>> {
         self.view.key_as_of(id, self.now)
     }
@@ -252,7 +253,7 @@ impl Resolver<'_> {
     }
 }
 
-/// An alias name as the alias operations take it.
+/// Parses the alias name of an alias operation.
 fn alias_name(name: &str) -> Result<AliasName, Error> {
     if !name.starts_with(AliasName::PREFIX) {
         return Err(messages::alias_prefix());

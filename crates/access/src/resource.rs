@@ -1,4 +1,4 @@
-//! What a request touches.
+//! The resources of a request, after their names are resolved.
 
 use std::sync::Arc;
 
@@ -11,24 +11,24 @@ use crate::unmade::Unmade;
 
 pub use crate::target::Target;
 
-/// A target with what it turned out to be.
+/// A resolved [`Target`], ready to be authorised.
 #[derive(Debug)]
 pub struct Resource<'a> {
     pub action: &'static str,
     pub facts: Facts<'a>,
-    /// The grant that allows it, where no policy does.
+    /// The grant that allows the action, if no policy does.
     pub by_grant: Option<GrantId>,
-    /// The resource as the caller wrote it, as an ARN; what a denial names.
+    /// The name that the caller used, as an ARN. Denial messages show this name.
     pub asked: RequestedName,
-    /// The account whose resource it is, where one is known.
+    /// The account that owns the resource, if known.
     pub owner: Option<AccountId>,
     pub found: ResolvedTarget,
-    /// For how many whole days the key has not been used, where conditions may ask.
+    /// Whole days since the key was last used, for actions that have this condition key.
     pub unused_days: Option<u64>,
 }
 
 impl Resource<'_> {
-    /// The key that it turned out to be, or that it is once it is made.
+    /// Returns the key, including an AWS managed key that is yet to be created.
     pub fn key(&self) -> Option<&Arc<Key>> {
         match &self.found {
             ResolvedTarget::Key(key) => Some(key),
@@ -37,7 +37,7 @@ impl Resource<'_> {
         }
     }
 
-    /// The policy of its own that it has: of a key, or of a role who may take it on.
+    /// Returns the resource-based policy: a key policy, or the trust policy of a role.
     pub fn policy(&self) -> Option<&Arc<Policy>> {
         match &self.found {
             ResolvedTarget::Key(key) => Some(&key.policy),
@@ -47,8 +47,7 @@ impl Resource<'_> {
         }
     }
 
-    /// As policies know it: the ARN of what it is, or of what it would be; `*` for nothing in
-    /// particular.
+    /// Returns the ARN that policies match, even if the resource is missing; `*` for no resource.
     pub fn name(&self, region: &Region) -> String {
         match &self.found {
             ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. } => {
@@ -61,7 +60,7 @@ impl Resource<'_> {
         }
     }
 
-    /// The same for something that does not exist.
+    /// Returns a copy that treats the resource as missing.
     pub fn unseen(&self) -> Self {
         Self {
             action: self.action,
@@ -74,7 +73,7 @@ impl Resource<'_> {
         }
     }
 
-    /// As the caller wrote it; nothing for the key behind a ciphertext.
+    /// Returns the name that the caller used; `None` if only a ciphertext identifies the key.
     pub fn shown(&self) -> Option<String> {
         match &self.asked {
             RequestedName::Anything => Some("*".to_owned()),
@@ -85,46 +84,46 @@ impl Resource<'_> {
     }
 }
 
-/// How a denial speaks of a resource.
+/// The name of a resource in a denial message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RequestedName {
-    /// As `*`: no resource in particular.
+    /// `*`: no particular resource.
     Anything,
-    /// By ARN.
+    /// The ARN of a key or alias.
     Arn(KmsArn),
-    /// By the ARN of something that is IAM's.
+    /// The ARN of an IAM entity.
     Named(String),
-    /// By the ARN of a role that is to be taken on.
+    /// The ARN of a role to assume.
     Role(String),
-    /// As "the resource associated with this ciphertext".
+    /// Shown as "the resource associated with this ciphertext".
     Ciphertext,
 }
 
-/// What policies know by its ARN alone: a principal, or another entity of IAM.
+/// A principal or other IAM entity, which policies match by ARN only.
 #[derive(Debug, Default)]
 pub struct Named {
     pub arn: String,
-    /// What conditions may ask about it, by their keys.
+    /// The condition keys of the entity, with their values.
     pub facts: Vec<(String, String)>,
 }
 
-/// What a target turned out to be.
+/// The result of resolving a target.
 #[derive(Debug)]
 pub enum ResolvedTarget {
     Account,
     Key(Arc<Key>),
-    /// The AWS-managed key of a service, which the caller's account does not have yet.
+    /// An AWS managed key that the caller's account does not have yet.
     Unmade(Box<Unmade>),
     Alias(AliasName),
     Grant {
         grant: Arc<Grant>,
         key: Arc<Key>,
     },
-    /// Something of IAM's, whether it exists or not.
+    /// An IAM entity, which need not exist.
     Named(Named),
-    /// A role that is to be taken on.
+    /// A role to assume.
     Role(Arc<Role>),
-    /// Nothing; the error is for those who may know.
+    /// The resource does not exist. Only authorised callers get this error.
     Absent(Error),
 }
 

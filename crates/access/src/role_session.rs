@@ -1,4 +1,4 @@
-//! What a request to take on a role says of the session, however it says who asks.
+//! Builds role sessions. AssumeRole and AssumeRoleWithWebIdentity share these steps.
 
 use std::collections::BTreeMap;
 
@@ -13,22 +13,21 @@ use crate::caller::Caller;
 use crate::facts::Facts;
 use crate::sessions::{Holder, Issuer, MAX_PACKED_BYTES, Session, SessionTag};
 
-/// How long a session lasts, in seconds, unless the request says otherwise.
+/// The default duration of a session.
 pub const DEFAULT_SECONDS: i32 = 3600;
 
-/// Characters of the policy that comes with a request.
+/// The maximum length of an inline session policy.
 const MAX_PLAINTEXT: usize = 2048;
 
-/// Managed policies that a request names.
 const MAX_MANAGED: usize = 10;
 
-/// What must be allowed besides where the session gets tags.
+/// The additional action that must be allowed if the session gets tags.
 pub const TAG: &str = "sts:TagSession";
 
-/// What must be allowed besides where it gets a source identity.
+/// The additional action that must be allowed if the session gets a source identity.
 pub const SET_SOURCE: &str = "sts:SetSourceIdentity";
 
-/// What conditions may ask about the request.
+/// Returns the condition keys of the request.
 pub fn facts<'a>(request: &'a sts::AssumeRoleRequest, source_identity: &'a str) -> Facts<'a> {
     let mut facts = Facts::default();
     facts.add("sts:RoleSessionName", request.role_session_name());
@@ -41,7 +40,7 @@ pub fn facts<'a>(request: &'a sts::AssumeRoleRequest, source_identity: &'a str) 
     facts
 }
 
-/// Who acts in the session.
+/// Returns the holder and the principal of the new session.
 pub fn holder(role: &Role, request: &sts::AssumeRoleRequest) -> Result<(Holder, Principal), Fault> {
     let name = request.role_session_name();
     let session: SessionName = name.parse().map_err(|_| messages::internal())?;
@@ -54,7 +53,7 @@ pub fn holder(role: &Role, request: &sts::AssumeRoleRequest) -> Result<(Holder, 
     Ok((Holder::Role { id: role.id, session }, principal))
 }
 
-/// How long it lasts.
+/// Returns the duration of the session. Rejects one above the role's maximum.
 pub fn seconds(request: &sts::AssumeRoleRequest, role: &Role) -> Result<u32, Fault> {
     let asked = request.duration_seconds.unwrap_or(DEFAULT_SECONDS);
     let seconds = u32::try_from(asked).unwrap_or_default();
@@ -64,7 +63,7 @@ pub fn seconds(request: &sts::AssumeRoleRequest, role: &Role) -> Result<u32, Fau
     Ok(seconds)
 }
 
-/// The text of the policy that narrows it; empty if there is none.
+/// Validates and returns the inline session policy; empty if there is none.
 pub fn policy(request: &sts::AssumeRoleRequest) -> Result<String, Fault> {
     let Some(text) = &request.policy else { return Ok(String::new()) };
     let characters = text.chars().count();
@@ -77,8 +76,8 @@ pub fn policy(request: &sts::AssumeRoleRequest) -> Result<String, Fault> {
     }
 }
 
-/// The managed policies that narrow it, by their unique ids: one that is deleted ends the session,
-/// whatever gets its name afterwards.
+/// Returns the unique ids of the managed session policies. Deleting one ends the session, even if
+/// another policy gets its name later.
 pub fn managed_policies(
     view: &View,
     request: &sts::AssumeRoleRequest,
@@ -97,7 +96,7 @@ pub fn managed_policies(
     named.map(|named| find(named).ok_or_else(|| absent(named))).collect()
 }
 
-/// The tags of the new session: those asked for, and those that the caller's hands down.
+/// Returns the requested session tags, plus the transitive tags of the caller's session.
 pub fn session_tags(
     request: &sts::AssumeRoleRequest,
     from: Option<&Session>,
@@ -126,7 +125,7 @@ pub fn session_tags(
     Ok(tags)
 }
 
-/// How much of the room for policies and tags is used, in percent rounded up; none if nothing is.
+/// Returns the percentage of the size limit that policies and tags use, rounded up, if any exist.
 pub fn packed_percent(session: &Session) -> Result<Option<i32>, Fault> {
     if session.policy.is_empty() && session.managed.is_empty() && session.tags.is_empty() {
         return Ok(None);
@@ -139,18 +138,18 @@ pub fn packed_percent(session: &Session) -> Result<Option<i32>, Fault> {
     Ok(i32::try_from(percent).ok())
 }
 
-/// Where, when and on whose behalf a session begins.
+/// The common inputs of a new session.
 pub struct Beginning<'a> {
     pub region: &'a RegionServer,
     pub view: &'a View,
-    /// By the later of the node's clock and the replicated clock.
+    /// The later of the node's clock and the replicated clock.
     pub now: UnixMillis,
     pub account: AccountId,
     pub issuer: Option<Issuer>,
 }
 
 impl<'a> Beginning<'a> {
-    /// A session that has nothing but a holder, whose sessions count from `valid_after` on.
+    /// Builds a session without policies or tags. `valid_after` is the holder's last revocation.
     pub fn session(
         self,
         holder: Holder,
@@ -163,7 +162,7 @@ impl<'a> Beginning<'a> {
             holder,
             issuer: self.issuer,
             issued: self.now,
-            // This View knows of the last revocation, so that the session comes after it.
+            // This View includes the last revocation, so the session must be ordered after it.
             ordered: UnixMillis(self.view.clock().0.max(valid_after.0)),
             expires: self.now.plus(seconds * 1000),
             chained: false,
@@ -178,7 +177,7 @@ impl<'a> Beginning<'a> {
     }
 }
 
-/// The access key that a caller signed with, or that is behind its session.
+/// Returns the access key that the caller signed with, or that its session originates from.
 pub fn issuer_of(caller: &Caller, view: &View) -> Option<Issuer> {
     let Caller { access_key_id, session, .. } = caller;
     if let Some(session) = session {

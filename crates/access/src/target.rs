@@ -1,4 +1,4 @@
-//! What operations touch, as requests name it.
+//! The resources of an operation, as the request names them.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -9,8 +9,7 @@ use keystead_types::KeyId;
 
 use crate::facts::Facts;
 
-/// What an operation touches, as the request names it, with the action that must be allowed and
-/// what the request says that policies may ask about.
+/// An unresolved resource, with the action to authorise and the request's condition keys.
 #[derive(Debug, Clone)]
 pub struct Target<'a> {
     pub action: &'static str,
@@ -18,18 +17,18 @@ pub struct Target<'a> {
     pub facts: Facts<'a>,
 }
 
-/// How a request names something.
+/// The ways in which a request can name a resource.
 #[derive(Debug, Clone, Copy)]
 pub enum Name<'a> {
-    /// No resource but the account itself.
+    /// No particular resource: the action applies to the account.
     Account,
-    /// A key id or key ARN; alias names and alias ARNs too where `aliases` says so.
+    /// A key id or key ARN; if `aliases` is true, also an alias name or alias ARN.
     Key { reference: &'a str, aliases: bool },
-    /// A key by any of its names, also the AWS-managed one of a service that is not made yet.
+    /// A key by any of its names, including an AWS managed key that does not exist yet.
     KeyOrUnmade(&'a str),
-    /// The key that made a ciphertext.
+    /// The key whose id is in a ciphertext.
     Ciphertext(KeyId),
-    /// An alias, existing or not.
+    /// An alias itself, not its key.
     Alias { name: &'a str, must_exist: bool },
     /// The key that an alias points at.
     AliasTarget(&'a str),
@@ -37,36 +36,36 @@ pub enum Name<'a> {
     Grant { key: &'a str, id: &'a str },
     /// A grant, by a token.
     GrantToken(&'a str),
-    /// Somebody who may retire grants: a service, or a principal by ARN.
+    /// A retiring principal: a service name or a principal's ARN.
     Retiring(&'a str),
 }
 
 impl<'a> Target<'a> {
-    /// No resource but the account itself.
+    /// Targets the account, for actions without a particular resource.
     pub fn account(action: &'static str) -> Self {
         Self { action, facts: Facts::default(), name: Name::Account }
     }
 
-    /// A key, by any of its names.
+    /// Targets a key by id, key ARN, alias name or alias ARN.
     pub fn any_name(reference: &'a str, action: &'static str) -> Self {
         Self { action, facts: Facts::default(), name: Name::Key { reference, aliases: true } }
     }
 
-    /// The same, also where the name is that of an AWS-managed key that is not made yet.
+    /// Like `any_name`, but also accepts an AWS managed key that does not exist yet.
     pub fn any_name_or_unmade(reference: &'a str, action: &'static str) -> Self {
         Self { action, facts: Facts::default(), name: Name::KeyOrUnmade(reference) }
     }
 
-    /// A key, by id or ARN.
+    /// Targets a key by id or key ARN, but not by alias.
     pub fn id_or_arn(reference: &'a str, action: &'static str) -> Self {
         Self { action, facts: Facts::default(), name: Name::Key { reference, aliases: false } }
     }
 
-    /// The key named by `reference` or else by the ciphertext.
+    /// Targets the key that `reference` names, or else the key that the ciphertext names.
     ///
     /// # Errors
-    /// `InvalidCiphertextException` if only the ciphertext could tell and it is not one;
-    /// `ValidationException` if there is neither.
+    /// `InvalidCiphertextException` if there is no `reference` and the ciphertext is malformed;
+    /// `ValidationException` if both are missing.
     pub fn ciphertext(
         blob: Option<&[u8]>,
         reference: Option<&'a str>,
@@ -88,89 +87,84 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// An alias that must exist.
+    /// Targets an alias that must exist.
     pub fn alias(name: &'a str, action: &'static str) -> Self {
         Self { action, facts: Facts::default(), name: Name::Alias { name, must_exist: true } }
     }
 
-    /// An alias that is to be created.
+    /// Targets an alias that is being created.
     pub fn new_alias(name: &'a str, action: &'static str) -> Self {
         Self { action, facts: Facts::default(), name: Name::Alias { name, must_exist: false } }
     }
 
-    /// A grant on a key, by its id.
     pub fn grant(key: &'a str, id: &'a str, action: &'static str) -> Self {
         Self { action, facts: Facts::default(), name: Name::Grant { key, id } }
     }
 
-    /// The grant that a token names.
     pub fn grant_token(token: &'a str, action: &'static str) -> Self {
         Self { action, facts: Facts::default(), name: Name::GrantToken(token) }
     }
 
-    /// Somebody who may retire grants.
+    /// Targets a retiring principal.
     pub fn retiring(name: &'a str, action: &'static str) -> Self {
         Self { action, facts: Facts::default(), name: Name::Retiring(name) }
     }
 
-    /// The same, with a value for a condition key; an empty one is none.
+    /// Adds a value of a condition key. Ignores an empty value.
     pub fn fact(mut self, key: &'static str, value: impl Into<Cow<'a, str>>) -> Self {
         self.facts.add(key, value);
         self
     }
 
-    /// The same, with a parameter that is true or false.
+    /// Adds a boolean condition key, which defaults to false.
     pub fn flag(mut self, key: &'static str, flag: Option<bool>) -> Self {
         self.facts.add_flag(key, flag);
         self
     }
 
-    /// Sets another Region as the one that the request is for.
+    /// Sets `aws:RequestedRegion` to another Region.
     pub fn in_region(mut self, region: &'a str) -> Self {
         self.facts.set_region(region);
         self
     }
 
-    /// The same, with an encryption context.
+    /// Sets the encryption context.
     pub fn context(mut self, context: &'a BTreeMap<String, String>) -> Self {
         self.facts.set_context(context);
         self
     }
 
-    /// The same, with tags that are to be set.
+    /// Sets the tags that the request adds.
     pub fn tags(mut self, tags: &'a [kms::Tag]) -> Self {
         self.facts.set_tags(tags.iter().map(|tag| (tag.tag_key(), tag.tag_value())));
         self
     }
 
-    /// The same, with keys of tags that are to go.
+    /// Sets the keys of the tags that the request removes.
     pub fn tag_keys(mut self, keys: &'a [String]) -> Self {
         self.facts.set_tag_keys(keys);
         self
     }
 
-    /// The key that an alias points at.
+    /// Targets the key that an alias points at.
     pub fn alias_target(name: &'a str, action: &'static str) -> Self {
         Self { action, facts: Facts::default(), name: Name::AliasTarget(name) }
     }
 
-    /// The same, with other facts.
     pub fn stating(self, facts: Facts<'a>) -> Self {
         Self { facts, ..self }
     }
 
-    /// What the request says about it.
     pub fn facts(&self) -> &Facts<'a> {
         &self.facts
     }
 
-    /// Whether it is a key.
     pub fn is_key(&self) -> bool {
         use Name::{AliasTarget, Ciphertext, Key, KeyOrUnmade};
         matches!(self.name, Key { .. } | KeyOrUnmade(_) | Ciphertext(_) | AliasTarget(_))
     }
 
-    /// What it is, in words, where it is no key.
+    /// Describes the target in words if it is the account or an alias.
     pub fn beside_keys(&self) -> Option<&'static str> {
         match self.name {
             Name::Account => Some("*"),
@@ -179,7 +173,7 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// Whether it is a key that may be named by an alias.
+    /// Returns whether the target is a key that an alias may name.
     pub fn takes_alias(&self) -> bool {
         use Name::{AliasTarget, Key, KeyOrUnmade};
         matches!(self.name, Key { aliases: true, .. } | KeyOrUnmade(_) | AliasTarget(_))

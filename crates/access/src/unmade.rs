@@ -1,5 +1,5 @@
-//! AWS-managed keys: each account has one for each service, made when it is first asked for. Its
-//! policy lets the account's principals use it through the service and look at it, and nothing else.
+//! AWS managed keys. An account has one for each service, created on first use. The key policy only
+//! lets the account's principals use the key through that service and read its metadata.
 
 use std::sync::Arc;
 
@@ -8,15 +8,15 @@ use keystead_region::region::RegionServer;
 use keystead_state::{Key, proto};
 use keystead_types::{AliasArn, AliasName, KeyId, PARTITION};
 
-/// A service that has keys in its customers' accounts, in AWS's words.
+/// A service that has AWS managed keys, with AWS's wording for it.
 struct Service {
     /// The alias of its keys without `alias/aws/`.
     name: &'static str,
-    /// How `kms:ViaService` names it, without Region and domain.
+    /// The service's name in `kms:ViaService`, without Region and domain.
     via: &'static str,
-    /// How key policies speak of it.
+    /// The service's name in the `Sid` of the key policy.
     title: &'static str,
-    /// What its keys protect, as descriptions have it.
+    /// The protected data, as the key description names it.
     protects: &'static str,
 }
 
@@ -24,9 +24,9 @@ const fn service(name: &'static str, title: &'static str, protects: &'static str
     Service { name, via: name, title, protects }
 }
 
-/// The services whose keys there can be. One that comes needs no more than a line: a key keeps what
-/// was said of its service when it was made. The texts are those of AWS's keys as far as these are
-/// public, the names those of the AWS KMS developer guide, "kms:ViaService".
+/// The services that can have AWS managed keys. To add one, add a line: existing keys keep the
+/// texts they were created with. The texts are AWS's where those are public; the names come from
+/// "kms:ViaService" in the AWS KMS developer guide.
 const SERVICES: &[Service] = &[
     service("acm", "ACM", "ACM private keys"),
     service("airflow", "Amazon MWAA", "MWAA data"),
@@ -65,25 +65,24 @@ const SERVICES: &[Service] = &[
     service("xray", "AWS X-Ray", "X-Ray data"),
 ];
 
-/// The aliases that every account has, in the order of their names, whether or not a key is behind them.
+/// Returns the aliases that every account has, sorted by name. Their keys need not exist yet.
 pub fn predefined_aliases() -> impl Iterator<Item = AliasName> {
     let names = SERVICES.iter().map(|service| [AliasName::RESERVED_PREFIX, service.name].concat());
     names.filter_map(|name| name.parse().ok())
 }
 
-/// The key that an account would have for a service. It is decided about as if it were there, and
-/// made for whoever is allowed what it is wanted for.
+/// An AWS managed key that does not exist yet. A request is authorised as if the key existed, and
+/// the key is created only if the request is allowed.
 #[derive(Debug)]
 pub struct Unmade {
-    /// As it will be, but for its material and its time.
+    /// The future key, without key material and creation time.
     pub key: Arc<Key>,
-    /// The alias that it will have.
     pub alias: AliasName,
     pub command: proto::CreateManagedKey,
 }
 
 impl Unmade {
-    /// The key that this alias will stand for; `None` if it is that of no service's key.
+    /// Prepares the key for an alias. Returns `None` if the alias belongs to no known service.
     ///
     /// # Errors
     /// The random generator failed.
@@ -107,7 +106,7 @@ impl Unmade {
     }
 }
 
-/// The policy of a service's key in the account and Region of its alias.
+/// Returns the key policy for a service's key in the account and Region of the alias.
 fn policy(service: &Service, alias: &AliasArn) -> String {
     let (account, region, Service { name, via, title, .. }) =
         (alias.account, &alias.region, service);

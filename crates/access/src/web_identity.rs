@@ -1,4 +1,4 @@
-//! Those for whom an OIDC provider answers, and the sessions of roles that they take on.
+//! Verifies OIDC tokens and starts role sessions for their subjects.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::sessions::{Provider, Session, SessionTag};
 
 const ASSUME: &str = "sts:AssumeRoleWithWebIdentity";
 
-/// Where a token is shown.
+/// The Region, View and request in which an OIDC token is verified.
 #[derive(Clone, Copy)]
 pub struct Place<'a> {
     pub region: &'a RegionServer,
@@ -32,8 +32,8 @@ pub struct Place<'a> {
 }
 
 impl Place<'_> {
-    /// The session of a role that begins with a token and is kept nowhere: for whoever shows the
-    /// token with each request. It is named by the token's subject.
+    /// Starts a role session for one request, for callers that send the OIDC token with every
+    /// request. The session is named after the token's subject.
     pub fn session(self, token: &str, role: &IamArn) -> Result<Session, Fault> {
         let identity = Identity::of(&self, token, role)?;
         let input = sts::AssumeRoleWithWebIdentityRequest {
@@ -45,24 +45,23 @@ impl Place<'_> {
     }
 }
 
-/// The name that a subject gives a session: what names cannot hold is left out of it.
+/// Derives a session name from a subject, replacing characters that are not allowed.
 fn session_name(subject: &str) -> String {
     let fit = |c: char| if c.is_ascii_alphanumeric() || "_+=,.@-".contains(c) { c } else { '-' };
     let name: String = subject.chars().take(64).map(fit).collect();
     if name.len() < 2 { format!("{name}--") } else { name }
 }
 
-/// Somebody for whom an OIDC provider answers.
+/// A caller that an OIDC provider has authenticated.
 pub struct Identity<'a> {
     pub provider: &'a Arc<OidcProvider>,
     pub claims: Claims,
-    /// The client of the provider that the token is for.
+    /// The client id that the token was issued for.
     pub audience: String,
 }
 
 impl<'a> Identity<'a> {
-    /// Whoever a token is of, if the account of the role takes the tokens of its issuer, and the
-    /// token is good.
+    /// Verifies a token. The role's account must have an OIDC provider for the token's issuer.
     pub fn of(at: &Place<'a>, token: &str, role: &IamArn) -> Result<Self, Fault> {
         let refused = |why: Refused| match why {
             Refused::Expired => messages::identity_token_expired(),
@@ -82,7 +81,7 @@ impl<'a> Identity<'a> {
         let now = at.request.time;
         let verified = token.verify(&keys, now, at.request.now(at.view));
         let claims = verified.map_err(|why| match why {
-            // Clients come again for this error.
+            // Clients retry after this error.
             Refused::UnknownKey if issuers.is_behind(&issuer) => messages::issuer_keys_missing(),
             other => refused(other),
         })?;
@@ -93,8 +92,8 @@ impl<'a> Identity<'a> {
         Ok(Self { provider, claims, audience })
     }
 
-    /// The session of a role, and who acts in it, if the role's trust policy allows it. What
-    /// decided against it is told to `note`.
+    /// Returns a session of the role and its principal, if the trust policy allows it. Calls
+    /// `on_denial` with the verdict otherwise.
     pub fn takes_on(
         &self,
         at: &Place<'_>,
@@ -108,8 +107,7 @@ impl<'a> Identity<'a> {
         session(at, self, &request, tags, &role)
     }
 
-    /// The request as one that is signed would say it: what the token says of the session is within
-    /// the same limits.
+    /// Converts the input and the claims to an AssumeRole request, so the same limits apply.
     fn request(
         &self,
         input: &sts::AssumeRoleWithWebIdentityRequest,
@@ -139,8 +137,8 @@ impl<'a> Identity<'a> {
     }
 }
 
-/// The role, if its trust policy lets this identity take it on like that. What does not exist is
-/// denied in the same words as what does.
+/// Returns the role if its trust policy allows this request. A missing role gets the same denial as
+/// an existing one.
 fn authorise(
     at: &Place<'_>,
     identity: &Identity<'_>,
@@ -197,7 +195,6 @@ fn authorise(
     Ok(role.clone())
 }
 
-/// The session, and who acts in it.
 fn session(
     at: &Place<'_>,
     identity: &Identity<'_>,

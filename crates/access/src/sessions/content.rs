@@ -1,7 +1,7 @@
-//! A session as bytes: what is sealed in a token (`docs/cryptography.md`).
+//! The binary encoding of a session inside its token (`docs/cryptography.md`).
 //!
-//! Numbers are big-endian. Texts are `u16 length ‖ UTF-8`, lists `u8 count ‖ items`. There is one
-//! way to write a session, and what is left over makes the whole unreadable.
+//! Numbers are big-endian. Strings are `u16 length ‖ UTF-8`, lists `u8 count ‖ items`. Each session
+//! has exactly one encoding, and trailing bytes are rejected.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ const FORWARDED: u8 = 2;
 
 const TRANSITIVE: u8 = 1;
 
-/// A session as bytes; `None` where a part of it is too long for the format.
+/// Encodes a session. Returns `None` if a field is too long for the format.
 pub(super) fn write(session: &Session) -> Option<Vec<u8>> {
     let flags = if session.chained { CHAINED } else { 0 }
         | if session.via.is_some() { FORWARDED } else { 0 };
@@ -78,7 +78,7 @@ fn issuer(content: &mut Vec<u8>, issuer: &Issuer) -> Option<()> {
     Some(())
 }
 
-/// The part of a session whose size its maker decides: policies and tags.
+/// Encodes the policies and tags: the part of a session whose size the caller controls.
 pub(super) fn packed(session: &Session) -> Option<Vec<u8>> {
     let mut content = Vec::new();
     text(&mut content, &session.policy)?;
@@ -101,7 +101,7 @@ fn text(content: &mut Vec<u8>, text: &str) -> Option<()> {
     Some(())
 }
 
-/// The session of these bytes; `None` if they are none.
+/// Decodes a session. Returns `None` if the bytes are malformed.
 pub(super) fn read(content: &[u8]) -> Option<Session> {
     let mut rest = Reader(content);
     let [VERSION, flags] = rest.array()? else { return None };
@@ -172,7 +172,7 @@ pub(super) fn read(content: &[u8]) -> Option<Session> {
     rest.0.is_empty().then_some(session)
 }
 
-/// A byte of which one bit may be set.
+/// Returns whether `bit` is set, or `None` if any other bit is set.
 fn flag(byte: u8, bit: u8) -> Option<bool> {
     (byte & !bit == 0).then_some(byte == bit)
 }

@@ -1,8 +1,8 @@
-//! Sessions: what temporary credentials stand for.
+//! Sessions: the identities behind temporary credentials.
 //!
-//! The service keeps nothing of them. All there is to know is sealed in the session token that the
-//! caller sends along, and the secret access key is derived from that token. Whether a session
-//! still counts is asked of the View of each request.
+//! Keystead does not store sessions. The whole session is sealed in the session token that the
+//! caller sends, and the secret access key is derived from that token. Each request checks in its
+//! View that the session is still valid.
 
 mod content;
 mod token;
@@ -20,57 +20,54 @@ use keystead_types::{
 
 pub use token::{MAX_PACKED_BYTES, MAX_TOKEN, PADDING, open, seal};
 
-/// What a session token says.
+/// The content of a session token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Session {
-    /// At random: no two sessions have the same.
+    /// A random, unique id.
     pub id: [u8; 16],
     pub account: AccountId,
     pub holder: Holder,
-    /// The access key that was signed with, also where other sessions are between; none where a
-    /// certificate told who asked.
+    /// The access key that signed the original request, even through a chain of sessions. `None` if
+    /// a certificate identified the caller.
     pub issuer: Option<Issuer>,
-    /// When it was issued, by the later of the node's clock and the replicated clock.
+    /// The issue time, by the later of the node's clock and the replicated clock.
     pub issued: UnixMillis,
-    /// The same by the replicated clock alone, which orders it before or after a revocation.
+    /// The issue time by the replicated clock only. It orders the session against revocations.
     pub ordered: UnixMillis,
     pub expires: UnixMillis,
-    /// Whether a session of a role made it.
+    /// Whether another role session created this one (role chaining).
     pub chained: bool,
-    /// Who the source said it was; empty if it did not.
+    /// The value of `aws:SourceIdentity`; empty if not set.
     pub source_identity: String,
-    /// The OIDC provider that answered for the caller, also where other sessions are between; none
-    /// where nobody but an access key is behind it.
+    /// The OIDC provider that authenticated the caller, even through a chain of sessions.
     pub provider: Option<Provider>,
-    /// Whom that provider calls the caller; empty if there is none.
+    /// The subject of the OIDC provider's token; empty without a provider.
     pub subject: String,
-    /// The text of the policy that narrows it; empty if there is none.
+    /// The text of the inline session policy; empty if there is none.
     pub policy: String,
-    /// Managed policies that narrow it.
     pub managed: Vec<PolicyId>,
-    /// Tags, with whether they are handed down to sessions that this one makes.
     pub tags: BTreeMap<String, SessionTag>,
-    /// The service that acts in it for its holder.
+    /// The service that uses this session on behalf of its holder.
     pub via: Option<Via>,
 }
 
-/// A service that acts for somebody.
+/// A service that acts on behalf of a principal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Via {
     pub service: ServiceName,
-    /// The access key that it showed itself with.
+    /// The access key with which the service authenticated.
     pub issuer: Issuer,
 }
 
 /// The OIDC provider behind a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Provider {
-    /// One that was deleted and made again is another one.
+    /// The unique id, which changes if the provider is deleted and created again.
     pub id: OidcProviderId,
     pub arn: OidcProviderArn,
 }
 
-/// Who acts in a session.
+/// The principal that a session belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Holder {
     Root,
@@ -86,11 +83,11 @@ pub enum Holder {
     },
 }
 
-/// The access key behind a session.
+/// The access key that a session originates from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Issuer {
     pub id: AccessKeyId,
-    /// The log index at which its secret was set: an id that was deleted may come again.
+    /// The log index at which the secret was set. It detects a deleted id that was reused.
     pub version: u64,
 }
 
@@ -101,7 +98,7 @@ pub struct SessionTag {
     pub transitive: bool,
 }
 
-/// A policy of a session.
+/// An inline or managed session policy.
 pub struct SessionPolicy {
     name: String,
     document: SessionDocument,
@@ -113,7 +110,7 @@ enum SessionDocument {
 }
 
 impl SessionPolicy {
-    /// As the evaluator takes it.
+    /// Returns the policy in the form that the evaluator takes.
     pub fn attached(&self) -> Attached<'_> {
         let document = match &self.document {
             SessionDocument::Inline(document) => document,
@@ -123,36 +120,34 @@ impl SessionPolicy {
     }
 }
 
-/// The id of sessions that no token is of: those of roles that client certificates name.
+/// The id of role sessions for client certificates, which have no token.
 pub(crate) const NO_TOKEN: [u8; 16] = [0; 16];
 
-/// The tag of such a session with the URI in the certificate.
+/// The session tag that holds the URI of the client certificate.
 pub(crate) const CERTIFICATE_URI: &str = "x509SAN/URI";
 
 impl Session {
-    /// The URI in the certificate that began it, if one did.
+    /// Returns the URI in the client certificate, if a certificate started this session.
     pub fn certificate_uri(&self) -> Option<&str> {
         let told = self.id == NO_TOKEN;
         self.tags.get(CERTIFICATE_URI).filter(|_| told).map(|tag| tag.value.as_str())
     }
 
-    /// Whether it is a session of a role, not one of a user or a root.
     pub fn is_of_role(&self) -> bool {
         matches!(self.holder, Holder::Role { .. })
     }
 
-    /// The OIDC provider that answered for whoever acts in it, without other sessions between.
+    /// Returns the OIDC provider that authenticated this session directly, without role chaining.
     pub fn federated_by(&self) -> Option<&OidcProviderArn> {
         let provider = self.provider.as_ref().filter(|_| !self.chained);
         provider.map(|provider| &provider.arn)
     }
 
-    /// Who acts in it, if it still counts.
+    /// Returns the principal of the session, if the session is still valid.
     ///
     /// # Errors
-    /// [`Rejection::ExpiredToken`] when its time is over; [`Rejection::InvalidToken`] when the
-    /// principal, the access key, the OIDC provider or a managed policy behind it is gone, or it
-    /// was revoked.
+    /// [`Rejection::ExpiredToken`] if the session has expired; [`Rejection::InvalidToken`] if it
+    /// was revoked, or if its principal, access key, OIDC provider or a managed policy is gone.
     pub fn principal(&self, view: &View, now: UnixMillis) -> Result<Principal, Rejection> {
         if self.expires <= now {
             return Err(Rejection::ExpiredToken);
@@ -161,7 +156,7 @@ impl Session {
         principal.ok_or(Rejection::InvalidToken)
     }
 
-    /// Whether nothing around the principal ended it.
+    /// Checks the session's account, access keys, service, OIDC provider and managed policies.
     fn counts(&self, view: &View) -> bool {
         let active = |id: AccountId| {
             let account = view.account(id).filter(|account| !account.suspended);
@@ -183,7 +178,7 @@ impl Session {
             && self.managed.iter().all(|id| view.managed_policy(id).is_some())
     }
 
-    /// Whether the service has not ended what it does for others since then.
+    /// Checks that the service has not revoked its forwarded sessions since this one began.
     fn outlasts(&self, view: &View, via: &Via) -> bool {
         let key = view.credential(&via.issuer.id);
         let account = key.and_then(|key| view.account(key.account));
@@ -193,7 +188,7 @@ impl Session {
         })
     }
 
-    /// The principal, unless it is gone or its sessions of that time were revoked.
+    /// Returns the principal, unless it was deleted or has revoked this session.
     fn holder(&self, view: &View) -> Option<Principal> {
         let account = self.account;
         let (principal, valid_after) = match &self.holder {
@@ -228,8 +223,8 @@ impl Session {
         (self.ordered >= valid_after).then_some(principal)
     }
 
-    /// The session policies that are in force as of a View; none if the session has none. A federated user
-    /// without a session policy has no permissions.
+    /// Returns the session policies in force in a View; empty if the session has none. A federated
+    /// user without a session policy has no permissions.
     pub fn policies(&self, view: &View) -> Vec<SessionPolicy> {
         if matches!(self.holder, Holder::Federated { .. })
             && self.policy.is_empty()

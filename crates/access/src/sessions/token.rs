@@ -1,8 +1,8 @@
 //! Session tokens and the credentials that belong to them.
 //!
-//! A token is base64url of the sealed session (purpose "token", `docs/cryptography.md`). The access
-//! key id follows from the session's id and the secret access key from the sealed bytes, so that
-//! neither is stored and none fits another token.
+//! A token is the sealed session in base64url (purpose "token", `docs/cryptography.md`). The access
+//! key id is derived from the session id, and the secret access key from the sealed bytes. So
+//! neither is stored, and neither works with another token.
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -17,25 +17,25 @@ use super::{Session, content};
 /// The most bytes that session policies and tags take in a token.
 pub const MAX_PACKED_BYTES: usize = 4096;
 
-/// What a session is bound to.
+/// The associated data that distinguishes session tokens from other tokens.
 const BINDING: &[u8] = b"session token";
 
-/// The longest token that there is, in characters, without padding: an envelope of the packed part and of less than
-/// 1,280 bytes besides.
+/// The maximum length of a token in characters, without padding. A token holds the policies and
+/// tags, and less than 1,280 other bytes.
 pub const MAX_TOKEN: usize = (MAX_PACKED_BYTES + 1280) * 4 / 3;
 
-/// What a session is used with.
+/// The temporary credentials of a session.
 pub struct Credentials {
-    /// `ASIA…`, of 20 characters.
+    /// Has 20 characters and starts with `ASIA`.
     pub access_key_id: AccessKeyId,
     pub secret: Zeroizing<String>,
     pub token: String,
 }
 
-/// The credentials of a new session.
+/// Issues the credentials of a new session.
 ///
 /// # Errors
-/// A session that the format has no room for, or a failure of the machinery.
+/// The session is too large for the format, or a cryptographic operation failed.
 pub fn seal(keyring: &Keyring, session: &Session) -> Result<Credentials, Error> {
     let content = content::write(session).ok_or_else(messages::internal)?;
     let sealed = keyring.seal_value(Purpose::Token, BINDING, &content);
@@ -48,13 +48,13 @@ pub fn seal(keyring: &Keyring, session: &Session) -> Result<Credentials, Error> 
     Ok(Credentials { access_key_id: session.access_key_id(), secret, token })
 }
 
-/// Makes a token longer, for tests of how clients handle long ones.
+/// The character that pads a token, to test how clients handle long tokens.
 pub const PADDING: char = '=';
 
-/// The session of a token and its secret access key. Whether it still counts is another question.
+/// Returns the session and secret access key of a token. Does not check that it is still valid.
 ///
 /// # Errors
-/// `None` for what this region did not make; an error where the secret cannot be derived.
+/// The secret cannot be derived. A token that this Region did not issue gives `Ok(None)`.
 pub fn open(keyring: &Keyring, token: &str) -> Result<Option<(Session, Zeroizing<String>)>, Error> {
     let token = token.trim_end_matches(PADDING);
     let opened = || {
@@ -72,7 +72,7 @@ fn secret(keyring: &Keyring, sealed: &[u8]) -> Result<Zeroizing<String>, Error> 
 }
 
 impl Session {
-    /// The access key id of its credentials.
+    /// Derives the access key id from the session id.
     pub fn access_key_id(&self) -> AccessKeyId {
         const ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
         let tail = self.id.iter().map(|byte| char::from(ALPHABET[usize::from(byte & 31)]));
@@ -80,8 +80,8 @@ impl Session {
         id.parse().expect("letters and digits are an access key id")
     }
 
-    /// How many bytes its policies and tags take, of [`MAX_PACKED_BYTES`]; `None` for more than the
-    /// format has room for.
+    /// Returns the size of the policies and tags, which [`MAX_PACKED_BYTES`] limits; `None` if they
+    /// do not fit the format.
     pub fn packed_bytes(&self) -> Option<usize> {
         content::packed(self).map(|packed| packed.len())
     }
@@ -125,7 +125,7 @@ mod tests {
         }
     }
 
-    /// Of the longest issuer that there can be.
+    /// Returns a provider with the longest possible issuer.
     fn provider() -> Option<Provider> {
         let arn = format!("arn:aws:iam::111122223333:oidc-provider/{}", "p".repeat(247));
         let id = "AOIPQ3EGVXKZ7N2YH5W40".parse().unwrap();
@@ -193,7 +193,7 @@ mod tests {
             assert_eq!(content::read(&content[..length]), None, "{length}");
         }
         assert_eq!(content::read(&[&content[..], b"\0"].concat()), None);
-        // Of another version, and with a flag that has no meaning.
+        // An unknown version and an unknown flag are both rejected.
         for at in [0, 1] {
             let mut changed = content.clone();
             changed[at] |= 0x80;
