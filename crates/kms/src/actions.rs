@@ -1,4 +1,4 @@
-//! The actions that requests about keys need, and what every such request says.
+//! The IAM actions on keys and their default condition keys, derived from the operations.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -15,17 +15,17 @@ use crate::registry::{Visit, visit_all};
 pub struct Action {
     /// Such as `kms:Encrypt`.
     pub name: &'static str,
-    /// What a request for it says of the key when it leaves out all that it may.
+    /// The condition keys of a request that omits all optional parameters.
     pub facts: Facts<'static>,
     /// Whether a request may name the key by an alias.
     pub takes_alias: bool,
-    /// On what else than the key a request needs it, in words.
+    /// A description of the other resource on which a request needs this action, if any.
     pub beside: Option<&'static str>,
-    /// What it says of all that it touches together.
+    /// The operation's [`Operation::add_shared_facts`].
     pub relate: fn(&mut [Resource<'_>]),
 }
 
-/// The action of this name, whose case does not matter; none if it is not about keys.
+/// Looks up an action, ignoring case. Returns `None` if the action does not apply to keys.
 pub fn action(name: &str) -> Option<&'static Action> {
     static ACTIONS: OnceLock<BTreeMap<String, Action>> = OnceLock::new();
     let actions = ACTIONS.get_or_init(|| {
@@ -44,7 +44,7 @@ struct Actions {
 impl Visit for Actions {
     fn visit<O: Operation>(&mut self) {
         let input = naming_keys::<O::Input>();
-        // What cannot be told without more, RetireGrant alone, is not about a key.
+        // Operations that need more input to list their targets, like RetireGrant, target no key.
         let targets = O::targets(&input).unwrap_or_default();
         for target in targets.iter().filter(|target| target.is_key()) {
             let related = || targets.iter().filter(|other| other.action == target.action);
@@ -60,7 +60,7 @@ impl Visit for Actions {
     }
 }
 
-/// A request that names its keys and has a ciphertext where it takes one, and says nothing else.
+/// Builds a request that sets only its key ids and its ciphertext, to placeholders.
 fn naming_keys<M: Message>() -> M {
     let names = |name: &str| name.ends_with("KeyId") || name == "CiphertextBlob";
     let mut bytes = Vec::new();

@@ -1,4 +1,4 @@
-//! What an operation is executed with: a request that may be, and all that was found out on its way.
+//! The context in which an operation is executed.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,7 +17,7 @@ use keystead_types::{
     AccountId, AliasArn, CryptographicOperation, GrantOperation, KeyArn, RequestId, UnixMillis,
 };
 
-/// A request that may be executed, with all that was found out on the way.
+/// An authorised request, with its caller, View and resolved resources.
 pub struct Call<'a> {
     pub region: &'a RegionServer,
     pub view: Arc<View>,
@@ -25,34 +25,32 @@ pub struct Call<'a> {
     pub request: &'a WireRequest,
     pub operation: &'static str,
     pub resources: Vec<Resource<'a>>,
-    /// Who gets the secret of the response instead of the caller.
+    /// The attested recipient that gets the secret in the response instead of the caller.
     pub recipient: Option<&'a Attested>,
-    /// The log index at which it was evaluated or took effect.
+    /// The log index at which the request was evaluated or took effect.
     pub index: AtomicU64,
 }
 
 impl Call<'_> {
-    /// The caller's account.
     pub fn account(&self) -> AccountId {
         self.caller.principal.account()
     }
 
-    /// The action of an operation that has one.
+    /// Returns the IAM action, for operations that need only one.
     pub fn action(&self) -> String {
         format!("kms:{}", self.operation)
     }
 
-    /// The id by which the audit trail knows the request.
     pub fn request_id(&self) -> RequestId {
         self.request.request_id
     }
 
-    /// What is the same for the same request sent again, and for no other.
+    /// Returns a value that only this request and its retries share.
     pub fn idempotency(&self) -> Result<[u8; 32], Error> {
         self.request.idempotency(&self.caller.principal, self.operation)
     }
 
-    /// The key that target number `at` turned out to be.
+    /// Returns the key that the target at index `at` resolved to.
     pub fn key(&self, at: usize) -> Result<&Arc<Key>, Error> {
         match self.resources.get(at).map(|resource| &resource.found) {
             Some(ResolvedTarget::Key(key)) => Ok(key),
@@ -60,18 +58,18 @@ impl Call<'_> {
         }
     }
 
-    /// The grant that alone allows target number `at`, if one does.
+    /// Returns the grant that authorised the target at index `at`, if no policy did.
     pub fn by_grant(&self, at: usize) -> Option<&Arc<Grant>> {
         self.view.grant(self.resources.get(at)?.by_grant.as_ref()?)
     }
 
-    /// The caller's grants on target number `at` for an operation.
+    /// Returns the caller's grants for an operation on the target at index `at`.
     pub fn own_grants(&self, at: usize, operation: GrantOperation) -> Vec<&Grant> {
         let Ok(key) = self.key(at) else { return Vec::new() };
         question::grants_to(&self.view, key, &self.caller.principal, operation.as_str())
     }
 
-    /// The grant that target number `at` turned out to be.
+    /// Returns the grant, and its key, that the target at index `at` resolved to.
     pub fn grant(&self, at: usize) -> Result<(&Arc<Grant>, &Arc<Key>), Error> {
         match self.resources.get(at).map(|resource| &resource.found) {
             Some(ResolvedTarget::Grant { grant, key }) => Ok((grant, key)),
@@ -79,8 +77,8 @@ impl Call<'_> {
         }
     }
 
-    /// What conditions may ask about the next PutKeyPolicy on a key, and what narrows the session
-    /// that it would come in, as a command has it.
+    /// Builds the input of the policy lockout check: the condition keys and the session policy with
+    /// which the caller would send a future PutKeyPolicy.
     pub fn next_policy(&self, key: &KeyFacts<'_>, owner: AccountId) -> proto::LockoutCheck {
         let circumstances = Circumstances {
             view: &self.view,
@@ -104,17 +102,17 @@ impl Call<'_> {
         proto::LockoutCheck { context: keys, session_policy }
     }
 
-    /// What time it is for the request.
+    /// Returns the later of the node's clock and the replicated clock.
     pub fn now(&self) -> UnixMillis {
         self.request.now(&self.view)
     }
 
-    /// The last of the keys: the one that a mutation is about.
+    /// Returns the last key among the targets, which is the key that a mutation changes.
     pub fn last_key(&self) -> Option<&Arc<Key>> {
         self.keys().last()
     }
 
-    /// All its keys.
+    /// Returns the keys of all targets.
     pub fn keys(&self) -> impl Iterator<Item = &Arc<Key>> {
         self.resources.iter().filter_map(|resource| match &resource.found {
             ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. } => Some(key),
@@ -122,7 +120,7 @@ impl Call<'_> {
         })
     }
 
-    /// The alias that target number `at` names: its account and name, as a command has them.
+    /// Returns the account number and name of the alias at index `at`, for use in a command.
     pub fn alias(&self, at: usize) -> Result<(u64, String), Error> {
         match self.resources.get(at).map(|resource| &resource.found) {
             Some(ResolvedTarget::Alias(name)) => Ok((self.account().number(), name.to_string())),
@@ -130,7 +128,7 @@ impl Call<'_> {
         }
     }
 
-    /// The ARN of the alias among the targets.
+    /// Returns the ARN of the alias among the targets.
     pub fn alias_arn(&self) -> Option<AliasArn> {
         self.resources.iter().find_map(|resource| match &resource.found {
             ResolvedTarget::Alias(name) => Some(AliasArn {
@@ -142,38 +140,37 @@ impl Call<'_> {
         })
     }
 
-    /// A key's ARN.
     pub fn key_arn(&self, key: &Key) -> KeyArn {
         KeyArn { region: self.region.name().clone(), account: key.account, id: key.id }
     }
 
-    /// The node's time when the request came.
+    /// Returns the node's time when the request arrived.
     pub fn time(&self) -> UnixMillis {
         self.request.time
     }
 
-    /// The last known use of a key.
+    /// Returns the last known use of a key.
     pub fn last_use(&self, key: &Key) -> Option<KeyUse> {
         self.region.last_use(&self.view, &key.id)
     }
 
-    /// Notes that the keys were used, if this is a use of keys.
+    /// Records a use of each key, if this is a cryptographic operation.
     pub fn note_uses(&self) {
         let Ok(operation) = self.operation.parse::<CryptographicOperation>() else { return };
         let WireRequest { request_id, event_id, time, .. } = *self.request;
-        // A node whose clock lags is not that late.
+        // The replicated clock corrects a node clock that is behind.
         let at = time.max(self.view.clock());
         for key in self.keys().map(|key| key.id) {
             self.region.uses.note(KeyUse { key, at, operation, request_id, event_id });
         }
     }
 
-    /// Notes the log index at which a mutation took effect.
+    /// Records the log index at which a mutation took effect.
     pub fn note_index(&self, index: u64) {
         self.index.fetch_max(index, Ordering::Relaxed);
     }
 
-    /// A list of an operation, for the caller's account.
+    /// Returns a paginator whose markers are bound to the operation, account and arguments.
     pub fn list(&self, operation: &str, arguments: &[Option<&str>]) -> List<'_> {
         List::new(self.region.keyring(), operation, self.account(), arguments)
     }

@@ -1,4 +1,4 @@
-//! Requests of KMS, from raw bytes to raw bytes.
+//! Handles a KMS request, from the encoded request to the encoded response.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -27,7 +27,7 @@ use crate::call::Call;
 use crate::operations::{Operation, StateRule, key_state};
 use crate::{managed_keys, publishing, recipient};
 
-/// A request on its way through.
+/// A received KMS request, with the Region and audit trail that serve it.
 pub struct Handling {
     pub region: Arc<RegionServer>,
     pub audit: Arc<AuditTrail>,
@@ -36,24 +36,22 @@ pub struct Handling {
     pub operation: &'static str,
 }
 
-/// What goes back.
 pub struct Reply {
     pub result: Result<Bytes, Error>,
     /// The log index at which the request was evaluated.
     pub index: Option<u64>,
-    /// The name of the member that leads, for clients that would rather ask it.
+    /// The name of the Raft leader, for clients that prefer to send requests there.
     pub leader: Option<String>,
     pub request_id: RequestId,
 }
 
 impl Reply {
-    /// The answer to a request that was evaluated against no state.
+    /// Creates the reply to a request that failed before it got a View.
     pub fn unevaluated(error: Error, request_id: RequestId) -> Self {
         Self { result: Err(error), index: None, leader: None, request_id }
     }
 }
 
-/// A request being handled.
 pub type Answering = Pin<Box<dyn Future<Output = Reply> + Send>>;
 
 /// Handles a request for the operation `O`.
@@ -72,7 +70,7 @@ pub fn handle<O: Operation>(handling: Handling) -> Answering {
     })
 }
 
-/// The way of an operation:
+/// Runs an operation through these steps:
 ///
 /// ```text
 /// decode, validate ─ resolve ─ throttle ─ verify recipient ─ authorise ─ semantic checks
@@ -80,7 +78,7 @@ pub fn handle<O: Operation>(handling: Handling) -> Answering {
 /// ```
 struct Kms<'a, O: Operation> {
     handling: &'a Handling,
-    /// What is asked for: parsed by the first attempt, for those after it as well.
+    /// The decoded request. The first attempt decodes it, and retries reuse it.
     input: OnceLock<Result<O::Input, Error>>,
 }
 
@@ -107,7 +105,7 @@ async fn carry_out<O: Operation>(
     let caller = caller.ok_or_else(messages::internal)?;
     let account = caller.principal.account();
     let throttle = &handling.region.throttle;
-    // A caller above its quota is refused before more work is done.
+    // Reject a caller that exceeds its quota before doing more work.
     let class = Class::by_name(O::NAME);
     if let Some(class) = class.filter(|_| is_first) {
         throttle.charge(account, class)?;
@@ -209,7 +207,7 @@ async fn make_unmade(
     Ok(())
 }
 
-/// The rest of the way of a request that is allowed.
+/// Checks and executes an authorised request.
 async fn perform<O: Operation>(call: &Call<'_>, input: &O::Input) -> Result<O::Output, Failure> {
     O::check(call, input)?;
     await_relatives::<O>(call).await?;
@@ -227,8 +225,8 @@ async fn perform<O: Operation>(call: &Call<'_>, input: &O::Input) -> Result<O::O
     Ok(output)
 }
 
-/// The output of the same request, if it was carried out before and is one that has to be asked: a
-/// key that it scheduled for deletion cannot be scheduled once more.
+/// Returns the original response if this is a retry of a completed request. Executing it again
+/// could fail: for example, a key cannot be scheduled for deletion twice.
 fn again<O: Operation>(call: &Call<'_>, input: &O::Input) -> Result<Option<O::Output>, Error> {
     if O::READ_ONLY || O::EMPTY_REPLY || !call.request.may_be_repeated() {
         return Ok(None);
@@ -253,8 +251,8 @@ fn body<O: Operation>(wire: Wire, output: &O::Output) -> Bytes {
     if empty { Bytes::new() } else { keystead_api::encode(wire, output) }
 }
 
-/// Waits until this region knows the latest changes of the related multi-Region keys. After a restore
-/// from a backup it may lack some of them. It waits for a short time only: their Regions may be lost.
+/// Waits until this Region has the latest changes of the related multi-Region keys, which it may
+/// lack after a restore from a backup. The wait is short, because their Regions may be lost.
 async fn await_relatives<O: Operation>(call: &Call<'_>) -> Result<(), Failure> {
     if O::STATES == StateRule::Any {
         return Ok(());
@@ -272,7 +270,7 @@ async fn await_relatives<O: Operation>(call: &Call<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
-/// State first, usage second, for every key the operation uses.
+/// Checks the state and then the usage of every key that the operation uses.
 fn check_keys<O: Operation>(call: &Call<'_>) -> Result<(), Error> {
     for key in call.keys() {
         let arn = call.key_arn(key);

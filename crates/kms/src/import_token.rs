@@ -1,8 +1,8 @@
-//! Import tokens: what GetParametersForImport hands out beside a public key.
+//! Import tokens, which GetParametersForImport returns along with a public key.
 //!
-//! A token is the private key of that public key, sealed (purpose "token", `docs/cryptography.md`)
-//! and bound to the key and the account it was made for. The service keeps nothing: whoever has
-//! the token and reads wrapped material still cannot open it.
+//! A token holds the matching private key, sealed (purpose "token", `docs/cryptography.md`) and
+//! bound to the KMS key and its account. Keystead stores nothing, and the holder of a token still
+//! cannot unwrap the key material.
 
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_crypto::import::{WrappingAlgorithm, WrappingKey};
@@ -12,10 +12,10 @@ use keystead_state::Key;
 use keystead_types::{KeySpec, UnixMillis};
 use zeroize::Zeroizing;
 
-/// How long a token may be used.
+/// The lifetime of a token in milliseconds.
 pub const LIFETIME: u64 = UnixMillis::DAY;
 
-/// What the private key is bound to, before the account and the key.
+/// The start of the associated data. The account and the key id follow.
 const BINDING: &[u8] = b"import token";
 
 /// Version, algorithm, spec and expiry.
@@ -34,7 +34,7 @@ const ALGORITHMS: [(u8, WrappingAlgorithm); 4] = [
 const SPECS: [(u8, KeySpec); 3] =
     [(1, KeySpec::Rsa2048), (2, KeySpec::Rsa3072), (3, KeySpec::Rsa4096)];
 
-/// What a token stands for.
+/// The content of an import token.
 #[derive(Debug)]
 pub struct ImportToken {
     pub algorithm: WrappingAlgorithm,
@@ -44,13 +44,13 @@ pub struct ImportToken {
 }
 
 impl ImportToken {
-    /// The token for a key.
+    /// Seals the token and binds it to a KMS key.
     pub fn seal(&self, region: &RegionServer, key: &Key) -> Result<Vec<u8>, Error> {
         let algorithm = ALGORITHMS.iter().find(|(_, algorithm)| *algorithm == self.algorithm);
         let spec = SPECS.iter().find(|(_, spec)| *spec == self.spec);
         let ((algorithm, _), (spec, _)) = algorithm.zip(spec).ok_or_else(messages::internal)?;
         let secret = self.wrapping.secret();
-        // Of its full size from the beginning, so that no part of the key is left where it grew.
+        // Allocate the full size at once, so that reallocation leaves no copy of the key in memory.
         let mut content = Zeroizing::new(Vec::with_capacity(HEADER_LEN + secret.len()));
         content.extend_from_slice(&[VERSION, *algorithm, *spec]);
         content.extend_from_slice(&self.expires.0.to_be_bytes());
@@ -64,8 +64,8 @@ impl ImportToken {
     /// Opens a token that was made for this key.
     ///
     /// # Errors
-    /// `InvalidImportTokenException` for what this region did not make for this key,
-    /// `ExpiredImportTokenException` for what it made too long ago.
+    /// `InvalidImportTokenException` if this Region did not issue the token for this key;
+    /// `ExpiredImportTokenException` if the token has expired.
     pub fn open(
         region: &RegionServer,
         key: &Key,

@@ -1,4 +1,4 @@
-//! The operations of AWS KMS, and the one way that each of them goes.
+//! The operations of AWS KMS, and the steps that they share.
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "only the crates of this workspace use it")]
 

@@ -1,4 +1,4 @@
-//! AWS-managed keys, made when they are first asked for.
+//! Creates AWS managed keys on first use.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::propose;
 /// Creates the key, or returns the one that a concurrent request created first.
 ///
 /// # Errors
-/// [`Failure::Stale`] when the call has to be authorised once more; else no key could be made.
+/// [`Failure::Stale`] if the call must be authorised again; otherwise the creation failed.
 pub async fn make(call: &Call<'_>, unmade: &Unmade) -> Result<Arc<Key>, Failure> {
     let Unmade { key, command, .. } = unmade;
     let material = call.region.next_material(&call.view, key).await?;

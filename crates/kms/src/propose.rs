@@ -1,4 +1,4 @@
-//! From an operation to the log: commands, and what their rejections mean to a caller.
+//! Proposes commands to the Raft log, and converts their rejections to API errors.
 
 use keystead_access::author::{Author, Operation};
 use keystead_access::pipeline::Failure;
@@ -12,7 +12,7 @@ use crate::call::Call;
 /// Proposes a mutation on behalf of a call and waits until it is applied.
 ///
 /// # Errors
-/// [`Failure::Stale`] when the call has to be authorised once more; else the state's refusal.
+/// [`Failure::Stale`] if the call must be authorised again; otherwise the rejection as an error.
 pub async fn result(
     call: &Call<'_>,
     operation: impl Into<Operation>,
@@ -23,7 +23,7 @@ pub async fn result(
     }
 }
 
-/// The same, where the operation has its own words for a rejection.
+/// Like [`submit`], but returns a rejection as an outcome, for the operation to convert.
 pub async fn attempt(
     call: &Call<'_>,
     operation: impl Into<Operation>,
@@ -41,12 +41,12 @@ pub async fn attempt(
     }
 }
 
-/// The same, for commands that have nothing to tell.
+/// Like [`submit`], but discards the outcome.
 pub async fn done(call: &Call<'_>, operation: impl Into<Operation>) -> Result<(), Failure> {
     result(call, operation).await.map(|_| ())
 }
 
-/// The error that a caller gets when the state says no.
+/// Converts the state machine's reason for a rejection to an API error.
 pub fn rejection(call: &Call<'_>, reason: proto::Reason) -> Error {
     use proto::Reason;
     let key = || call.last_key().map(|key| call.key_arn(key));
@@ -128,11 +128,11 @@ pub fn rejection(call: &Call<'_>, reason: proto::Reason) -> Error {
         | Reason::AccessKeyExists
         | Reason::KeyExists
         | Reason::AuthorityExists
-        // The operations that meet these say more.
+        // The operations that can get these reasons convert them to more specific errors.
         | Reason::MaterialPendingRotation
         | Reason::MaterialNotFound
         | Reason::Malformed => messages::internal(),
-        // No operation of KMS meets these.
+        // No KMS operation can get these reasons.
         Reason::SealNotFound
         | Reason::LastSeal
         | Reason::DomainKeyExists

@@ -1,7 +1,7 @@
 //! The public keys that an account has published, as a JWK Set (RFC 7517).
 //!
-//! An alias publishes a key. Policies can limit aliases by name, and the state has them in order, so a
-//! request without credentials never walks through all keys.
+//! An alias publishes a key. Policies can restrict aliases by name, and the state keeps aliases
+//! sorted, so an unauthenticated request never scans all keys.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -18,7 +18,7 @@ use keystead_types::{AccountId, AliasName, KeyId, KeyState, KeyUsage};
 use serde_json::{Value, json};
 
 const PREFIX: &str = "alias/well-known/jwks/";
-/// How many of an account's aliases with that prefix count.
+/// The maximum number of publishing aliases that are read for one account.
 const MAX_ALIASES: usize = 100;
 const DEADLINE: Duration = Duration::from_secs(5);
 
@@ -27,14 +27,14 @@ pub fn publishes(name: &AliasName) -> bool {
     name.as_str().starts_with(PREFIX)
 }
 
-/// The aliases of an account that publish keys, in the order of their names.
+/// Returns the aliases of an account that publish keys, sorted by name.
 pub fn aliases(view: &View, account: AccountId) -> impl Iterator<Item = &Alias> {
     static START: LazyLock<AliasName> =
         LazyLock::new(|| PREFIX.parse().expect("invariant: the prefix is an alias name"));
     view.aliases_of(account, Some(&START)).take_while(|alias| publishes(&alias.name))
 }
 
-/// The enabled signing keys that an account has published. An unknown account has none.
+/// Returns the enabled signing keys that an account has published. An unknown account has none.
 ///
 /// # Errors
 /// The node cannot confirm that its state is current.

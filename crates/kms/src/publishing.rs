@@ -1,8 +1,8 @@
-//! Who may publish a key, and who may withdraw one.
+//! Authorises the publication and withdrawal of keys.
 //!
-//! Verifiers trust a published key as the account's. Its key policy, which the creator of the key
-//! wrote, therefore decides neither: `kms:PublishKey` is an action on the alias, and only the
-//! account's identity policies can allow it.
+//! Verifiers trust a published key as the account's key. So the key policy, which the key's creator
+//! wrote, controls neither step: `kms:PublishKey` is an action on the alias, and only the account's
+//! identity policies can allow it.
 
 use keystead_access::authorise::Authoriser;
 use keystead_access::record::Record;
@@ -22,10 +22,10 @@ pub enum Publishing {
     Withdraws,
 }
 
-/// Authorises a request. Tells if only the lack of a setting allows it.
+/// Authorises a request. Returns an `UnsafeUse` if `require_publish_permission` would deny it.
 ///
 /// # Errors
-/// Those of [`Authoriser::check`].
+/// The errors of [`Authoriser::check`].
 pub(crate) fn authorise(
     publishing: Publishing,
     security: Security,
@@ -50,7 +50,7 @@ pub(crate) fn authorise(
     Ok(None)
 }
 
-/// `kms:PublishKey` on a resource, if that is an alias that publishes a key.
+/// Returns the resource to check for `kms:PublishKey`, if this is an alias that publishes a key.
 fn permission_for<'a>(resource: &Resource<'a>) -> Option<Resource<'a>> {
     let ResolvedTarget::Alias(name) = &resource.found else { return None };
     published::publishes(name).then(|| Resource {

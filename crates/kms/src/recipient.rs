@@ -1,5 +1,5 @@
-//! Attested recipients: a request with an attestation document gets its secret encrypted for the key in
-//! that document, and never in the clear.
+//! Attested recipients. If a request has an attestation document, the secret in the response is
+//! encrypted for the key in that document and never returned as plaintext.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use keystead_types::{AccountId, UnixMillis};
 
 use crate::call::Call;
 
-/// Verifies the document of a request.
+/// Verifies the attestation document of a request.
 pub(crate) async fn verify(
     region: &RegionServer,
     account: AccountId,
@@ -28,7 +28,7 @@ pub(crate) async fn verify(
     let Some(document) = recipient.attestation_document.clone() else {
         return Err(messages::required_member("recipient.attestationDocument"));
     };
-    // Five signatures on P-384 take milliseconds.
+    // Verifying five P-384 signatures takes milliseconds, so use the thread pool.
     let verified = region.private_keys.run(account, move || roots.verify(&document, now)).await?;
     verified.map_err(|why| {
         let text = format!("The attestation document is not valid: {why}.");
@@ -36,7 +36,7 @@ pub(crate) async fn verify(
     })
 }
 
-/// A secret for a response: either the plaintext, or `CiphertextForRecipient`.
+/// Returns a secret as (plaintext, `CiphertextForRecipient`). Exactly one of the two is set.
 pub(crate) fn deliver(
     call: &Call<'_>,
     secret: &[u8],
@@ -48,7 +48,7 @@ pub(crate) fn deliver(
     Ok((None, Some(enveloped.into())))
 }
 
-/// The members that CloudTrail records of a recipient.
+/// Returns the fields that CloudTrail records for a recipient.
 pub(crate) fn audited(recipient: &Attested) -> BTreeMap<String, String> {
     let pcrs = recipient.pcrs.iter().filter_map(|(index, value)| {
         let name = match (recipient.is_tpm, index) {

@@ -21,10 +21,10 @@ use crate::operations::{
     update_custom_key_store, update_key_description, update_primary_region, verify, verify_mac,
 };
 
-/// Runs one operation from raw bytes to raw bytes.
+/// Handles one operation, from the encoded request to the encoded response.
 type Handler = fn(Handling) -> Answering;
 
-/// What a name stands for.
+/// Maps operation names to their handlers.
 pub struct Registry {
     handlers: HashMap<&'static str, Handler>,
 }
@@ -36,14 +36,13 @@ impl Default for Registry {
 }
 
 impl Registry {
-    /// Every operation.
     pub fn new() -> Self {
         let mut registry = Self { handlers: HashMap::new() };
         visit_all(&mut registry);
         registry
     }
 
-    /// The operation of this name, as the registry spells it, and how to run it.
+    /// Returns the static name and the handler of an operation.
     ///
     /// # Errors
     /// `UnknownOperationException` for a name that AWS KMS does not have.
@@ -61,13 +60,11 @@ impl Visit for Registry {
     }
 }
 
-/// What is done with every operation.
+/// A visitor over the types of all operations.
 pub(super) trait Visit {
-    /// Does it.
     fn visit<O: Operation>(&mut self);
 }
 
-/// Visits every operation.
 pub(super) fn visit_all(visitor: &mut impl Visit) {
     visitor.visit::<cancel_key_deletion::CancelKeyDeletion>();
     visitor.visit::<connect_custom_key_store::ConnectCustomKeyStore>();

@@ -1,4 +1,4 @@
-//! CancelKeyDeletion: the key stays, disabled.
+//! CancelKeyDeletion: cancels a scheduled deletion and leaves the key disabled.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

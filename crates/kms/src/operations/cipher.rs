@@ -1,4 +1,4 @@
-//! What Encrypt, Decrypt and ReEncrypt have in common: an algorithm of either kind.
+//! Symmetric and asymmetric encryption, shared by Encrypt, Decrypt and ReEncrypt.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use super::private_key::{self, failed, named};
 use super::symmetric::{self, Sealed};
 use crate::call::Call;
 
-/// The algorithm that a request names; symmetric unless stated.
+/// Parses the algorithm of a request. The default is `SYMMETRIC_DEFAULT`.
 pub(super) fn algorithm(
     algorithm: kms::EncryptionAlgorithmSpec,
 ) -> Result<EncryptionAlgorithm, Error> {
@@ -24,17 +24,17 @@ pub(super) fn algorithm(
     }
 }
 
-/// The same, for the audit record.
+/// Returns the name of the request's algorithm, for the audit record.
 pub(super) fn audit_name(algorithm: kms::EncryptionAlgorithmSpec) -> &'static str {
     self::algorithm(algorithm).map_or("", EncryptionAlgorithm::as_str)
 }
 
-/// The same, for an answer.
+/// Converts an algorithm to its enum value in a response.
 pub(super) fn to_response(algorithm: EncryptionAlgorithm) -> Option<i32> {
     keystead_region::convert::member(kms::EncryptionAlgorithmSpec::from_text(algorithm.as_str()))
 }
 
-/// Refuses a context that cannot be one, or where none counts.
+/// Rejects an encryption context that is invalid, or that the algorithm does not support.
 pub(super) fn check_context(
     algorithm: EncryptionAlgorithm,
     context: &BTreeMap<String, String>,
@@ -46,7 +46,7 @@ pub(super) fn check_context(
     }
 }
 
-/// Refuses a ciphertext that another key made than the one the request names, as far as it tells.
+/// Rejects a symmetric ciphertext whose header names a different key than the request does.
 pub(super) fn check_made_by(
     call: &Call<'_>,
     key: &Key,
@@ -63,12 +63,12 @@ pub(super) fn check_made_by(
         Err(_) if key.spec == KeySpec::SymmetricDefault => {
             Err(Error::bare(ErrorCode::InvalidCiphertextException))
         }
-        // That the algorithm is none of the key's is what the caller has to know.
+        // The key is not symmetric: a later check reports the more useful algorithm error.
         Err(_) => Ok(()),
     }
 }
 
-/// Refuses an algorithm that the key does not have.
+/// Rejects an algorithm that the key does not support.
 pub(super) fn check_key_supports(
     key: &Key,
     algorithm: EncryptionAlgorithm,
@@ -78,7 +78,7 @@ pub(super) fn check_key_supports(
         .ok_or_else(|| messages::algorithm_incompatible(algorithm, key.spec))
 }
 
-/// The same, with a plaintext.
+/// Rejects an unsupported algorithm, or a plaintext that is too long for it.
 pub(super) fn check_plaintext_len(
     key: &Key,
     algorithm: EncryptionAlgorithm,
@@ -110,10 +110,10 @@ pub(super) async fn encrypt(
     Ok((ciphertext.into(), None))
 }
 
-/// Opens a ciphertext; the material's id where the ciphertext names a material.
+/// Decrypts a ciphertext. Also returns the key material id if the ciphertext names one.
 ///
 /// # Errors
-/// `InvalidCiphertextException`, without a word on why.
+/// `InvalidCiphertextException`, which gives no reason.
 pub(super) async fn decrypt(
     call: &Call<'_>,
     key: &Key,

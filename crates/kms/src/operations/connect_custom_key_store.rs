@@ -1,4 +1,4 @@
-//! ConnectCustomKeyStore: begins to connect a store. The leader completes it.
+//! ConnectCustomKeyStore: starts to connect a store. The leader completes the connection.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

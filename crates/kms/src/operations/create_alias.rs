@@ -1,4 +1,4 @@
-//! CreateAlias: a name for a key.
+//! CreateAlias: creates an alias for a key.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

@@ -1,4 +1,4 @@
-//! CreateCustomKeyStore: a new store, not connected yet.
+//! CreateCustomKeyStore: creates a store in the disconnected state.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -64,7 +64,7 @@ impl Operation for CreateCustomKeyStore {
     }
 }
 
-/// Checks that the request has all members of its type of store.
+/// Checks that the request has the parameters its store type needs, and returns an empty backend.
 fn empty_backend(
     input: &kms::CreateCustomKeyStoreRequest,
     changes: &kms::UpdateCustomKeyStoreRequest,

@@ -90,7 +90,7 @@ impl Operation for CreateGrant {
     fn again(call: &Call<'_>, _: &Self::Input, first: &outcome::Result) -> Option<Self::Output> {
         let outcome::Result::GrantCreated(created) = first else { return None };
         let id = GrantId::new(created.grant_id.as_slice().try_into().ok()?);
-        // The token only names the grant, which somebody may have ended already.
+        // The token only names the grant, which may have been retired or revoked already.
         let token = grant_token::make(call.region, call.key(0).ok()?.id, id).ok()?;
         Some(kms::CreateGrantResponse { grant_token: Some(token), grant_id: Some(id.to_string()) })
     }
@@ -115,7 +115,7 @@ impl Operation for CreateGrant {
     }
 }
 
-/// Grantee and retiring principal, each with whether it is a service.
+/// The grantee and the optional retiring principal, each as (name, is a service).
 type Principals = ((String, bool), Option<(String, bool)>);
 
 fn principals(input: &kms::CreateGrantRequest) -> Result<Principals, Error> {
@@ -149,7 +149,7 @@ fn operations(input: &kms::CreateGrantRequest) -> Result<Vec<GrantOperation>, Er
     input.operations().map(|operation| named(operation.as_text())).collect()
 }
 
-/// Whether a grant on this key may have the operation.
+/// Returns whether a grant on this key may include the operation.
 fn supports(key: &Key, operation: GrantOperation) -> bool {
     use GrantOperation as Op;
     let symmetric = key.spec == KeySpec::SymmetricDefault;
@@ -170,7 +170,7 @@ fn supports(key: &Key, operation: GrantOperation) -> bool {
     }
 }
 
-/// Whoever may make grants by a grant alone makes none that allows more than it.
+/// A caller that is authorised only by a grant cannot create a grant that allows more.
 fn refuse_more_than_the_caller_has(
     call: &Call<'_>,
     input: &kms::CreateGrantRequest,

@@ -1,4 +1,4 @@
-//! CreateKey: a new key, usable as soon as this returns, unless its material is to be imported.
+//! CreateKey: creates a key, which is usable at once unless its key material must be imported.
 
 use keystead_access::conditions::KeyFacts;
 use keystead_access::pipeline::Failure;
@@ -126,7 +126,7 @@ impl Operation for CreateKey {
             }
             _ => return Err(messages::internal().into()),
         };
-        // A request that was sent twice names the key that the first one made.
+        // For a retry, the outcome names the key that the original request created.
         let id =
             created.key.as_ref().and_then(proto::KeyRef::key_id).ok_or_else(messages::internal)?;
         let view = call.region.view();
@@ -167,7 +167,7 @@ impl Operation for CreateKey {
     }
 }
 
-/// Whether it is certain that no key has this id. A command without an answer may yet be applied.
+/// Returns true only if no key can have this id. A command without an outcome may still be applied.
 fn is_not_created(result: &Result<outcome::Result, Failure>, id: KeyId) -> bool {
     match result {
         Ok(outcome::Result::KeyCreated(created)) => created.key != Some(id.into()),
@@ -176,7 +176,7 @@ fn is_not_created(result: &Result<outcome::Result, Failure>, id: KeyId) -> bool 
     }
 }
 
-/// Where the material comes from: from here unless stated.
+/// Returns the origin of the key material. The default is `AWS_KMS`.
 fn origin(input: &kms::CreateKeyRequest) -> Origin {
     match input.origin() {
         kms::OriginType::External => Origin::External,
@@ -186,7 +186,7 @@ fn origin(input: &kms::CreateKeyRequest) -> Origin {
     }
 }
 
-/// What kind of key is asked for: `CustomerMasterKeySpec` is the old name of `KeySpec`.
+/// Validates the key spec and key usage. `CustomerMasterKeySpec` is the old name of `KeySpec`.
 fn spec_and_usage(input: &kms::CreateKeyRequest) -> Result<(KeySpec, KeyUsage), Error> {
     let spec = match (input.key_spec, input.customer_master_key_spec) {
         (Some(_), Some(_)) => {
@@ -213,7 +213,7 @@ fn spec_and_usage(input: &kms::CreateKeyRequest) -> Result<(KeySpec, KeyUsage), 
     }
 }
 
-/// Spec and usage by name, as conditions ask about them, whether or not they suit each other.
+/// Returns the names of the key spec and key usage for condition keys, without validating them.
 fn named_spec_and_usage(input: &kms::CreateKeyRequest) -> (&'static str, &'static str) {
     let spec = match (input.key_spec, input.customer_master_key_spec) {
         (Some(_), _) => input.key_spec().as_text(),

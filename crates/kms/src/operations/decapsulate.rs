@@ -1,5 +1,5 @@
-//! Decapsulate: the shared secret of an encapsulation. A ciphertext that was not made for the key
-//! gives another secret, which only whoever uses it can tell (FIPS 203, implicit rejection).
+//! Decapsulate: recovers an encapsulated shared secret. A ciphertext for another key yields a
+//! different secret instead of an error (FIPS 203, implicit rejection).
 
 use bytes::Bytes;
 use keystead_access::pipeline::Failure;

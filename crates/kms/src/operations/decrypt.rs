@@ -1,4 +1,4 @@
-//! Decrypt: opens what Encrypt, ReEncrypt and the data key operations made.
+//! Decrypt: decrypts the output of Encrypt, ReEncrypt and the data key operations.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -28,7 +28,7 @@ impl Operation for Decrypt {
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let ignored = ignores_ciphertext(input)?;
         let algorithm = cipher::algorithm(input.encryption_algorithm())?;
-        // Only a symmetric ciphertext tells which key made it.
+        // Only a symmetric ciphertext contains the id of its key.
         let tells = !ignored && algorithm == EncryptionAlgorithm::SymmetricDefault;
         let blob = tells.then(|| input.ciphertext_blob());
         Ok(vec![
@@ -89,7 +89,7 @@ impl Operation for Decrypt {
     }
 }
 
-/// Whether the ciphertext is left out of account, as only a dry run may ask for.
+/// Returns whether to ignore the ciphertext, which only a dry run may request.
 fn ignores_ciphertext(input: &kms::DecryptRequest) -> Result<bool, Error> {
     dry_run_without_ciphertext(
         input.dry_run(),
@@ -98,7 +98,7 @@ fn ignores_ciphertext(input: &kms::DecryptRequest) -> Result<bool, Error> {
     )
 }
 
-/// The rules that Decrypt and ReEncrypt share about a ciphertext that is not there.
+/// Validates `DryRunModifiers` for Decrypt and ReEncrypt. Returns whether to ignore the ciphertext.
 pub(super) fn dry_run_without_ciphertext(
     dry_run: bool,
     ignore: bool,

@@ -1,4 +1,4 @@
-//! DeleteAlias: takes a name away; the key stays.
+//! DeleteAlias: deletes an alias, but not its key.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

@@ -1,4 +1,4 @@
-//! DeleteImportedKeyMaterial: the key waits for the same material again.
+//! DeleteImportedKeyMaterial: deletes key material. The same material can be imported again.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -29,7 +29,7 @@ impl Operation for DeleteImportedKeyMaterial {
         let key = call.key(0)?;
         let named = input.key_material_id.as_deref();
         let arn = call.key_arn(key);
-        // Which of the materials of a key that is not symmetric, nobody is told.
+        // Only symmetric keys expose key material ids.
         let known = key.spec == KeySpec::SymmetricDefault;
         let not_found = || messages::material_not_found(named.unwrap_or_default(), &arn);
         let material_id = match named {

@@ -1,4 +1,4 @@
-//! DeriveSharedSecret: what a key and the public key of a peer agree on.
+//! DeriveSharedSecret: performs a key agreement between a KMS key and a peer's public key.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -76,7 +76,7 @@ impl Operation for DeriveSharedSecret {
     }
 }
 
-/// The algorithm that a request names, if the key has it.
+/// Returns the requested algorithm, if the key supports it.
 fn algorithm_of(
     key: &Key,
     input: &kms::DeriveSharedSecretRequest,

@@ -1,4 +1,4 @@
-//! DescribeCustomKeyStores: the stores of the caller's account, or one of them.
+//! DescribeCustomKeyStores: describes one or all stores of the caller's account.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

@@ -1,4 +1,4 @@
-//! DescribeKey: the metadata of a key; an AWS-managed one is made if nobody asked for it before.
+//! DescribeKey: returns the metadata of a key. Creates an AWS managed key on first use.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

@@ -1,4 +1,4 @@
-//! DisableKey: switches a key off, everywhere, before it returns.
+//! DisableKey: disables a key. The change is in effect on all nodes when the call returns.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

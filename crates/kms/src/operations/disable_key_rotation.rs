@@ -1,4 +1,4 @@
-//! DisableKeyRotation: a key keeps the material that it has, until somebody says otherwise.
+//! DisableKeyRotation: turns off automatic key rotation.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

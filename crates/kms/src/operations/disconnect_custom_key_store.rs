@@ -32,7 +32,7 @@ impl Operation for DisconnectCustomKeyStore {
         propose::done(call, key_store::set_connection(store, Disconnecting)).await?;
         let view = call.region.view();
         call.region.key_stores.close_outdated(&view);
-        // Scripts update or delete the store next, without waiting. If this fails, the leader does it.
+        // Finish here, because scripts update or delete the store next. The leader is the fallback.
         if let Some(store) = view.key_stores().get(&store.id)
             && store.connection == Disconnecting
         {

@@ -1,4 +1,4 @@
-//! EnableKey: switches a key on.
+//! EnableKey: enables a key.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

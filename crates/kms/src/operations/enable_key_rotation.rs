@@ -1,4 +1,4 @@
-//! EnableKeyRotation: a key gets new material by itself, for the first time a period from now.
+//! EnableKeyRotation: turns on automatic rotation. The first rotation is one period from now.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -12,7 +12,6 @@ use crate::propose;
 
 pub struct EnableKeyRotation;
 
-/// The days from one rotation to the next when nobody says.
 const DEFAULT_PERIOD_DAYS: i32 = 365;
 
 impl Operation for EnableKeyRotation {

@@ -1,4 +1,4 @@
-//! Encapsulate: a new shared secret, in the clear and for a key.
+//! Encapsulate: generates a shared secret and returns it as plaintext and encapsulated for a key.
 
 use bytes::Bytes;
 use keystead_access::pipeline::Failure;
@@ -64,7 +64,7 @@ impl Operation for Encapsulate {
     }
 }
 
-/// The algorithm that a request names, if the key has it.
+/// Returns the requested algorithm, if the key supports it.
 pub(super) fn algorithm_of(
     key: &Key,
     algorithm: kms::EncapsulationAlgorithmSpec,

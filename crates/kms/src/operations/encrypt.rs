@@ -1,4 +1,4 @@
-//! Encrypt: up to 4,096 bytes under a key.
+//! Encrypt: encrypts up to 4,096 bytes under a key.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

@@ -1,4 +1,4 @@
-//! LocalStack's tags, by which a test suite fixes the id and the material of a new key.
+//! LocalStack's tags, with which a test suite chooses the id and key material of a new key.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ impl Fixed {
         origin: Origin,
         multi_region: bool,
     ) -> Result<Self, Error> {
-        // The id names the key in an HSM, and the clean-up after a duplicate would destroy the first one.
+        // The id names the key in the HSM, so cleaning up a duplicate would destroy the original.
         if origin == Origin::AwsCloudHsm && tags.contains_key(ID) {
             return Err(invalid(format!("The tag {ID} does not work with the origin {origin}.")));
         }

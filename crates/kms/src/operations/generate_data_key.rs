@@ -1,4 +1,4 @@
-//! GenerateDataKey: a new data key, in the clear and under a key.
+//! GenerateDataKey: returns a new data key, both as plaintext and encrypted.
 
 use std::collections::BTreeMap;
 
@@ -78,7 +78,7 @@ impl Operation for GenerateDataKey {
     }
 }
 
-/// How many bytes a data key has: by its spec or by number, and never by both.
+/// Returns the length of the data key in bytes. Exactly one of the two parameters must be set.
 pub(super) fn data_key_length(
     spec: kms::DataKeySpec,
     number_of_bytes: Option<i32>,
@@ -96,7 +96,7 @@ pub(super) fn data_key_length(
     }
 }
 
-/// A new data key of this many bytes, in the clear and under the call's key.
+/// Generates a data key of `length` bytes. Returns it as plaintext and encrypted under the KMS key.
 pub(super) async fn new_data_key(
     call: &Call<'_>,
     context: &BTreeMap<String, String>,

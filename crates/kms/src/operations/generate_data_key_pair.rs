@@ -1,4 +1,4 @@
-//! GenerateDataKeyPair: a new key pair, its private key in the clear and under a key.
+//! GenerateDataKeyPair: returns a new key pair, with the private key as plaintext and encrypted.
 
 use std::collections::BTreeMap;
 
@@ -87,13 +87,13 @@ impl Operation for GenerateDataKeyPair {
     }
 }
 
-/// The spec of the pair, if there are pairs of it.
+/// Parses the key pair spec, and rejects one that is not supported for data key pairs.
 pub(super) fn pair_spec(spec: kms::DataKeyPairSpec) -> Result<KeySpec, Error> {
     let spec = super::private_key::named(spec.as_text())?;
     if spec::of(spec).data_key_pair { Ok(spec) } else { Err(messages::unsupported_spec(spec)) }
 }
 
-/// A new pair, and its private key under the call's key.
+/// Generates a key pair and encrypts its private key under the KMS key.
 pub(super) async fn new_pair(
     call: &Call<'_>,
     context: &BTreeMap<String, String>,

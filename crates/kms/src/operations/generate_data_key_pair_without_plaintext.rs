@@ -1,4 +1,4 @@
-//! GenerateDataKeyPairWithoutPlaintext: a new key pair, its private key under a key, for use later.
+//! GenerateDataKeyPairWithoutPlaintext: returns a new key pair with the private key encrypted.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

@@ -1,4 +1,4 @@
-//! GenerateDataKeyWithoutPlaintext: a new data key under a key, for use later.
+//! GenerateDataKeyWithoutPlaintext: returns a new data key in encrypted form only.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

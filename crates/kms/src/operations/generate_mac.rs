@@ -1,4 +1,4 @@
-//! GenerateMac: the MAC of a message.
+//! GenerateMac: computes the MAC of a message.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -61,7 +61,7 @@ impl Operation for GenerateMac {
     }
 }
 
-/// The algorithm that a request names, if the key has it.
+/// Returns the requested algorithm, if the key supports it.
 pub(super) fn algorithm_of(
     key: &Key,
     algorithm: kms::MacAlgorithmSpec,

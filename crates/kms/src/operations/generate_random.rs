@@ -1,4 +1,4 @@
-//! GenerateRandom: bytes from the service's random generator, or from the HSM of a key store.
+//! GenerateRandom: returns random bytes from this node, or from the HSM of a key store.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

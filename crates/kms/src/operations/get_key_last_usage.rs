@@ -1,4 +1,4 @@
-//! GetKeyLastUsage: when a key was last used, and by which operation.
+//! GetKeyLastUsage: returns when a key was last used, and by which operation.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -25,11 +25,11 @@ impl Operation for GetKeyLastUsage {
 
     async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        // In a region that was made just now nothing is known until its node begins to tell.
+        // A new Region has no tracking start date until a node first reports key usage.
         let known_since = call.view.uses_known_since().unwrap_or(call.time());
         Ok(kms::GetKeyLastUsageResponse {
             key_id: Some(call.key_arn(key).to_string()),
-            // AWS answers an empty object where there is none.
+            // AWS returns an empty object for a key that was never used.
             key_last_usage: Some(call.last_use(key).as_ref().map(usage).unwrap_or_default()),
             tracking_start_date: Some(convert::timestamp(known_since.max(key.created))),
             key_creation_date: Some(convert::timestamp(key.created)),

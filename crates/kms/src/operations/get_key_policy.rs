@@ -1,4 +1,4 @@
-//! GetKeyPolicy: the key policy as it was given.
+//! GetKeyPolicy: returns the key policy as it was submitted, with current principal names.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -40,7 +40,7 @@ impl Operation for GetKeyPolicy {
     }
 }
 
-/// Refuses the name of a policy that no key has.
+/// Rejects any policy name other than `default`.
 pub(super) fn check_name(name: Option<&str>) -> Result<(), Error> {
     match name {
         None | Some(DEFAULT_POLICY_NAME) => Ok(()),

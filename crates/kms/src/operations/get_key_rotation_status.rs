@@ -1,4 +1,4 @@
-//! GetKeyRotationStatus: whether a key rotates by itself, and when next.
+//! GetKeyRotationStatus: returns whether automatic rotation is on, and the next rotation date.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -48,7 +48,7 @@ impl Operation for GetKeyRotationStatus {
     }
 }
 
-/// When a rotation on demand began whose material not all replicas have yet.
+/// Returns the start of an on-demand rotation whose key material has not reached all replicas.
 fn under_way(key: &Key) -> Option<UnixMillis> {
     let mut spreading = key.materials.iter().filter(|one| one.state == MaterialState::Spreading);
     let rotation = spreading.find_map(|material| material.rotation)?;

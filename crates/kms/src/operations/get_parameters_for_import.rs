@@ -1,5 +1,4 @@
-//! GetParametersForImport: a public key to wrap material with, and the token that it comes back
-//! with.
+//! GetParametersForImport: returns a public key for wrapping key material, and an import token.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -17,7 +16,7 @@ use crate::import_token::{self, ImportToken};
 
 pub struct GetParametersForImport;
 
-/// How far the replicated clock may be behind before it is moved, in milliseconds.
+/// The lag above which the replicated clock is advanced before a token is issued.
 const BEHIND: u64 = 5000;
 
 impl Operation for GetParametersForImport {
@@ -64,8 +63,8 @@ impl Operation for GetParametersForImport {
     }
 }
 
-/// The replicated clock, moved first where it stands: a node whose own clock runs ahead shall make no
-/// tokens that last for longer.
+/// Returns the replicated time, after advancing it if it lags. The node's clock is not used,
+/// because a fast clock would issue tokens that stay valid for too long.
 async fn agreed_time(call: &Call<'_>) -> UnixMillis {
     let clock = call.view.clock();
     if call.now() <= clock.plus(BEHIND) {
@@ -78,7 +77,7 @@ async fn agreed_time(call: &Call<'_>) -> UnixMillis {
     }
 }
 
-/// How the request wants material of the key to be wrapped, if it can be.
+/// Returns the requested wrapping algorithm and wrapping key spec, if they suit the key.
 fn wrapping(
     key: &Key,
     input: &kms::GetParametersForImportRequest,

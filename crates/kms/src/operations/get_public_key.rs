@@ -1,4 +1,4 @@
-//! GetPublicKey: the public key of an asymmetric key, and what it is for.
+//! GetPublicKey: returns the public key of an asymmetric key, with its usage and algorithms.
 
 use bytes::Bytes;
 use keystead_access::pipeline::Failure;

@@ -1,4 +1,4 @@
-//! What the operations on grants have in common.
+//! Helpers that the grant operations share.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +10,12 @@ use keystead_types::{AccountId, KeyArn, Principal};
 
 use crate::call::Call;
 
-/// The most pairs of a constraint, and the most characters of a value.
+/// Limits of a constraint: the number of pairs, and the characters in a value.
 const MAX_PAIRS: usize = 8;
 
 const MAX_VALUE: usize = 384;
 
-/// A grant as the listings show it.
+/// Converts a grant to an entry of ListGrants or ListRetirableGrants.
 pub(super) fn entry(call: &Call<'_>, grant: &Grant) -> kms::GrantListEntry {
     let account = call.view.key(&grant.key).map_or(grant.issuing_account, |key| key.account);
     let arn = KeyArn { region: call.region.name().clone(), account, id: grant.key };
@@ -46,8 +46,8 @@ pub(super) fn entry(call: &Call<'_>, grant: &Grant) -> kms::GrantListEntry {
     entry
 }
 
-/// A principal's name, and whether it is a service. Users go by the names they have now; those who
-/// are gone by their unique ids.
+/// Returns a principal's name and whether it is a service. A user is shown by its current ARN, or
+/// by its unique id if it was deleted.
 pub(super) fn shown(call: &Call<'_>, principal: &GrantPrincipal) -> (String, bool) {
     match &principal.named {
         NamedPrincipal::UniqueId(id) => {
@@ -71,7 +71,7 @@ fn shown_constraints(constraints: &GrantConstraints) -> Option<kms::GrantConstra
     })
 }
 
-/// The one that is given of two members that exclude each other.
+/// Returns the one that is set of two mutually exclusive parameters. Rejects both being set.
 pub(super) fn one_of<'a>(
     one: Option<&'a str>,
     other: Option<&'a str>,
@@ -85,7 +85,7 @@ pub(super) fn one_of<'a>(
     Ok(one.or(other))
 }
 
-/// A principal by ARN, account id or service name, in the form in which grants keep it.
+/// Normalises an ARN, account id or service name to the form that grants store.
 pub(super) fn principal(name: &str, service: bool) -> Result<String, Error> {
     if service {
         return Ok(name.to_owned());
@@ -99,8 +99,7 @@ pub(super) fn principal(name: &str, service: bool) -> Result<String, Error> {
     }
 }
 
-/// Refuses constraints that no key can have, and those on an encryption context for a key that
-/// takes none.
+/// Rejects oversized constraints, and encryption context constraints on non-symmetric keys.
 pub(super) fn check_constraints(
     constraints: Option<&kms::GrantConstraints>,
     symmetric: bool,
@@ -124,7 +123,7 @@ pub(super) fn check_constraints(
     Ok(())
 }
 
-/// A context constraint as the state keeps it; an empty one constrains nothing.
+/// Converts an encryption context constraint for storage. An empty one means no constraint.
 pub(super) fn context(
     pairs: &BTreeMap<String, String>,
 ) -> Option<keystead_state::proto::EncryptionContextRecord> {

@@ -1,4 +1,4 @@
-//! ImportKeyMaterial: material that was made elsewhere becomes that of a key.
+//! ImportKeyMaterial: imports externally generated key material into a key.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -17,7 +17,7 @@ use crate::propose;
 
 pub struct ImportKeyMaterial;
 
-/// How far ahead material may expire.
+/// The longest allowed time until imported key material expires.
 const LONGEST: u64 = 365 * UnixMillis::DAY;
 
 impl Operation for ImportKeyMaterial {
@@ -107,7 +107,7 @@ impl Operation for ImportKeyMaterial {
     }
 }
 
-/// Whether the material expires: it does unless stated.
+/// Returns the expiration model. The default is `KEY_MATERIAL_EXPIRES`.
 fn model(input: &kms::ImportKeyMaterialRequest) -> kms::ExpirationModelType {
     match input.expiration_model() {
         kms::ExpirationModelType::Unspecified => kms::ExpirationModelType::KeyMaterialExpires,
@@ -115,7 +115,7 @@ fn model(input: &kms::ImportKeyMaterialRequest) -> kms::ExpirationModelType {
     }
 }
 
-/// When the material expires, if it does.
+/// Validates `ValidTo`. Returns when the key material expires, or `None` if it never does.
 fn expiry(
     input: &kms::ImportKeyMaterialRequest,
     now: UnixMillis,
@@ -150,7 +150,7 @@ fn intent(input: &kms::ImportKeyMaterialRequest) -> ImportIntent {
     }
 }
 
-/// What is wrapped, as material of the key.
+/// Unwraps the key material in the request and checks that it fits the key spec.
 async fn unwrapped(
     call: &Call<'_>,
     key: &Key,
@@ -171,7 +171,7 @@ async fn unwrapped(
     call.region.private_keys.run(call.account(), work).await?
 }
 
-/// The material as the command has it.
+/// Wraps the key material under the domain key, for the command.
 fn record(
     call: &Call<'_>,
     key: &Key,

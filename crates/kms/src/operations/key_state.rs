@@ -1,39 +1,39 @@
-//! Which key states an operation accepts, and what it answers in the others: the table of the
-//! AWS KMS developer guide, "Key states of AWS KMS keys", one rule per kind of row.
+//! The key states that each operation accepts, and the errors for the other states. This is the
+//! table "Key states of AWS KMS keys" in the AWS KMS developer guide.
 
 use keystead_api::{Error, messages};
 use keystead_types::{KeyArn, KeyState, Origin};
 
-/// One kind of row of the table.
+/// A group of operations that have identical rows in the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateRule {
-    /// Every state will do.
+    /// Accepts every state.
     Any,
-    /// The key is used: it must be enabled.
+    /// For using a key, which must be enabled.
     Usable,
-    /// As `Usable`, but its custom key store may be disconnected.
+    /// Like `Usable`, but the key's custom key store may be disconnected.
     UsableOrUnavailable,
-    /// Every state but one on the way to deletion.
+    /// Accepts every state except pending deletion and pending replica deletion.
     NotPendingDeletion,
-    /// The key is to be deleted.
+    /// For scheduling the deletion of a key.
     Deletable,
-    /// Only a state on the way to deletion.
+    /// Accepts only pending deletion and pending replica deletion.
     PendingDeletion,
-    /// The key is switched on or off.
+    /// For enabling or disabling a key.
     Switchable,
-    /// It gets new material.
+    /// For rotating a key on demand, or replicating it.
     Rotatable,
-    /// Its automatic rotation is changed; what cannot rotate is told so before its state.
+    /// For changing automatic rotation. Lets keys that cannot rotate pass, to be rejected later.
     Schedulable,
-    /// Material is to be imported: the key's has to come from elsewhere.
+    /// For GetParametersForImport. The origin must be `EXTERNAL`.
     ImportPrepared,
-    /// Material is imported.
+    /// For ImportKeyMaterial. The origin must be `EXTERNAL`.
     Imported,
-    /// Imported material is taken away, also from a key that is on the way to deletion.
+    /// For DeleteImportedKeyMaterial, which also accepts a key that is pending deletion.
     ImportUndone,
 }
 
-/// Whether a key's origin and state are such that the rule accepts them.
+/// Checks the origin and state of a key against a rule.
 pub fn check(rule: StateRule, origin: Origin, state: KeyState, arn: &KeyArn) -> Result<(), Error> {
     use KeyState as State;
     use StateRule::{ImportPrepared, ImportUndone, Imported};

@@ -1,4 +1,4 @@
-//! What the operations on custom key stores have in common.
+//! Helpers that the custom key store operations share.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use keystead_state::proto::{self, Connection};
 
 use crate::call::Call;
 
-/// A store of the caller's account.
+/// Looks up a store in the caller's account.
 pub(super) fn own<'c>(call: &'c Call<'_>, id: &str) -> Result<&'c KeyStore, Error> {
     let store = call.view.key_stores().get(id).filter(|store| store.account == call.account());
     Ok(store.ok_or_else(|| not_found(id))?)
@@ -24,7 +24,7 @@ pub(super) fn invalid(text: impl Into<String>) -> Error {
     Error::new(ErrorCode::ValidationException, text.into())
 }
 
-/// Refuses a store that is in none of these states.
+/// Rejects a store that is not in one of the allowed connection states.
 pub(super) fn require(store: &KeyStore, allowed: &[Connection]) -> Result<(), Error> {
     if allowed.contains(&store.connection) {
         return Ok(());
@@ -35,24 +35,24 @@ pub(super) fn require(store: &KeyStore, allowed: &[Connection]) -> Result<(), Er
     Err(Error::new(ErrorCode::CustomKeyStoreInvalidStateException, text))
 }
 
-/// AWS's name of a connection state.
+/// Returns AWS's name for a connection state.
 pub(super) fn state_name(connection: Connection) -> &'static str {
     connection.as_str_name().trim_start_matches("CONNECTION_")
 }
 
-/// The command that moves a store to another connection state.
+/// Builds the command that changes the connection state of a store.
 pub(super) fn set_connection(store: &KeyStore, connection: Connection) -> proto::SetConnection {
     let (id, revision) = (store.id.clone(), store.revision);
     proto::SetConnection { id, revision, connection: connection.into(), error_code: String::new() }
 }
 
-/// This node's link to a store of any account.
+/// Returns this node's connection to a store, which may belong to any account.
 pub(super) fn link(call: &Call<'_>, id: &str) -> Result<Arc<Link>, Fault> {
     let store = call.view.key_stores().get(id).ok_or(Fault::Internal)?;
     call.region.key_stores.to(store, call.region.keyring())
 }
 
-/// What a proxy is told about the request.
+/// Builds the request metadata that is sent to an XKS proxy.
 pub(super) fn cause(call: &Call<'_>) -> RequestMetadata {
     let principal = &call.caller.principal;
     RequestMetadata {

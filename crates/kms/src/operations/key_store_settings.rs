@@ -1,4 +1,4 @@
-//! The settings of a custom key store. To create a store is to update an empty one.
+//! The settings of a custom key store. Creating a store applies settings to an empty store.
 
 use keystead_api::kms::{UpdateCustomKeyStoreRequest as Changes, XksProxyConnectivityType};
 use keystead_api::{Error, ErrorCode};
@@ -10,10 +10,9 @@ use keystead_state::{Backend, KeyStore};
 use super::key_store::{self, invalid};
 use crate::call::Call;
 
-/// The most characters of endpoint and path together.
+/// The maximum combined length of the endpoint and the path, in characters.
 const MAX_URI: usize = 128;
 
-/// The store after the changes.
 pub(super) fn changed(
     call: &Call<'_>,
     mut store: KeyStore,
@@ -67,7 +66,7 @@ fn set(setting: &mut String, given: Option<&String>) {
     }
 }
 
-/// A member's name, and whether the request has it.
+/// A parameter's name, and whether the request sets it.
 type Member = (&'static str, bool);
 
 pub(super) fn hsm_members(changes: &Changes) -> [Member; 2] {
@@ -103,7 +102,7 @@ pub(super) fn require(kind: &str, members: &[Member]) -> Result<(), Error> {
     missing.map_or(Ok(()), |(name, _)| Err(invalid(format!("{name} is required for {kind}."))))
 }
 
-/// Tries new settings on the proxy or the HSM. As in AWS, a password is not tried before the store connects.
+/// Tests new settings on the proxy or HSM. As in AWS, the password is only tested on connect.
 pub(super) async fn verify(call: &Call<'_>, store: &KeyStore) -> Result<(), Error> {
     let links = &call.region.key_stores;
     let _trial = links.begin_trial(store.account).map_err(Fault::in_settings)?;
@@ -121,7 +120,7 @@ pub(super) async fn verify(call: &Call<'_>, store: &KeyStore) -> Result<(), Erro
     }
     let moves = before.is_some_and(|before| before.backend != store.backend);
     match stores.any_key(&store.id).filter(|_| moves) {
-        // Only a copy of the former token will do, and only a login shows that.
+        // The new token must be a copy of the old one, and checking that needs a login.
         Some(key) => {
             let link = trial().await.map_err(Fault::in_settings)?;
             link.find_key(key).await.map_err(Fault::in_settings)

@@ -1,4 +1,4 @@
-//! ListAliases: the names of the caller's account, or those of one key.
+//! ListAliases: lists the aliases of the caller's account, or of one key.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::{Resolver, Target};
@@ -53,7 +53,7 @@ impl Operation for ListAliases {
     }
 }
 
-/// An alias, or one that AWS has for a service whose key the account does not have yet.
+/// An existing alias, or the predefined alias of an AWS managed key that does not exist yet.
 enum Listed<'a> {
     Alias(&'a Alias),
     Predefined(AliasName),
@@ -87,7 +87,7 @@ fn entry(call: &Call<'_>, listed: &Listed<'_>) -> kms::AliasListEntry {
     }
 }
 
-/// The key that a request names, of the caller's account. Its policy has no say in who lists aliases.
+/// Resolves a key in the caller's account. The key policy does not control who lists aliases.
 fn own_key(call: &Call<'_>, reference: &str) -> Result<KeyId, Error> {
     let (view, region, account, now) = (&call.view, call.region, call.account(), call.now());
     let resolver = Resolver { view, region, account, via_service: false, now };
@@ -99,7 +99,7 @@ fn own_key(call: &Call<'_>, reference: &str) -> Result<KeyId, Error> {
     }
 }
 
-/// The aliases of a key, of which there are few, or all of the account.
+/// Returns the few aliases of one key, or else all aliases of the account.
 fn asked_for<'a>(
     call: &'a Call<'_>,
     key: Option<KeyId>,
@@ -119,7 +119,7 @@ fn asked_for<'a>(
     }
 }
 
-/// The aliases of the account and the predefined ones, in the order of their names.
+/// Merges the account's aliases with the predefined ones, sorted by name.
 fn with_predefined<'a>(
     call: &'a Call<'_>,
     after: Option<&'a AliasName>,

@@ -1,4 +1,4 @@
-//! ListGrants: the grants of a key.
+//! ListGrants: lists the grants of a key.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -74,7 +74,7 @@ fn list<'a>(call: &'a Call<'_>, input: &kms::ListGrantsRequest) -> Result<List<'
     Ok(call.list(ListGrants::NAME, &[Some(&key), id, grantee, service]))
 }
 
-/// Users are asked for by the names that they have now.
+/// Returns whether a grant matches the request's filters. Users match by their current names.
 fn is_asked_for(call: &Call<'_>, grant: &Grant, input: &kms::ListGrantsRequest) -> bool {
     let id = input.grant_id.as_ref().is_none_or(|id| *id == grant.id.to_string());
     let wanted = [(&input.grantee_principal, false), (&input.grantee_service_principal, true)];

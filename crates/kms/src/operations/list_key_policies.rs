@@ -1,4 +1,4 @@
-//! ListKeyPolicies: the names of a key's policies. There is one, `default`.
+//! ListKeyPolicies: lists the names of a key's policies. The only name is `default`.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -10,7 +10,6 @@ use crate::call::Call;
 
 pub struct ListKeyPolicies;
 
-/// The one policy that every key has.
 pub(super) const DEFAULT_POLICY_NAME: &str = "default";
 
 impl Operation for ListKeyPolicies {
@@ -25,7 +24,7 @@ impl Operation for ListKeyPolicies {
     }
 
     fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        // There is no second page, and so no marker.
+        // There is never a second page, so no marker is valid.
         let list = call.list(Self::NAME, &[Some(&call.key(0)?.id.to_string())]);
         list.after::<String>(input.marker.as_deref()).map(|_| ())
     }

@@ -1,4 +1,4 @@
-//! ListKeyRotations: when a key got which material, the oldest first.
+//! ListKeyRotations: lists the rotations and key materials of a key, oldest first.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -31,7 +31,7 @@ impl Operation for ListKeyRotations {
     }
 
     fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
-        // The list of a key in a custom key store is empty.
+        // A key in a custom key store gets an empty list, not an error.
         if call.key(0)?.stored.is_some() {
             return Ok(());
         }
@@ -75,12 +75,12 @@ fn list<'a>(call: &'a Call<'_>, input: &kms::ListKeyRotationsRequest) -> Result<
     Ok(call.list(ListKeyRotations::NAME, &[Some(&key), which]))
 }
 
-/// Whether the key has been rotated to a material; not while it is on its way to the replicas.
+/// Returns whether the rotation to this material is complete, including on all replicas.
 fn is_rotated_to(material: &Material) -> bool {
     material.rotation.is_some() && material.state != MaterialState::Spreading
 }
 
-/// The index of the material at which the page starts.
+/// Returns the index of the first key material on the page.
 fn start(list: &List<'_>, key: &Key, input: &kms::ListKeyRotationsRequest) -> Result<usize, Error> {
     let after: Option<MaterialId> = list.after(input.marker.as_deref())?;
     let Some(after) = after else { return Ok(0) };
@@ -96,7 +96,7 @@ fn entry(key: &Key, material: &Material) -> kms::RotationsListEntry {
         MaterialState::Spreading if key.origin == Origin::External => {
             kms::KeyMaterialState::PendingMultiRegionImportAndRotation
         }
-        // It was rotated, but does not encrypt yet.
+        // The rotation has started, but this key material is not used for encryption yet.
         MaterialState::Spreading => kms::KeyMaterialState::NonCurrent,
     };
     let kind = |on_demand| match on_demand {
@@ -114,7 +114,7 @@ fn entry(key: &Key, material: &Material) -> kms::RotationsListEntry {
     if key.origin == Origin::External { imported(entry, material) } else { entry }
 }
 
-/// The same, with what there is to say about imported material.
+/// Adds the fields that only imported key material has.
 fn imported(entry: kms::RotationsListEntry, material: &Material) -> kms::RotationsListEntry {
     use kms::ExpirationModelType::{KeyMaterialDoesNotExpire, KeyMaterialExpires};
     let there = material.is_present();

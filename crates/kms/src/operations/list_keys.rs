@@ -1,4 +1,4 @@
-//! ListKeys: the keys of the caller's account.
+//! ListKeys: lists the keys of the caller's account.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -51,7 +51,7 @@ impl Operation for ListKeys {
     }
 }
 
-/// Whether the account's own keys are asked for. Keys of others are not shared with it.
+/// Returns whether the request includes the account's own keys. Keys of others are never listed.
 fn wants_own(input: &kms::ListKeysRequest) -> bool {
     let owners = &input.resource_owners;
     owners.is_empty() || owners.contains(&kms::ResourceOwnerType::Self_.into())

@@ -1,4 +1,4 @@
-//! ListResourceTags: the tags of a key.
+//! ListResourceTags: lists the tags of a key.
 
 use std::ops::Bound;
 

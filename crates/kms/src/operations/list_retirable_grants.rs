@@ -1,4 +1,4 @@
-//! ListRetirableGrants: the grants, on whatever keys, that a principal may retire.
+//! ListRetirableGrants: lists the grants, on any key, that a principal may retire.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -36,13 +36,13 @@ impl Operation for ListRetirableGrants {
             service.is_some_and(|name| name.as_str() == input.retiring_service_principal());
         let all = input.retiring_principal.is_some() || itself;
         let retiring = grants::principal(retiring(input)?, input.retiring_principal.is_none())?;
-        // A user or a role is known by its unique id; one who does not exist retires nothing.
+        // Grants store users and roles by unique id. An unknown principal matches no grant.
         let id = retiring.parse().ok().and_then(|arn| call.view.unique_id(&arn));
         let page = list.sized_page(
             paging::limit(input.limit, 50, 100),
             call.view
                 .grants_retirable_by(id.as_deref().unwrap_or(&retiring), after)
-                // Others than the service itself are told of those that their account gave it.
+                // For a service, other callers see only the grants that their account issued.
                 .filter(|grant| all || grant.issuing_account == account),
             |grant| grant.id.to_string(),
             |grant| grants::entry(call, grant),
@@ -69,7 +69,7 @@ fn list<'a>(call: &'a Call<'_>, input: &kms::ListRetirableGrantsRequest) -> List
     call.list(ListRetirableGrants::NAME, &arguments)
 }
 
-/// The principal or service that is asked about.
+/// Returns the retiring principal or retiring service principal that the request names.
 fn retiring(input: &kms::ListRetirableGrantsRequest) -> Result<&str, Error> {
     grants::one_of(
         input.retiring_principal.as_deref(),

@@ -1,4 +1,4 @@
-//! `KeyMetadata`, as CreateKey and DescribeKey return it, and the parts of it that GetPublicKey has.
+//! Builds `KeyMetadata` for CreateKey and DescribeKey, and the parts that GetPublicKey shares.
 
 use keystead_api::kms;
 use keystead_crypto::spec;
@@ -6,7 +6,6 @@ use keystead_region::convert;
 use keystead_state::{Backend, Key, View};
 use keystead_types::{KeyArn, KeyState, KeyUsage, Origin, Region, UnixMillis};
 
-/// The metadata of a key.
 pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyMetadata {
     let arn = KeyArn { region: region.clone(), account: key.account, id: key.id };
     let store = key.stored.as_ref().and_then(|stored| view.key_stores().get(&stored.store_id));
@@ -47,7 +46,7 @@ pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyM
     }
 }
 
-/// The relatives of a multi-Region key.
+/// Lists the primary and the replicas of a multi-Region key.
 fn multi_region(key: &Key) -> Option<kms::MultiRegionConfiguration> {
     let relatives = key.multi_region.as_deref()?;
     let relative = |region: &Region| {
@@ -65,18 +64,18 @@ fn multi_region(key: &Key) -> Option<kms::MultiRegionConfiguration> {
     })
 }
 
-/// The days of the window that begins when the last replica is gone.
+/// Returns the waiting period in days that starts when the last replica is deleted.
 fn pending_window(key: &Key) -> Option<i32> {
     let waits = key.state == KeyState::PendingReplicaDeletion;
     waits.then(|| i32::try_from(key.pending_window_days).ok()).flatten()
 }
 
-/// The older name of the spec. Its list of names ended before the newer specs came.
+/// Returns the deprecated form of the key spec, which does not exist for newer specs.
 pub(super) fn customer_master_key_spec(key: &Key) -> Option<i32> {
     convert::member(kms::CustomerMasterKeySpec::from_text(key.spec.as_str()))
 }
 
-/// Whether the imported material of a key expires, as long as all of it is there.
+/// Returns the expiration model of an imported key that has all its key material.
 fn expiration_model(key: &Key) -> Option<kms::ExpirationModelType> {
     let imported = key.origin == Origin::External && key.is_whole();
     imported.then(|| match expiry(key) {
@@ -85,19 +84,19 @@ fn expiration_model(key: &Key) -> Option<kms::ExpirationModelType> {
     })
 }
 
-/// When the first of the materials expires that the key needs, while it has them all.
+/// Returns the earliest expiry of the key materials that the key needs, if it has them all.
 fn expiry(key: &Key) -> Option<UnixMillis> {
     let needed = key.materials.iter().filter(|material| material.is_lasting());
     needed.filter_map(|material| material.expires).min().filter(|_| key.is_whole())
 }
 
-/// Only a key that can have several materials shows their ids.
+/// Returns the id of the current key material. Only keys that can rotate expose it.
 fn material_id(key: &Key) -> Option<String> {
     let material = key.current().filter(|_| key.can_rotate())?;
     Some(material.id.to_string())
 }
 
-/// What a key can be used with, as the wire's numbers: one of the lists.
+/// The algorithms of a key as protobuf enum values. Only the list for its key usage is filled.
 #[derive(Default)]
 pub(super) struct Algorithms {
     pub(super) encryption: Vec<i32>,
@@ -108,7 +107,7 @@ pub(super) struct Algorithms {
 }
 
 impl Algorithms {
-    /// The algorithms of a key's spec for its usage, in AWS's order.
+    /// Returns the algorithms for the key's spec and usage, in AWS's order.
     pub(super) fn of(key: &Key) -> Self {
         let names = spec::of(key.spec).usage(key.usage).map(spec::Use::algorithms);
         let names = names.unwrap_or_default();

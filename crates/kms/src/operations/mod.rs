@@ -1,5 +1,4 @@
-//! The operations: one file each, and the registry through which both wires and the
-//! authorisation reach them.
+//! The KMS operations, one file each, and the [`Operation`] trait that they implement.
 
 pub mod cancel_key_deletion;
 pub mod cipher;
@@ -86,77 +85,77 @@ use crate::publishing::Publishing;
 
 pub use key_state::StateRule;
 
-/// One operation of the API: what it touches, what it needs, what it does, what is recorded.
+/// One KMS operation: its resources, checks, execution and audit record.
 pub trait Operation: Send + Sync + Sized + 'static {
     /// The request message.
     type Input: Message;
     /// The response message.
     type Output: Message;
 
-    /// The name on the wire; also its IAM action where [`Operation::targets`] says no other.
+    /// The API name. It is also the IAM action, unless [`Operation::targets`] names another.
     const NAME: &'static str;
-    /// Whether the audit trail calls it read-only.
+    /// The value of `readOnly` in the audit record.
     const READ_ONLY: bool;
-    /// In which states its keys may be.
+    /// The key states that the operation accepts.
     const STATES: StateRule = StateRule::Any;
-    /// What its keys must be for.
+    /// The key usage that the operation requires.
     const USAGE: Option<KeyUsage> = None;
-    /// Whether a service may do it for a user who sent it a request: what uses a key, and what tells how.
-    /// Nothing may outlast the request that a user made, nor change who may do what.
+    /// Whether a service may call this for a user. True for operations that use or describe a key.
+    /// Such a call must not have effects beyond the user's request, or change permissions.
     const FOR_SERVICES: bool = Self::USAGE.is_some();
-    /// Whether the audit trail names the keys it touches.
+    /// Whether the audit record lists the keys of the request.
     const RECORDS_RESOURCES: bool = true;
-    /// Whether it changes what the relatives of a multi-Region key share.
+    /// Whether the operation changes properties that related multi-Region keys share.
     const SHARED: bool = false;
-    /// Whether AWS answers success with an empty body.
+    /// Whether AWS returns an empty body on success.
     const EMPTY_REPLY: bool = false;
-    /// What it does to an alias that publishes a key.
+    /// The effect of the operation on an alias that publishes a key.
     const PUBLISHING: Publishing = Publishing::Nothing;
 
-    /// The attested recipient, if the request names one.
+    /// Returns the attested recipient, if the request names one.
     fn recipient(_input: &Self::Input) -> Option<&kms::RecipientInfo> {
         None
     }
 
-    /// What it touches, each with the action that must be allowed on it.
+    /// Returns the resources of the request, each with the action to authorise.
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error>;
 
-    /// Notes with each target what policies may ask about all of them together.
+    /// Adds condition keys that depend on several resources, such as `kms:ReEncryptOnSameKey`.
     fn relate(_resources: &mut [Resource<'_>]) {}
 
-    /// Tokens of grants that the caller wants to count. All grants count at once here, so that
-    /// they need only be tokens.
+    /// Returns the grant tokens of the request. Grants take effect at once in Keystead, so tokens
+    /// are only checked for validity.
     fn grant_tokens(_input: &Self::Input) -> &[String] {
         &[]
     }
 
-    /// Semantic checks: after authorisation, before the state of the keys is looked at.
+    /// Validates the request. Runs after authorisation and before the key state check.
     fn check(_call: &Call<'_>, _input: &Self::Input) -> Result<(), Error> {
         Ok(())
     }
 
-    /// Whether its keys can do it, in the way that is asked for: after their state and usage.
+    /// Checks that the keys support the request. Runs after the key state and key usage checks.
     fn check_key_supports(_call: &Call<'_>, _input: &Self::Input) -> Result<(), Error> {
         Ok(())
     }
 
-    /// What kind of pair it makes, if that is what it does: its cost.
+    /// Returns the spec of the data key pair to generate, if any. Throttling depends on it.
     fn pair_spec(_input: &Self::Input) -> Option<KeySpec> {
         None
     }
 
-    /// Whether this is a dry run, which never succeeds.
+    /// Returns whether the request is a dry run. A dry run always returns an error.
     fn dry_run(_input: &Self::Input) -> bool {
         false
     }
 
-    /// Whether a dry run tries it and throws the result away: where only trying tells whether it
-    /// would succeed, and trying changes nothing.
+    /// Returns whether a dry run calls `execute` and discards the result. This is for operations
+    /// that change nothing and can only be validated by executing them.
     fn tried_by_dry_run(_input: &Self::Input) -> bool {
         false
     }
 
-    /// Does it: cryptography here, or a command to the log.
+    /// Executes the operation: performs cryptography locally, or proposes a command.
     fn execute(
         call: &Call<'_>,
         input: &Self::Input,
@@ -165,18 +164,18 @@ pub trait Operation: Send + Sync + Sized + 'static {
     /// The audit record's `requestParameters`: never plaintext, ciphertext or tokens.
     fn record(input: &Self::Input) -> Parameters;
 
-    /// The ARN of the key it created, for the audit record's `resources`.
+    /// Returns the ARN of the created key, for the audit record's `resources`.
     fn created(_call: &Call<'_>, _output: &Self::Output) -> Option<KeyArn> {
         None
     }
 
-    /// The output that a request had when it was carried out before, where its first result tells
-    /// it. It may be that the keys are not in a state any more in which it could be carried out.
+    /// Rebuilds the response for a retry from the outcome of the original request. The keys may no
+    /// longer be in a state that allows the operation.
     fn again(_call: &Call<'_>, _input: &Self::Input, _first: &First) -> Option<Self::Output> {
         None
     }
 
-    /// What whoever reads the audit trail should look at.
+    /// Returns a warning for the reader of the audit trail.
     fn warning(_call: &Call<'_>) -> Option<String> {
         None
     }

@@ -1,4 +1,4 @@
-//! What the operations with private and MAC keys have in common.
+//! Helpers for the operations on asymmetric keys and HMAC keys.
 
 use std::str::FromStr;
 use std::sync::Arc;
@@ -10,18 +10,18 @@ use keystead_state::Key;
 
 use crate::call::Call;
 
-/// What one of the API's names stands for. The decoder lets no other name through.
+/// Parses the name of an API enum value. The decoder has already rejected unknown names.
 pub(super) fn named<T: FromStr>(name: &str) -> Result<T, Error> {
     name.parse().map_err(|_| messages::internal())
 }
 
-/// The key's current material.
+/// Returns the current key material.
 pub(super) fn material(call: &Call<'_>, key: &Key) -> Result<Arc<KeyMaterial>, Error> {
     let record = key.current().ok_or_else(messages::internal)?;
     call.region.material(&call.view, key, record)
 }
 
-/// Uses the key; where that is slow, on no thread on which requests are served.
+/// Calls `work` with the key material. Slow key specs run on a separate thread pool.
 pub(super) async fn with<T: Send + 'static>(
     call: &Call<'_>,
     key: &Key,
@@ -36,7 +36,7 @@ pub(super) async fn with<T: Send + 'static>(
     result.map_err(failed)
 }
 
-/// What a caller learns of a failure. Whether the key could do it was asked before.
+/// Converts a cryptographic error. Unsupported uses were rejected earlier, so they are internal.
 pub(super) fn failed(error: OperationError) -> Error {
     match error {
         OperationError::InvalidSignature => Error::bare(ErrorCode::KMSInvalidSignatureException),

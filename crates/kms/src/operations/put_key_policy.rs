@@ -1,4 +1,4 @@
-//! PutKeyPolicy: another key policy in place of the one that a key has.
+//! PutKeyPolicy: replaces the key policy.
 
 use keystead_access::conditions::KeyFacts;
 use keystead_access::pipeline::Failure;
@@ -63,7 +63,7 @@ impl Operation for PutKeyPolicy {
     }
 }
 
-/// Refuses a text that is no key policy, and says where it is not.
+/// Rejects a key policy that is too large or malformed. The error locates the mistake.
 pub(super) fn check_document(call: &Call<'_>, text: &str) -> Result<(), Error> {
     let most = call.region.quotas.policy_size;
     if text.len() > most {

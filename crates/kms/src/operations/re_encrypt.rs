@@ -1,4 +1,4 @@
-//! ReEncrypt: from one key or context to another, without the plaintext leaving the service.
+//! ReEncrypt: changes the key or context of a ciphertext without exposing the plaintext.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -114,7 +114,7 @@ impl Operation for ReEncrypt {
     }
 }
 
-/// The algorithm of the source and that of the destination.
+/// Returns the source algorithm and the destination algorithm.
 fn algorithms(
     input: &kms::ReEncryptRequest,
 ) -> Result<(EncryptionAlgorithm, EncryptionAlgorithm), Error> {
@@ -122,7 +122,7 @@ fn algorithms(
     Ok((from, cipher::algorithm(input.destination_encryption_algorithm())?))
 }
 
-/// Whether the ciphertext is left out of account, as only a dry run may ask for.
+/// Returns whether to ignore the ciphertext, which only a dry run may request.
 fn ignores_ciphertext(input: &kms::ReEncryptRequest) -> Result<bool, Error> {
     dry_run_without_ciphertext(
         input.dry_run(),

@@ -1,4 +1,4 @@
-//! ReplicateKey: a related key of a multi-Region primary key in another Region.
+//! ReplicateKey: creates a replica of a multi-Region primary key in another Region.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use super::{Operation, StateRule, metadata, put_key_policy, tags};
 use crate::call::Call;
 use crate::propose;
 
-/// For so long the caller waits for the other Region to say that it cannot have the replica.
+/// How long a request waits for the other Region to accept or reject the replica.
 const REFUSAL: Duration = Duration::from_secs(1);
 
 const LOOK: Duration = Duration::from_millis(10);
@@ -33,8 +33,8 @@ impl Operation for ReplicateKey {
     const STATES: StateRule = StateRule::Rotatable;
     const SHARED: bool = true;
 
-    /// Whether the caller may have the new key is decided here, by the policies of this Region and as a
-    /// request to the other one.
+    /// This Region authorises the creation of the replica with its own policies, as if the request
+    /// were sent to the replica Region.
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let described = |action| {
             let bypass = input.bypass_policy_lockout_safety_check;
@@ -133,8 +133,8 @@ fn policy(key: &Key, input: &kms::ReplicateKeyRequest) -> String {
     given.unwrap_or_else(|| keystead_policy::default_key_policy(key.account))
 }
 
-/// Waits until the other Region can use the replica or refuses it, though not for long: it may be out
-/// of reach, and gets its replica later then.
+/// Waits briefly until the other Region can use the replica or rejects it. A timeout is not an
+/// error: an unreachable Region gets its replica later.
 async fn hear_refusal(call: &Call<'_>, input: &kms::ReplicateKeyRequest) -> Result<(), Error> {
     let id = call.key(0)?.id;
     let until = Instant::now() + REFUSAL;
@@ -160,7 +160,7 @@ fn refusal(relatives: Option<&MultiRegion>, region: &str) -> Error {
     messages::replica_refused(region, offer.map_or(Reason::Unspecified, |offer| offer.reason))
 }
 
-/// The replica as it is at first.
+/// Builds the response, which shows the replica in its initial state.
 fn reply(
     call: &Call<'_>,
     input: &kms::ReplicateKeyRequest,

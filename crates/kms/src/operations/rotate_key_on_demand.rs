@@ -1,4 +1,4 @@
-//! RotateKeyOnDemand: new material for a key at once; imported material that waits becomes current.
+//! RotateKeyOnDemand: rotates a key now, to new key material or to pending imported material.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -28,7 +28,7 @@ impl Operation for RotateKeyOnDemand {
 
     fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
         if call.key(0)?.spec != KeySpec::SymmetricDefault {
-            // AWS says no more either.
+            // AWS returns no message here either.
             return Err(Error::bare(ErrorCode::UnsupportedOperationException)
                 .because("Only symmetric encryption keys can be rotated."));
         }
@@ -36,8 +36,8 @@ impl Operation for RotateKeyOnDemand {
         rotation::refuse_replica(call)
     }
 
-    /// How often it may be done, and whether anything waits, is for the state to say: a request
-    /// that is sent again gets the first one's answer.
+    /// The state machine checks the rotation limit and the pending key material, so that a retry
+    /// gets the response of the original request.
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let material = match key.origin {

@@ -1,11 +1,11 @@
-//! Which keys the operations of rotation are for.
+//! Checks that the key rotation operations share.
 
 use keystead_api::{Error, messages};
 use keystead_types::{KeySpec, Origin};
 
 use crate::call::Call;
 
-/// Refuses a key that has one material for ever.
+/// Rejects a key that cannot be rotated.
 pub(super) fn check_key_supports(call: &Call<'_>, operation: &str) -> Result<(), Error> {
     let key = call.key(0)?;
     if key.can_rotate() {
@@ -18,7 +18,7 @@ pub(super) fn check_key_supports(call: &Call<'_>, operation: &str) -> Result<(),
     }
 }
 
-/// The same, and one whose material nobody makes here.
+/// Rejects a key that cannot be rotated automatically, such as an imported key or a replica.
 pub(super) fn check_schedule_allowed(call: &Call<'_>, operation: &str) -> Result<(), Error> {
     let key = call.key(0)?;
     if key.origin != Origin::AwsKms {
@@ -28,7 +28,7 @@ pub(super) fn check_schedule_allowed(call: &Call<'_>, operation: &str) -> Result
     refuse_replica(call)
 }
 
-/// Refuses a replica, whose material is its primary's.
+/// Rejects a replica, because it gets its key material from the primary.
 pub(super) fn refuse_replica(call: &Call<'_>) -> Result<(), Error> {
     let key = call.key(0)?;
     match key.as_replica() {

@@ -1,4 +1,4 @@
-//! ScheduleKeyDeletion: unusable at once, gone when the window ends.
+//! ScheduleKeyDeletion: makes a key unusable at once, and deletes it after a waiting period.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
@@ -14,12 +14,12 @@ use crate::propose;
 
 pub struct ScheduleKeyDeletion;
 
-/// The waiting period in days: what it may be, and what it is when nobody says.
+/// The allowed range and the default of the waiting period.
 const WINDOW_DAYS: std::ops::RangeInclusive<i32> = 7..=30;
 
 const DEFAULT_WINDOW_DAYS: i32 = 30;
 
-/// A key that was used so short a time ago is likely to be missed.
+/// A key that was used within this time is probably still needed, which causes a warning.
 const RECENT_MS: u64 = 30 * UnixMillis::DAY;
 
 impl Operation for ScheduleKeyDeletion {
@@ -59,7 +59,7 @@ impl Operation for ScheduleKeyDeletion {
         input: &Self::Input,
         first: &outcome::Result,
     ) -> Option<Self::Output> {
-        // A primary with replicas waits for them to be gone, nobody knows how long.
+        // A primary with replicas has no deletion date until all its replicas are deleted.
         let (date, state) = match first {
             outcome::Result::DeletionScheduled(scheduled) => {
                 (Some(UnixMillis(scheduled.deletion_ms)), kms::KeyState::PendingDeletion)

@@ -1,4 +1,4 @@
-//! Sign: the signature of a message, of its digest, or of its representative.
+//! Sign: signs a message, a digest, or an ML-DSA message representative.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

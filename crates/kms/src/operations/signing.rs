@@ -1,4 +1,4 @@
-//! What Sign and Verify have in common.
+//! Helpers that Sign and Verify share.
 
 use keystead_api::{Error, kms, messages};
 use keystead_crypto::spec;
@@ -8,7 +8,7 @@ use keystead_types::{MessageType, SigningAlgorithm};
 
 use super::private_key::named;
 
-/// How a message is signed.
+/// A signing algorithm and a message type.
 #[derive(Clone, Copy)]
 pub(super) struct Scheme {
     pub(super) algorithm: SigningAlgorithm,
@@ -16,7 +16,7 @@ pub(super) struct Scheme {
 }
 
 impl Scheme {
-    /// The scheme that a request names; a whole message unless stated.
+    /// Parses the scheme of a request. The default message type is `RAW`.
     pub(super) fn of(
         algorithm: kms::SigningAlgorithmSpec,
         message_type: kms::MessageType,
@@ -28,7 +28,7 @@ impl Scheme {
         Ok(Self { algorithm: named(algorithm.as_text())?, message_type })
     }
 
-    /// Refuses what the key cannot sign in this way.
+    /// Rejects an algorithm, message type or message length that the key does not support.
     pub(super) fn check_key_supports(self, key: &Key, message: &[u8]) -> Result<(), Error> {
         let Self { algorithm, message_type } = self;
         let signing = spec::of(key.spec)
@@ -44,7 +44,7 @@ impl Scheme {
     }
 }
 
-/// What a message is said to be; a whole one unless stated.
+/// Returns the name of the message type. The default is `RAW`.
 pub(super) fn message_type(message_type: kms::MessageType) -> &'static str {
     match message_type {
         kms::MessageType::Unspecified => MessageType::Raw.as_str(),
@@ -52,7 +52,6 @@ pub(super) fn message_type(message_type: kms::MessageType) -> &'static str {
     }
 }
 
-/// The audit record of both.
 pub(super) fn record(
     key_id: &Option<String>,
     algorithm: kms::SigningAlgorithmSpec,

@@ -1,4 +1,4 @@
-//! Keys in custom key stores. Each has material here and a second key in its store, and needs both.
+//! Keys in custom key stores. Each needs both its key material here and a second key in the store.
 
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::context::CanonicalContext;
@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 use super::key_store::{self, invalid};
 use crate::call::Call;
 
-/// Refuses such a key, for the operations that do not take one.
+/// Rejects a key in a custom key store, for operations that do not support such keys.
 pub(super) fn refuse(call: &Call<'_>) -> Result<(), Error> {
     let key = call.key(0)?;
     match key.stored {
@@ -22,7 +22,7 @@ pub(super) fn refuse(call: &Call<'_>) -> Result<(), Error> {
     }
 }
 
-/// Checks the members of CreateKey that are about custom key stores.
+/// Checks the custom key store parameters of CreateKey.
 pub(super) fn check_new(
     call: &Call<'_>,
     input: &kms::CreateKeyRequest,
@@ -53,7 +53,7 @@ pub(super) fn check_new(
     key_store::require(store, &[Connection::Connected])
 }
 
-/// Checks the external key of a new key, or creates its key in the HSM.
+/// Checks the external key for a new KMS key, or creates a key for it in the HSM.
 pub(super) async fn prepare(
     call: &Call<'_>,
     input: &kms::CreateKeyRequest,
@@ -66,10 +66,10 @@ pub(super) async fn prepare(
     Ok(Some(StoredKey { store_id, name }))
 }
 
-/// Undoes [`prepare`], as far as the store lets it.
+/// Tries to undo [`prepare`].
 pub(super) async fn release(call: &Call<'_>, stored: &StoredKey) {
     if let Ok(link) = key_store::link(call, &stored.store_id) {
-        // The link logs a failure. What stays in the HSM has never encrypted anything.
+        // The link logs a failure. A key that is left in the HSM has never encrypted anything.
         let _ = link.release_key(&stored.name).await;
     }
 }

@@ -1,4 +1,4 @@
-//! What the operations with `SYMMETRIC_DEFAULT` keys have in common.
+//! Encryption and decryption with `SYMMETRIC_DEFAULT` keys.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +12,14 @@ use zeroize::Zeroizing;
 use super::stored_key;
 use crate::call::Call;
 
-/// A new ciphertext, with the id of the material that made it.
+/// A new ciphertext, with the id of the key material that encrypted it.
 pub(super) struct Sealed {
     pub(super) blob: Bytes,
-    /// AWS shows none for a key in a custom key store.
+    /// `None` for a key in a custom key store, as in AWS.
     pub(super) material_id: Option<String>,
 }
 
-/// The encryption context of a request in its canonical form.
+/// Converts an encryption context to its canonical form.
 pub(super) fn context(pairs: &BTreeMap<String, String>) -> Result<CanonicalContext, Error> {
     CanonicalContext::from_map(pairs)
         .map_err(|error| Error::new(ErrorCode::ValidationException, error.to_string()))
@@ -36,7 +36,7 @@ pub(super) async fn encrypt(
     let record = key.current().ok_or_else(messages::internal)?;
     let material = call.region.material(&call.view, key, record)?;
     if key.stored.is_some() {
-        // Boxed, so that requests with other keys do not carry its size.
+        // Boxed, so that this large future does not enlarge requests with other keys.
         let encrypting =
             stored_key::encrypt(call, key, (&record.id, &material), &context, plaintext);
         return Ok(Sealed { blob: Box::pin(encrypting).await?.into(), material_id: None });
@@ -46,10 +46,10 @@ pub(super) async fn encrypt(
     Ok(Sealed { blob: blob.into(), material_id: Some(record.id.to_string()) })
 }
 
-/// Opens a ciphertext with the material it names.
+/// Decrypts a ciphertext with the key material that its header names.
 ///
 /// # Errors
-/// `InvalidCiphertextException`, without a word on why.
+/// `InvalidCiphertextException`, which gives no reason.
 pub(super) async fn decrypt(
     call: &Call<'_>,
     key: &Key,

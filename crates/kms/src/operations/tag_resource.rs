@@ -1,4 +1,4 @@
-//! TagResource: adds tags to a key, or gives those it has a new value.
+//! TagResource: adds tags to a key, or updates existing tags.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

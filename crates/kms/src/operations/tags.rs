@@ -1,4 +1,4 @@
-//! Tags as they come in requests.
+//! Validation and auditing of the tags in a request.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::fixed_key;
 use crate::call::Call;
 
-/// The tags of a request, none reserved, none with a strange character, none twice, not too many.
+/// Collects tags. Rejects reserved keys, invalid characters, duplicates and too many tags.
 pub(super) fn to_map(
     call: &Call<'_>,
     tags: &[kms::Tag],
@@ -27,18 +27,18 @@ pub(super) fn to_map(
     if map.len() > most { Err(messages::tags_too_many()) } else { Ok(map) }
 }
 
-/// AWS's rule for tags of all services.
+/// Returns whether AWS allows this character in tags. The rule is the same for all services.
 fn is_allowed(c: char) -> bool {
     c.is_alphanumeric() || (c.is_whitespace() && !c.is_control()) || "+-=._:/@".contains(c)
 }
 
-/// Refuses names that begin with `aws:`, in any case.
+/// Rejects tag keys that begin with `aws:`, ignoring case.
 pub(super) fn refuse_reserved(name: &str) -> Result<(), Error> {
     let reserved = name.get(..4).is_some_and(|prefix| prefix.eq_ignore_ascii_case("aws:"));
     if reserved { Err(messages::tags_reserved()) } else { Ok(()) }
 }
 
-/// The tags of a request, for the audit trail.
+/// Converts tags for the audit record, hiding the tag that holds key material.
 pub(super) fn record(tags: &[kms::Tag]) -> Vec<Value> {
     let recorded = |tag: &kms::Tag| {
         let value = if tag.tag_key() == fixed_key::MATERIAL { "(hidden)" } else { tag.tag_value() };

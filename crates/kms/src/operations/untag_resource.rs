@@ -1,4 +1,4 @@
-//! UntagResource: takes tags off a key; those it does not have are no error.
+//! UntagResource: removes tags from a key. Ignores tags that the key does not have.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

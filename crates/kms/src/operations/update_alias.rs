@@ -1,4 +1,4 @@
-//! UpdateAlias: points a name at another key of the same kind.
+//! UpdateAlias: points an alias at another key of the same type and usage.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

@@ -54,7 +54,7 @@ impl Operation for UpdateCustomKeyStore {
     }
 }
 
-/// Whether they differ at most in path and credential, which may change while the store is connected.
+/// Returns whether both use the same proxy. Path and credential may change while connected.
 fn is_same_proxy(old: &KeyStore, new: &KeyStore) -> bool {
     let (Backend::Proxy(old), Backend::Proxy(new)) = (&old.backend, &new.backend) else {
         return false;

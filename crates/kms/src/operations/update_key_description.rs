@@ -1,4 +1,4 @@
-//! UpdateKeyDescription: what its owner wrote about a key.
+//! UpdateKeyDescription: replaces the description of a key.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

@@ -45,8 +45,8 @@ impl Operation for UpdatePrimaryRegion {
         if is_primary { Ok(()) } else { Err(messages::not_primary(call.key_arn(key))) }
     }
 
-    /// The other Region becomes the primary a moment later: until then the key is used, and nothing
-    /// changes that is shared.
+    /// The other Region becomes the primary shortly afterwards. Until then the key stays usable,
+    /// but its shared properties cannot change.
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let region = input.primary_region();
@@ -64,8 +64,8 @@ impl Operation for UpdatePrimaryRegion {
     }
 }
 
-/// Whether a Region has a replica that has not been asked yet. What is wrong with others is found when
-/// the command is applied.
+/// Returns whether the Region has a replica that is not yet chosen as the next primary. For any
+/// other Region, the state machine finds errors when it applies the command.
 fn is_news(key: &Key, region: &Region) -> bool {
     key.as_primary().is_some_and(|primary| {
         let replica = primary.replica(region);
@@ -74,12 +74,12 @@ fn is_news(key: &Key, region: &Region) -> bool {
     })
 }
 
-/// Refuses what the replica is in no state for, and what its policy does not allow the caller.
+/// Asks the replica's Region, and checks that the replica's state and key policy allow the request.
 async fn ask_successor(call: &Call<'_>, key: &Key, region: &Region) -> Result<(), Error> {
     let Some(peer) = call.view.region_peer(region) else { return Ok(()) };
     let standing = match call.region.ask_about(&call.view, peer, key.id).await {
         Ok(Some(standing)) => standing,
-        // It judges the command alone, as that release does.
+        // The peer's release does not support this query, so only the command is checked.
         Ok(None) => return Ok(()),
         Err(error) => {
             tracing::warn!(%error, peer = %region, key = %key.id, "a peer was not asked about a key");
@@ -91,7 +91,7 @@ async fn ask_successor(call: &Call<'_>, key: &Key, region: &Region) -> Result<()
     key_state::check(UpdatePrimaryRegion::STATES, key.origin, standing.state, &arn)
 }
 
-/// The caller's own policies are those of this Region.
+/// Authorises the request on the replica, with the caller's identity policies from this Region.
 fn authorise(
     call: &Call<'_>,
     key: &Key,

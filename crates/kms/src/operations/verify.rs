@@ -1,4 +1,4 @@
-//! Verify: whether a signature is that of a message. There is no answer for one that is not.
+//! Verify: verifies a signature. An invalid signature is an error, not a negative response.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

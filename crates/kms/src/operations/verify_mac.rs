@@ -1,4 +1,4 @@
-//! VerifyMac: whether a MAC is that of a message. There is no answer for one that is not.
+//! VerifyMac: verifies a MAC. An invalid MAC is an error, not a negative response.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
