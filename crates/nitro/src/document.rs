@@ -1,4 +1,4 @@
-//! The form of an attestation document: COSE_Sign1 (RFC 9052) around a map of CBOR.
+//! Parses attestation documents: a CBOR map inside COSE_Sign1 (RFC 9052).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,14 +12,14 @@ const SIGN1: u64 = 18;
 const ES384: &[u8] = &[0xA1, 0x01, 0x38, 0x22];
 /// AWS's limit, in bytes.
 const MAX_PAYLOAD: usize = 16_384;
-/// AWS sends four. More only give the search for a path more to try.
+/// AWS sends four certificates. The limit bounds the search for a certificate path.
 const MAX_CERTIFICATES: usize = 7;
 const PCRS: u8 = 32;
 
 /// A document that is not verified yet.
 #[derive(Default)]
 pub(crate) struct Document<'a> {
-    /// `Sig_structure`.
+    /// The bytes that the signature covers: COSE's `Sig_structure`.
     pub(crate) signed: Vec<u8>,
     pub(crate) signature: &'a [u8],
     pub(crate) module_id: &'a str,
@@ -28,7 +28,7 @@ pub(crate) struct Document<'a> {
     pub(crate) pcrs: BTreeMap<u8, Vec<u8>>,
     pub(crate) certificate: &'a [u8],
     pub(crate) cabundle: Vec<&'a [u8]>,
-    /// Empty if there is none.
+    /// Empty if the document has no public key.
     pub(crate) public_key: &'a [u8],
 }
 

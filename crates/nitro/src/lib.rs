@@ -15,12 +15,12 @@ use keystead_types::{KeySpec, UnixMillis, lower_hex};
 use rustls_pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use webpki::{EndEntityCert, KeyUsage};
 
-/// How far the time of a document may be from the verifier's, in milliseconds.
+/// The maximum difference between a document's timestamp and the verifier's clock.
 const FRESH_MS: u64 = 5 * 60 * 1000;
-/// Bytes of a coordinate on P-384.
+/// The length of a P-384 coordinate in bytes.
 const COORDINATE: usize = 48;
 
-/// The CAs whose documents are believed.
+/// The trusted root CAs for attestation documents.
 #[derive(Debug)]
 pub struct Roots(pub Vec<TrustAnchor<'static>>);
 
@@ -42,17 +42,17 @@ pub enum Rejection {
     PublicKey,
 }
 
-/// What a verified document says.
+/// The content of a verified attestation document.
 pub struct Attested {
-    /// The module that issued it.
+    /// The id of the module that issued the document.
     pub module_id: String,
-    /// Whether that is a NitroTPM, not an enclave.
+    /// Whether the module is a NitroTPM rather than an enclave.
     pub is_tpm: bool,
     /// The measurements, by index.
     pub pcrs: BTreeMap<u8, Vec<u8>>,
-    /// The same as condition keys and their values.
+    /// The measurements as condition keys with their values.
     pub conditions: Vec<(String, String)>,
-    /// The key for the reply.
+    /// The public key for which the secret in the response is encrypted.
     pub key: RecipientKey,
 }
 
@@ -87,14 +87,14 @@ impl Roots {
         })
     }
 
-    /// The public key of the document's certificate, if that is valid.
+    /// Verifies the document's certificate and returns its public key.
     fn signer(&self, document: &Document<'_>, now: UnixMillis) -> Result<Vec<u8>, webpki::Error> {
         let certificate = CertificateDer::from(document.certificate);
         let certificate = EndEntityCert::try_from(&certificate)?;
         let bundle: Vec<_> = document.cabundle.iter().copied().map(CertificateDer::from).collect();
         let algorithms = [webpki::aws_lc_rs::ECDSA_P384_SHA384];
         let now = UnixTime::since_unix_epoch(Duration::from_millis(now.0));
-        // Nitro's certificates name no purpose. One for TLS or for code must not sign documents.
+        // Nitro certificates have no extended key usage. Reject TLS and code signing certificates.
         let any_purpose = KeyUsage::required_if_present(&[0x55, 0x1D, 0x25, 0x00]);
         certificate.verify_for_usage(
             &algorithms,
