@@ -1,4 +1,4 @@
-//! The twelve errors.
+//! The twelve errors of the XKS proxy API.
 
 use serde::{Deserialize, Serialize};
 
@@ -52,7 +52,7 @@ impl ErrorName {
         }
     }
 
-    /// This error with a message, which must be printable ASCII below 512 characters.
+    /// Adds a message, which must be printable ASCII and shorter than 512 characters.
     pub fn because(self, message: &'static str) -> ErrorResponse {
         ErrorResponse { error_name: self, error_message: message }
     }
@@ -62,7 +62,7 @@ impl ErrorName {
 #[serde(rename_all = "camelCase")]
 pub struct ErrorResponse {
     pub error_name: ErrorName,
-    /// That of another proxy is not read: it could quote the request.
+    /// Never read from a proxy's response, because the message could quote the request.
     #[serde(skip_deserializing)]
     pub error_message: &'static str,
 }

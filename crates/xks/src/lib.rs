@@ -10,15 +10,15 @@ mod messages;
 pub use error::{ErrorName, ErrorResponse};
 pub use messages::*;
 
-/// The service in a signature's scope.
+/// The service name in the SigV4 credential scope.
 pub const SERVICE: &str = "kms-xks-proxy";
-/// What follows the optional prefix of a path.
+/// The base path of the API, after an optional prefix.
 pub const PATH: &str = "/kms/xks/v1";
 pub const AES_GCM: &str = "AES_GCM";
 pub const AES_256: &str = "AES_256";
 pub const SHA_256: &str = "SHA_256";
 pub const ENABLED: &str = "ENABLED";
-/// What a key must be good for.
+/// The key usages that an external key must have.
 pub const USAGE: [&str; 2] = ["ENCRYPT", "DECRYPT"];
 
 // Limits, in bytes before base64.
@@ -26,12 +26,12 @@ pub const MAX_TEXT: usize = 4300;
 pub const MAX_AAD: usize = 8192;
 pub const MAX_METADATA: usize = 20;
 pub const IV_LENGTHS: [usize; 2] = [12, 16];
-/// More than any message has.
+/// The limit on a body in bytes, which is above the size of any valid message.
 pub const MAX_BODY: usize = 64 * 1024;
 
-/// Whether a text may be the id of an external key.
+/// Returns whether a string is a valid external key id.
 pub fn is_key_id(text: &str) -> bool {
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    // Dots alone would be a step in the path.
+    // The id is a segment of the URI path, where `.` and `..` have a special meaning.
     (1..=128).contains(&text.len()) && text.bytes().all(allowed) && !matches!(text, "." | "..")
 }

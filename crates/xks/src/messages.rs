@@ -1,4 +1,4 @@
-//! Requests and responses. None has `Debug`: they hold plaintext.
+//! Requests and responses. They do not implement `Debug`, because they hold plaintext.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -22,7 +22,7 @@ impl<'de> Deserialize<'de> for Blob {
     }
 }
 
-/// The request to the KMS that caused a call.
+/// Describes the KMS request that caused a call to the proxy.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestMetadata {
@@ -36,7 +36,7 @@ pub struct RequestMetadata {
     pub kms_via_service: Option<String>,
 }
 
-/// A request with the members of its operation; GetKeyMetadata and GetHealthStatus have `()`.
+/// A request with the fields of its operation. GetKeyMetadata and GetHealthStatus use `()`.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Request<T> {
@@ -100,12 +100,12 @@ pub struct Ciphertext {
 }
 
 impl Ciphertext {
-    /// Empty if there is none.
+    /// Returns the ciphertext metadata; empty if there is none.
     pub fn metadata(&self) -> &[u8] {
         self.ciphertext_metadata.as_ref().map_or(&[], |metadata| &metadata.0)
     }
 
-    /// The ciphertext data integrity value (CDIV).
+    /// Computes the ciphertext data integrity value (CDIV).
     pub fn integrity_value(&self, aad: &[u8]) -> [u8; 32] {
         let (iv, tag) = (&self.initialization_vector.0, &self.authentication_tag.0);
         sha256(&[aad, self.metadata(), iv, &self.ciphertext.0, tag].concat())
