@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use crate::{AccountId, AliasName, InvalidIdentifier, KeyId, Region};
 
-/// The only partition there is.
+/// The only supported partition.
 pub const PARTITION: &str = "aws";
 
 /// `arn:partition:service:region:account:resource`, split but not interpreted.
@@ -19,12 +19,12 @@ pub struct Arn<'a> {
     pub region: &'a str,
     /// Twelve digits, or empty.
     pub account: &'a str,
-    /// All that follows, colons included.
+    /// The rest of the ARN, which may contain colons.
     pub resource: &'a str,
 }
 
 impl<'a> Arn<'a> {
-    /// Splits a text at its first five colons; `None` if it is no ARN.
+    /// Splits a string at its first five colons. Returns `None` if it is not an ARN.
     pub fn parse(text: &'a str) -> Option<Self> {
         let mut parts = text.splitn(6, ':');
         if parts.next()? != "arn" {
@@ -41,8 +41,7 @@ impl<'a> Arn<'a> {
             .then_some(arn)
     }
 
-    /// Account and resource of an ARN of a global service, such as `iam`; `None` if it is that of
-    /// anything else.
+    /// Returns the account and resource, if `text` is an ARN of this global service, such as `iam`.
     pub(crate) fn global(text: &'a str, service: &str) -> Option<(AccountId, &'a str)> {
         let arn = Self::parse(text)?;
         let ours = arn.partition == PARTITION && arn.service == service && arn.region.is_empty();
@@ -53,11 +52,11 @@ impl<'a> Arn<'a> {
 /// `arn:aws:kms:<region>:<account>:key/<id>`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyArn {
-    /// The Region it lives in.
+    /// The Region of the key.
     pub region: Region,
-    /// The account that owns it.
+    /// The account that owns the key.
     pub account: AccountId,
-    /// The key.
+    /// The key id.
     pub id: KeyId,
 }
 
@@ -83,11 +82,11 @@ impl FromStr for KeyArn {
 /// `arn:aws:kms:<region>:<account>:alias/<name>`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AliasArn {
-    /// The Region it lives in.
+    /// The Region of the alias.
     pub region: Region,
-    /// The account that owns it.
+    /// The account that owns the alias.
     pub account: AccountId,
-    /// The alias, its prefix included.
+    /// The alias name, including `alias/`.
     pub name: AliasName,
 }
 

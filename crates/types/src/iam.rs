@@ -1,4 +1,4 @@
-//! What IAM names: unique ids, names, paths, and the ARNs made of them.
+//! The unique ids, names, paths and ARNs of IAM entities.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use crate::{AccountId, Arn, InvalidIdentifier, PARTITION};
 
-/// Characters of a unique id after its prefix.
+/// The number of characters in a unique id after its prefix.
 const UNIQUE_LEN: usize = 17;
 
-/// Defines the unique id of one kind of entity: a prefix of IAM's and 17 of `[A-Z0-9]`.
+/// Defines the unique id of one kind of entity: an IAM prefix and 17 characters of `[A-Z0-9]`.
 macro_rules! unique_id {
     ($(#[$doc:meta])* $name:ident, $prefix:literal, $kind:literal) => {
         $(#[$doc])*
@@ -17,12 +17,12 @@ macro_rules! unique_id {
         pub struct $name([u8; UNIQUE_LEN]);
 
         impl $name {
-            /// What every id of this kind begins with.
+            /// The prefix of every id of this kind.
             pub const PREFIX: &'static str = $prefix;
-            /// The first of all ids in order, from which a listing starts.
+            /// The smallest id in sort order, from which a listing starts.
             pub const LEAST: Self = Self([b'0'; UNIQUE_LEN]);
 
-            /// A new id from 17 random bytes, of which five bits each are used.
+            /// Creates an id from 17 random bytes, using five bits of each.
             pub fn from_random(bytes: [u8; UNIQUE_LEN]) -> Self {
                 const ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
                 Self(bytes.map(|byte| ALPHABET[usize::from(byte & 31)]))
@@ -58,7 +58,7 @@ macro_rules! unique_id {
 }
 
 unique_id!(
-    /// The unique id of a user; never used again, whatever its name.
+    /// The unique id of a user. It is never reused, even for a user with the same name.
     UserId,
     "AIDA",
     "user id"
@@ -70,7 +70,7 @@ unique_id!(
     "group id"
 );
 unique_id!(
-    /// The unique id of a role; never used again, whatever its name.
+    /// The unique id of a role. It is never reused, even for a role with the same name.
     RoleId,
     "AROA",
     "role id"
@@ -82,14 +82,14 @@ unique_id!(
     "policy id"
 );
 unique_id!(
-    /// The unique id of an OIDC provider, by which sessions know the one that answered for them.
-    /// AWS has none, and it is shown nowhere.
+    /// The unique id of an OIDC provider, by which a session refers to its provider. AWS has no
+    /// such id, and Keystead never shows it.
     OidcProviderId,
     "AOIP",
     "OIDC provider id"
 );
 
-/// Defines a name of `[A-Za-z0-9_+=,.@-]`, which keeps its case but is unique without regard to it.
+/// Defines a name of `[A-Za-z0-9_+=,.@-]` that preserves case but is unique ignoring case.
 macro_rules! iam_name {
     ($(#[$doc:meta])* $name:ident, $most:literal, $kind:literal) => {
         $(#[$doc])*
@@ -97,7 +97,7 @@ macro_rules! iam_name {
         pub struct $name(Arc<str>);
 
         impl $name {
-            /// The most characters it may have.
+            /// The maximum length in characters.
             pub const MAX_LEN: usize = $most;
 
             /// The name.
@@ -105,7 +105,7 @@ macro_rules! iam_name {
                 &self.0
             }
 
-            /// The name in lower case, equal for names that IAM takes for the same.
+            /// Returns the name in lower case, for IAM's case-insensitive comparison.
             pub fn folded(&self) -> Arc<str> {
                 if self.0.bytes().any(|b| b.is_ascii_uppercase()) {
                     self.0.to_ascii_lowercase().into()
@@ -161,8 +161,7 @@ iam_name!(
     "policy name"
 );
 
-/// Where an entity stands in an account's tree of names: `/`, or `/…/` of up to 512 visible ASCII
-/// characters.
+/// The path of an IAM entity: `/`, or `/…/` with up to 512 visible ASCII characters.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct IamPath(Arc<str>);
 
@@ -173,7 +172,7 @@ impl IamPath {
     }
 }
 
-/// The path of what was given none: `/`.
+/// The default path is `/`.
 impl Default for IamPath {
     fn default() -> Self {
         Self("/".into())
@@ -201,10 +200,10 @@ impl FromStr for IamPath {
     }
 }
 
-/// How the ARNs of AWS's own managed policies begin.
+/// The ARN prefix of AWS managed policies.
 const AWS_POLICIES: &str = "arn:aws:iam::aws:policy/";
 
-/// What an IAM ARN names within its account.
+/// The kind and name of the entity in an IAM ARN.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum IamResource {
     /// A user.
@@ -220,16 +219,16 @@ pub enum IamResource {
 /// `arn:aws:iam::<account>:<user|group|role|policy><path><name>`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct IamArn {
-    /// The account it belongs to.
+    /// The account of the entity.
     pub account: AccountId,
-    /// Its path.
+    /// The path of the entity.
     pub path: IamPath,
-    /// Its kind and name.
+    /// The kind and name of the entity.
     pub resource: IamResource,
 }
 
 impl IamArn {
-    /// The name of the user, if it is one.
+    /// Returns the user name, if this is the ARN of a user.
     pub fn user_name(&self) -> Option<&UserName> {
         match &self.resource {
             IamResource::User(name) => Some(name),
@@ -237,7 +236,7 @@ impl IamArn {
         }
     }
 
-    /// The name of the role, if it is one.
+    /// Returns the role name, if this is the ARN of a role.
     pub fn role_name(&self) -> Option<&RoleName> {
         match &self.resource {
             IamResource::Role(name) => Some(name),

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-/// A text that is not the identifier it should be.
+/// The error for a string that is not a valid identifier.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invalid {kind}: {text:?}")]
 pub struct InvalidIdentifier {
@@ -14,7 +14,7 @@ pub struct InvalidIdentifier {
 
 impl InvalidIdentifier {
     pub(crate) fn new(kind: &'static str, text: &str) -> Self {
-        // Enough to recognise the culprit, never a megabyte of it.
+        // Keep enough of the input to recognise it, but bound its size.
         Self { kind, text: text.chars().take(128).collect() }
     }
 }
@@ -24,7 +24,7 @@ impl InvalidIdentifier {
 pub struct AccountId(u64);
 
 impl AccountId {
-    /// What owns AWS's own managed policies. It is no account: no text and no number is one like it.
+    /// The owner of AWS managed policies. Parsing and `from_number` never return this value.
     pub const AWS: Self = Self(u64::MAX);
 
     /// The account with this number; `None` above 999,999,999,999.
@@ -108,7 +108,7 @@ pub struct KeyId {
 }
 
 impl KeyId {
-    /// The id of these 16 bytes.
+    /// Creates an id from its 16 bytes.
     pub fn new(bytes: [u8; 16], multi_region: bool) -> Self {
         Self { bytes, multi_region }
     }
@@ -157,7 +157,7 @@ impl FromStr for KeyId {
 pub struct MaterialId([u8; 32]);
 
 impl MaterialId {
-    /// The id of these 32 bytes.
+    /// Creates an id from its 32 bytes.
     pub fn new(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
@@ -189,7 +189,7 @@ impl FromStr for MaterialId {
 pub struct GrantId([u8; 32]);
 
 impl GrantId {
-    /// The id of these 32 bytes.
+    /// Creates an id from its 32 bytes.
     pub fn new(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
@@ -221,12 +221,12 @@ impl FromStr for GrantId {
 pub struct AliasName(Arc<str>);
 
 impl AliasName {
-    /// What every alias name begins with.
+    /// The prefix of every alias name.
     pub const PREFIX: &'static str = "alias/";
-    /// What names reserved for AWS-managed keys begin with.
+    /// The prefix of the names that are reserved for AWS managed keys.
     pub const RESERVED_PREFIX: &'static str = "alias/aws/";
 
-    /// The first of all names in order, from which a listing starts.
+    /// Returns the smallest name in sort order, from which a listing starts.
     pub fn least() -> Self {
         Self("alias/-".into())
     }
@@ -267,7 +267,7 @@ impl FromStr for AliasName {
 pub struct AccessKeyId(Arc<str>);
 
 impl AccessKeyId {
-    /// The first of all ids in order, from which a listing starts.
+    /// Returns the smallest id in sort order, from which a listing starts.
     pub fn least() -> Self {
         Self("0".into())
     }
@@ -303,7 +303,7 @@ macro_rules! uuid_type {
         pub struct $name([u8; 16]);
 
         impl $name {
-            /// The id of these 16 bytes.
+            /// Creates an id from its 16 bytes.
             pub const fn new(bytes: [u8; 16]) -> Self {
                 Self(bytes)
             }
@@ -337,7 +337,7 @@ macro_rules! uuid_type {
 }
 
 uuid_type!(
-    /// The id of a region's cluster, made once by its initialisation.
+    /// The id of a Region's cluster, generated once when the cluster is initialised.
     ClusterId,
     "cluster id"
 );
@@ -347,7 +347,7 @@ uuid_type!(
     "request id"
 );
 
-/// The random 64-bit id of a node, made when its disk is first formatted and never used again.
+/// The random 64-bit id of a node, generated when its disk is first formatted and never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub u64);
 
@@ -357,13 +357,13 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// Which life of a cluster it is: a random number for each time that it went on from a single node or a
-/// backup. Its members of earlier lives belong to it no more.
+/// A random number that changes whenever a cluster is recovered from a single node or restored from
+/// a backup. Members of earlier incarnations no longer belong to the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Incarnation(pub u64);
 
 impl Incarnation {
-    /// That of a cluster which never lost its members.
+    /// The incarnation of a cluster that was never recovered or restored.
     pub const FIRST: Self = Self(0);
 }
 
@@ -380,7 +380,7 @@ fn stamp_uuid_v4(bytes: &mut [u8; 16]) {
 
 const LOWER_HEX: &[u8; 16] = b"0123456789abcdef";
 
-/// Bytes as lower-case hexadecimal digits, two each.
+/// Encodes bytes as lower-case hexadecimal.
 pub fn lower_hex(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(2 * bytes.len());
     for byte in bytes {
@@ -390,7 +390,7 @@ pub fn lower_hex(bytes: &[u8]) -> String {
     text
 }
 
-/// Where a UUID's text has hyphens.
+/// The positions of the hyphens in the text form of a UUID.
 const HYPHENS: [usize; 4] = [8, 13, 18, 23];
 
 fn write_uuid(bytes: &[u8; 16], f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,6 +1,6 @@
 //! Identifiers, ARNs, principals and names that every other crate shares. No I/O, no clock.
 //!
-//! Every type here is parsed once, at the edge, and cannot hold a bad value afterwards.
+//! Values are parsed once, when they enter the system, and are valid from then on.
 #![forbid(unsafe_code)]
 
 mod arn;

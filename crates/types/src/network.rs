@@ -10,12 +10,12 @@ use crate::InvalidIdentifier;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Network {
     address: IpAddr,
-    /// Bits that all addresses of the range have in common with this one.
+    /// The prefix length in bits.
     prefix: u32,
 }
 
 impl Network {
-    /// Whether an address is in the range. An IPv4 address is the same in its IPv6 form.
+    /// Returns whether an address is in the range. An IPv4-mapped IPv6 address counts as IPv4.
     pub fn contains(self, address: IpAddr) -> bool {
         let (ours, theirs, unused) = match (self.address, address.to_canonical()) {
             (IpAddr::V4(ours), IpAddr::V4(theirs)) => {

@@ -1,4 +1,4 @@
-//! Identity providers of OpenID Connect: their issuers, and the ARNs made of them.
+//! The issuers and ARNs of OpenID Connect identity providers.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,30 +6,30 @@ use std::sync::Arc;
 
 use crate::{AccountId, Arn, InvalidIdentifier, PARTITION};
 
-/// What every issuer's URL begins with, and what stands in no ARN.
+/// The scheme of every issuer URL. ARNs omit it.
 const SCHEME: &str = "https://";
-/// What stands before the issuer in the resource of an ARN.
+/// The prefix of the resource in a provider's ARN.
 const KIND: &str = "oidc-provider/";
 
-/// The URL of an issuer without its scheme, which is `https`: a host, with a port and a path or
-/// without. A slash at the end makes it another one: tokens name their issuer to the letter.
+/// An issuer URL without `https://`: a host with an optional port and path. A trailing slash makes
+/// it a different issuer, because tokens must match their issuer exactly.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Issuer(Arc<str>);
 
 impl Issuer {
-    /// The most characters of the URL, scheme included.
+    /// The maximum length of the URL, including the scheme.
     pub const MAX_LEN: usize = 255;
 
-    /// Reads the whole URL, such as `https://idp.example.com/tenant`.
+    /// Parses a complete URL, such as `https://idp.example.com/tenant`.
     ///
     /// # Errors
-    /// It has another scheme, a query, a fragment, or characters that policies could not name.
+    /// The URL has another scheme, a query, a fragment, or characters that policies cannot name.
     pub fn from_url(url: &str) -> Result<Self, InvalidIdentifier> {
         let invalid = || InvalidIdentifier::new("issuer's URL", url);
         url.strip_prefix(SCHEME).and_then(|rest| rest.parse().ok()).ok_or_else(invalid)
     }
 
-    /// The whole URL, as tokens have it in `iss`.
+    /// Returns the complete URL, as in the `iss` claim of a token.
     pub fn url(&self) -> String {
         format!("{SCHEME}{}", self.0)
     }
@@ -39,7 +39,7 @@ impl Issuer {
         &self.0
     }
 
-    /// The same text, shared.
+    /// Returns the text of `as_str` as a shared string.
     pub fn shared(&self) -> Arc<str> {
         self.0.clone()
     }
@@ -54,7 +54,7 @@ impl fmt::Display for Issuer {
 impl FromStr for Issuer {
     type Err = InvalidIdentifier;
 
-    /// Reads what follows the scheme.
+    /// Parses a URL without its scheme.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (authority, path) = text.split_at(text.find('/').unwrap_or(text.len()));
         let (host, port) = match authority.split_once(':') {
@@ -77,7 +77,7 @@ impl FromStr for Issuer {
 pub struct OidcProviderArn {
     /// The account that trusts the provider.
     pub account: AccountId,
-    /// Whose tokens it answers for.
+    /// The issuer of the provider's tokens.
     pub issuer: Issuer,
 }
 

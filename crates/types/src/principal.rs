@@ -1,4 +1,4 @@
-//! Who makes a request, and who can be named.
+//! Authenticated principals and their ARNs.
 
 use std::fmt;
 use std::str::FromStr;
@@ -17,7 +17,7 @@ pub enum Principal {
         account: AccountId,
         /// Path and name without a leading slash, such as `alice` or `team/alice`.
         name: Arc<str>,
-        /// The unique id, `AIDA…`, which no other user ever gets.
+        /// The unique id, `AIDA…`, which is never reused.
         id: Arc<str>,
     },
     /// A session of a role of the account.
@@ -26,25 +26,25 @@ pub enum Principal {
         account: AccountId,
         /// Path and name of the role without a leading slash.
         role: Arc<str>,
-        /// The unique id of the role, `AROA…`, which no other role ever gets.
+        /// The unique id of the role, `AROA…`, which is never reused.
         id: Arc<str>,
-        /// The name that whoever took on the role gave the session.
+        /// The session name, chosen by the caller that assumed the role.
         session: Arc<str>,
     },
     /// A federated user, whose credentials a user of the account requested.
     Federated {
         /// The account.
         account: AccountId,
-        /// What the user calls whom it answers for.
+        /// The name that the requesting user gave the federated user.
         name: Arc<str>,
-        /// Path and name of the user without a leading slash.
+        /// The path and name of the requesting user, without a leading slash.
         user: Arc<str>,
-        /// The unique id of the user.
+        /// The unique id of the requesting user.
         id: Arc<str>,
     },
-    /// A service that acts as itself.
+    /// A service that acts on its own behalf.
     Service {
-        /// The account that the service's own keys are in. Nobody else is in it.
+        /// The account that holds the service's own keys. It has no other principals.
         account: AccountId,
         /// The name, such as `s3.amazonaws.com`.
         name: ServiceName,
@@ -63,8 +63,8 @@ impl Principal {
         }
     }
 
-    /// The unique id that STS and the audit trail show; of a root or a service, its account; of a
-    /// session, that of its role with its own name.
+    /// Returns the unique id that STS and the audit trail show: the account id for a root or a
+    /// service, and `role id:session name` for a session.
     pub fn unique_id(&self) -> String {
         match self {
             Self::Root(account) | Self::Service { account, .. } => account.to_string(),
@@ -74,7 +74,7 @@ impl Principal {
         }
     }
 
-    /// The unique id of a user; others have none of this kind.
+    /// Returns the unique id if the principal is a user.
     pub fn user_id(&self) -> Option<&str> {
         match self {
             Self::User { id, .. } => Some(id),
@@ -82,12 +82,12 @@ impl Principal {
         }
     }
 
-    /// The unique id of the user who asks, or answers for whom else asks.
+    /// Returns the unique id of the user, or of the user who requested a federated session.
     pub fn signing_user(&self) -> Option<&str> {
         self.entity_id().filter(|_| self.role_id().is_none())
     }
 
-    /// The unique id of the role whose session it is.
+    /// Returns the unique id of the role if the principal is a role session.
     pub fn role_id(&self) -> Option<&str> {
         match self {
             Self::Session { id, .. } => Some(id),
@@ -95,7 +95,7 @@ impl Principal {
         }
     }
 
-    /// The unique id of the user or the role whose policies count; the root has none.
+    /// Returns the unique id of the user or role whose policies apply. The root has none.
     pub fn entity_id(&self) -> Option<&str> {
         match self {
             Self::Federated { id, .. } => Some(id),
@@ -111,7 +111,7 @@ impl Principal {
         }
     }
 
-    /// The ARN of the role whose session it is.
+    /// Returns the ARN of the role if the principal is a role session.
     pub fn role_arn(&self) -> Option<String> {
         match self {
             Self::Session { account, role, .. } => {
@@ -121,7 +121,7 @@ impl Principal {
         }
     }
 
-    /// The name of the role whose session it is, without its path.
+    /// Returns the name of the role, without its path, if the principal is a role session.
     pub fn role_name(&self) -> Option<&str> {
         match self {
             Self::Session { role, .. } => Some(without_path(role)),
@@ -140,7 +140,7 @@ impl Principal {
         }
     }
 
-    /// The service that acts as itself.
+    /// Returns the service name if the principal is a service.
     pub fn service(&self) -> Option<&ServiceName> {
         match self {
             Self::Service { name, .. } => Some(name),
@@ -148,8 +148,8 @@ impl Principal {
         }
     }
 
-    /// The ARN by which commands name their author: of a service, the root of its account; of a federated
-    /// user, the user who requested its credentials.
+    /// Returns the ARN that commands record as their author. For a service, this is the root of its
+    /// account; for a federated user, the user who requested the credentials.
     pub fn author_arn(&self) -> String {
         match self {
             Self::Service { account, .. } => Self::Root(*account).to_string(),
@@ -165,7 +165,7 @@ fn without_path(name: &str) -> &str {
     name.rsplit_once('/').map_or(name, |(_, name)| name)
 }
 
-/// The principal's ARN; of a service, its name.
+/// Formats the principal's ARN, or the name of a service.
 impl fmt::Display for Principal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -185,7 +185,7 @@ impl fmt::Display for Principal {
     }
 }
 
-/// The name of a session: 2 to 64 of `[A-Za-z0-9_+=,.@-]`.
+/// The name of a session: 2 to 64 characters of `[A-Za-z0-9_+=,.@-]`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionName(Arc<str>);
 
@@ -208,8 +208,8 @@ impl FromStr for SessionName {
     }
 }
 
-/// `arn:aws:sts::<account>:assumed-role/<role>/<session>`: the ARN of a role's session, which has no
-/// path. Whether there is such a role is another question.
+/// `arn:aws:sts::<account>:assumed-role/<role>/<session>`: the ARN of a role session. It omits the
+/// role's path. The role need not exist.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SessionArn {
     /// The account of the role.
@@ -233,8 +233,7 @@ impl FromStr for SessionArn {
     }
 }
 
-/// The ARN of a principal, as a certificate, a policy or a grant names it. Whether there is such a
-/// one is another question.
+/// The ARN of a principal in a certificate, a policy or a grant. The principal need not exist.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PrincipalArn {
     /// The account itself.

@@ -1,4 +1,4 @@
-//! Services that act for users, and for themselves.
+//! The names of service principals.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,8 +9,8 @@ use crate::{InvalidIdentifier, Region};
 /// The domain of AWS's own services.
 const AWS: &str = ".amazonaws.com";
 
-/// The name of a service as a principal, such as `s3.amazonaws.com`: a DNS name of two labels or
-/// more in lower case, of at most 128 characters.
+/// The name of a service principal, such as `s3.amazonaws.com`: a lower-case DNS name with at least
+/// two labels and at most 128 characters.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ServiceName(Arc<str>);
 
@@ -20,13 +20,13 @@ impl ServiceName {
         &self.0
     }
 
-    /// The service as credential scopes name it: all that comes before `.amazonaws.com`, or of a
-    /// name in another domain the first label.
+    /// Returns the name used in credential scopes: the part before `.amazonaws.com`, or the first
+    /// label for other domains.
     pub fn scope(&self) -> &str {
         self.split().0
     }
 
-    /// How `kms:ViaService` names it in a Region: `s3.eu-central-1.amazonaws.com`.
+    /// Returns the value of `kms:ViaService` in a Region, such as `s3.eu-central-1.amazonaws.com`.
     pub fn via(&self, region: &Region) -> String {
         let (scope, domain) = self.split();
         format!("{scope}.{region}{domain}")

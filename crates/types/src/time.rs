@@ -1,4 +1,4 @@
-//! Points in time, as values.
+//! Timestamps. This module does not read a clock.
 
 use std::fmt;
 use std::str::FromStr;
@@ -16,7 +16,7 @@ impl UnixMillis {
     /// One day in milliseconds.
     pub const DAY: u64 = 24 * 60 * 60 * 1000;
 
-    /// The point this many milliseconds later; stops at the end of time instead of wrapping.
+    /// Adds milliseconds, saturating on overflow.
     #[must_use]
     pub fn plus(self, millis: u64) -> Self {
         Self(self.0.saturating_add(millis))
@@ -27,7 +27,7 @@ impl UnixMillis {
         self.0 / 1000
     }
 
-    /// As a calendar date and time in UTC; the end of year 9999 for anything later.
+    /// Converts to a UTC date and time, saturating at the end of the year 9999.
     pub fn to_utc(self) -> OffsetDateTime {
         let nanos = i128::from(self.0) * 1_000_000;
         OffsetDateTime::from_unix_timestamp_nanos(nanos)
