@@ -19,17 +19,17 @@ fn main() {
                 "KEYSTEAD_COMMIT is {given:?}; it must have at least {DIGITS} hexadecimal digits"
             )
         })),
-        None => of_archive().or_else(of_checkout),
+        None => commit_from_archive().or_else(commit_from_checkout),
     };
     println!("cargo:rustc-env=KEYSTEAD_BUILT_FROM={}", commit.as_deref().unwrap_or("unknown"));
 }
 
 /// `git archive` writes the commit into this file; see `.gitattributes`.
-fn of_archive() -> Option<String> {
+fn commit_from_archive() -> Option<String> {
     abbreviate(fs::read_to_string("commit").ok()?.trim())
 }
 
-fn of_checkout() -> Option<String> {
+fn commit_from_checkout() -> Option<String> {
     // Git would also find a repository that only surrounds these sources.
     if !Path::new(ROOT).join(".git").exists() {
         return None;

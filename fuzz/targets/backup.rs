@@ -15,16 +15,16 @@ use std::slice;
 use std::sync::LazyLock;
 
 use format::{Backup, proto};
+use keystead_crypto::chunked::{OpeningReader, SealingWriter, StreamContext};
 use keystead_crypto::digest::sha256;
 use keystead_crypto::keyring::{Keyring, Purpose, RootKey};
-use keystead_crypto::pieces::{OpeningReader, SealingWriter, Whole};
 use keystead_crypto::seal::{Kind, Seal};
 use keystead_state::View;
 use libfuzzer_sys::fuzz_target;
 use prost::Message;
 
 /// Magic, version, and the length of the header.
-const FIXED: usize = 16;
+const FIXED_LENGTH: usize = 16;
 
 struct Keys {
     seal: Seal,
@@ -44,11 +44,11 @@ fuzz_target!(|data: &[u8]| {
     assert!(backup.read(slice::from_ref(&KEYS.seal)).is_err(), "it is not sealed");
 
     let (head, records) = split(data);
-    let mut header = proto::Header::decode(&head[FIXED..]).unwrap();
+    let mut header = proto::Header::decode(&head[FIXED_LENGTH..]).unwrap();
     header.sealed_roots.push(KEYS.seal.wrap(&KEYS.root, cluster).unwrap().into());
     let header = header.encode_to_vec();
     let length = u32::try_from(header.len()).unwrap().to_be_bytes();
-    let head = [&head[..FIXED - length.len()], &length, &header].concat();
+    let head = [&head[..FIXED_LENGTH - length.len()], &length, &header].concat();
     assert!(read(&[&head, records].concat()).is_none(), "it is not encrypted");
 
     let mut file = encrypt(&head, records);
@@ -71,12 +71,12 @@ fn read(file: &[u8]) -> Option<View> {
 
 /// Everything before the records, and the records.
 fn split(file: &[u8]) -> (&[u8], &[u8]) {
-    let length = u32::from_be_bytes(*file[..FIXED].last_chunk().unwrap());
-    file.split_at(FIXED + length as usize)
+    let length = u32::from_be_bytes(*file[..FIXED_LENGTH].last_chunk().unwrap());
+    file.split_at(FIXED_LENGTH + length as usize)
 }
 
-fn whole(binding: &[u8]) -> Whole<'_> {
-    Whole { keyring: &KEYS.keyring, purpose: Purpose::Backup, binding }
+fn whole(binding: &[u8]) -> StreamContext<'_> {
+    StreamContext { keyring: &KEYS.keyring, purpose: Purpose::Backup, binding }
 }
 
 fn encrypt(head: &[u8], records: &[u8]) -> Vec<u8> {

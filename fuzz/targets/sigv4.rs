@@ -4,8 +4,8 @@
 
 use http::header::{HeaderMap, HeaderName, HeaderValue};
 use keystead_api::sigv4::{
-    Authorization, Expect, PathRule, Rejection, Request, canonical_request, parse, scoped_region,
-    scoped_service, string_to_sign,
+    Authorization, ExpectedScope, PathRule, Rejection, Request, canonical_request, parse,
+    scoped_region, scoped_service, string_to_sign,
 };
 use keystead_types::UnixMillis;
 use libfuzzer_sys::fuzz_target;
@@ -99,7 +99,7 @@ fn one_meaning(authorization: &Authorization<'_>) {
 /// With the right Region, service and day, a request is good for five minutes to either side.
 fn the_clock_decides(authorization: &Authorization<'_>) {
     let (regions, services) = ([authorization.region], [authorization.service]);
-    let expect = Expect::new(&regions, &services);
+    let expect = ExpectedScope::new(&regions, &services);
     let at = |seconds: i64| {
         let seconds = u64::try_from(seconds).expect("after 1970");
         authorization.check(UnixMillis(seconds * 1000), &expect)
@@ -108,7 +108,7 @@ fn the_clock_decides(authorization: &Authorization<'_>) {
     if signed < 1000 {
         return;
     }
-    let wrong_region = authorization.check(UnixMillis(0), &Expect::new(&[], &services));
+    let wrong_region = authorization.check(UnixMillis(0), &ExpectedScope::new(&[], &services));
     assert_eq!(wrong_region, Err(Rejection::WrongRegion));
     if authorization.scope_date != authorization.date.day() {
         assert!(matches!(at(signed), Err(Rejection::WrongScopeDate { .. })));

@@ -6,7 +6,7 @@ use keystead_crypto::constant_time_eq;
 use keystead_net::client_certificate::{Certified, CertifiedRole};
 use keystead_net::workloads;
 use keystead_region::region::RegionServer;
-use keystead_region::sigv4::{self, Authorization, Expect, PathRule, Rejection, SigningKey};
+use keystead_region::sigv4::{self, Authorization, ExpectedScope, PathRule, Rejection, SigningKey};
 use keystead_state::{Credential, View};
 use keystead_types::{
     AccessKeyId, AccountId, IamArn, Principal, PrincipalArn, ServiceName, UnixMillis, UserId,
@@ -18,44 +18,44 @@ use crate::certificate_session;
 use crate::request::{Authentication, WireRequest};
 use crate::sessions::{self, Session};
 use crate::token_proof;
-use crate::web_identity::Place as IdentityPlace;
+use crate::web_identity::WebIdentityContext;
 
 /// The Regions in signatures for global services: their home Region, and `Region.AWS_GLOBAL` of the
 /// AWS SDK for Java.
 const GLOBAL_REGIONS: [&str; 2] = ["us-east-1", "aws-global"];
 
 /// The gRPC metadata key that names the role to assume with an OIDC token.
-const ROLE: &str = "keystead-role-arn";
+const ROLE_ARN_METADATA: &str = "keystead-role-arn";
 
 /// The service whose clients sign paths exactly as sent, without normalising them.
 const S3: &str = "s3";
 
 /// The reason why authentication failed.
 #[derive(Debug)]
-pub enum Denied {
+pub enum AuthenticationError {
     /// The credentials or the signature were rejected.
     Rejected(Rejection),
     /// Any other failure, with the error to return.
     Failed(Error),
 }
 
-impl From<Rejection> for Denied {
+impl From<Rejection> for AuthenticationError {
     fn from(rejection: Rejection) -> Self {
         Self::Rejected(rejection)
     }
 }
 
-impl From<Error> for Denied {
+impl From<Error> for AuthenticationError {
     fn from(error: Error) -> Self {
         Self::Failed(error)
     }
 }
 
-impl From<Denied> for Fault {
-    fn from(denied: Denied) -> Self {
+impl From<AuthenticationError> for Fault {
+    fn from(denied: AuthenticationError) -> Self {
         match denied {
-            Denied::Rejected(rejection) => Error::from(rejection).into(),
-            Denied::Failed(error) => error.into(),
+            AuthenticationError::Rejected(rejection) => Error::from(rejection).into(),
+            AuthenticationError::Failed(error) => error.into(),
         }
     }
 }
@@ -67,9 +67,9 @@ pub fn authenticate(
     view: &View,
     service: &str,
 ) -> Result<Caller, Error> {
-    found(request, region, view, service, &[]).map_err(|denied| match denied {
-        Denied::Failed(error) => error,
-        Denied::Rejected(rejection) => {
+    identify_caller(request, region, view, service, &[]).map_err(|denied| match denied {
+        AuthenticationError::Failed(error) => error,
+        AuthenticationError::Rejected(rejection) => {
             let name = rejection.codes().json;
             let code = ErrorCode::ALL.iter().find(|code| code.as_str() == name).copied();
             Error::new(code.unwrap_or(ErrorCode::InvalidSignatureException), rejection.to_string())
@@ -78,19 +78,19 @@ pub fn authenticate(
 }
 
 /// Identifies the caller with the authentication method that the request uses.
-fn found(
+fn identify_caller(
     request: &WireRequest,
     region: &RegionServer,
     view: &View,
     service: &str,
     other_regions: &[&str],
-) -> Result<Caller, Denied> {
+) -> Result<Caller, AuthenticationError> {
     match request.authentication {
-        Authentication::Signature => signed(request, region, view, service, other_regions),
-        Authentication::AccessKeyOrToken => bearer(request, region, view),
-        Authentication::Token => token(request, region, view, bearer_of(request)?),
-        Authentication::Certificate => certified(request, region, view),
-        Authentication::Missing { is_secure } => Err(without_credentials(is_secure).into()),
+        Authentication::Signature => from_signature(request, region, view, service, other_regions),
+        Authentication::AccessKeyOrToken => from_bearer(request, region, view),
+        Authentication::Token => from_token(request, region, view, bearer_value(request)?),
+        Authentication::Certificate => from_certificate(request, region, view),
+        Authentication::Missing { is_secure } => Err(missing_credentials_error(is_secure).into()),
     }
 }
 
@@ -100,26 +100,26 @@ pub fn authenticate_query(
     region: &RegionServer,
     view: &View,
     service: &str,
-) -> Result<Caller, Denied> {
-    found(request, region, view, service, &GLOBAL_REGIONS)
+) -> Result<Caller, AuthenticationError> {
+    identify_caller(request, region, view, service, &GLOBAL_REGIONS)
 }
 
-fn signed(
+fn from_signature(
     request: &WireRequest,
     region: &RegionServer,
     view: &View,
     service: &str,
     other_regions: &[&str],
-) -> Result<Caller, Denied> {
-    let signed = request.signed();
+) -> Result<Caller, AuthenticationError> {
+    let signed = request.to_sigv4();
     let authorization = sigv4::parse(&signed)?;
     let mut regions = vec![region.name().as_str()];
     regions.extend_from_slice(other_regions);
     let services = [service];
-    let expect = Expect::new(&regions, &services);
+    let expect = ExpectedScope::new(&regions, &services);
     authorization.check(request.time, &expect)?;
     let signer = Signer { region, view, time: request.time };
-    signer.of(&authorization, |key| {
+    signer.identify(&authorization, |key| {
         sigv4::verify(&signed, &authorization, key, request.time, &expect)
     })
 }
@@ -129,7 +129,7 @@ fn signed(
 /// # Errors
 /// The signature is missing or malformed.
 pub fn signature(request: &WireRequest) -> Result<(String, UnixMillis), Rejection> {
-    let signed = request.signed();
+    let signed = request.to_sigv4();
     let authorization = sigv4::parse(&signed)?;
     Ok((authorization.signature.to_owned(), signed_at(&authorization)))
 }
@@ -140,19 +140,19 @@ fn signed_at(authorization: &Authorization<'_>) -> UnixMillis {
 }
 
 /// Verifies a request that a service received and forwarded. Returns its signer and signing time.
-pub fn forwarded(
+pub fn identify_forwarded(
     forwarded: &Forwarded<'_>,
     service: &ServiceName,
     region: &RegionServer,
     view: &View,
     time: UnixMillis,
-) -> Result<(Caller, UnixMillis), Denied> {
+) -> Result<(Caller, UnixMillis), AuthenticationError> {
     let authorization = sigv4::parse(&forwarded.request)?;
     let (regions, services) = ([region.name().as_str()], [service.scope()]);
     let path = if service.scope() == S3 { PathRule::Encoded } else { PathRule::Normalized };
-    let expect = Expect { path, ..Expect::new(&regions, &services) };
+    let expect = ExpectedScope { path, ..ExpectedScope::new(&regions, &services) };
     authorization.check(time, &expect)?;
-    let caller = Signer { region, view, time }.of(&authorization, |key| {
+    let caller = Signer { region, view, time }.identify(&authorization, |key| {
         let Forwarded { request, payload } = forwarded;
         sigv4::verify_forwarded(request, &authorization, key, *payload, &expect)
     })?;
@@ -176,143 +176,151 @@ struct Signer<'a> {
 
 impl Signer<'_> {
     /// Looks up the signing key, checks the signature with `verify`, and returns the key's owner.
-    fn of(
+    fn identify(
         &self,
         authorization: &Authorization<'_>,
         verify: impl FnOnce(&SigningKey) -> Result<(), Rejection>,
-    ) -> Result<Caller, Denied> {
+    ) -> Result<Caller, AuthenticationError> {
         let Authorization { scope_date, region, service, .. } = authorization;
         if let Some(token) = authorization.session_token {
-            let (session, secret) = session(self.region, token)?;
+            let (session, secret) = open_session(self.region, token)?;
             if session.access_key_id().as_str() != authorization.access_key_id {
                 return Err(Rejection::InvalidToken.into());
             }
             verify(&SigningKey::derive(&secret, scope_date, region, service))?;
-            return Ok(in_session(self.time, self.view, session)?);
+            return Ok(session_caller(self.time, self.view, session)?);
         }
-        let credential = active(self.view, authorization.access_key_id)?;
+        let credential = active_credential(self.view, authorization.access_key_id)?;
         let key = self.region.signing_key(credential, scope_date, region, service)?;
         verify(&key)?;
-        Ok(caller(self.view, credential)?)
+        Ok(access_key_caller(self.view, credential)?)
     }
 }
 
 /// Authenticates `Bearer ACCESS_KEY:SECRET` or a token, on listeners that accept both.
-fn bearer(request: &WireRequest, region: &RegionServer, view: &View) -> Result<Caller, Denied> {
-    let given = bearer_of(request)?;
+fn from_bearer(
+    request: &WireRequest,
+    region: &RegionServer,
+    view: &View,
+) -> Result<Caller, AuthenticationError> {
+    let given = bearer_value(request)?;
     let Some((id, secret)) = given.split_once(':') else {
-        return token(request, region, view, given);
+        return from_token(request, region, view, given);
     };
-    let credential = active(view, id)?;
+    let credential = active_credential(view, id)?;
     let expected = region.secret(credential)?;
     if constant_time_eq(&expected, secret.as_bytes()) {
-        Ok(caller(view, credential)?)
+        Ok(access_key_caller(view, credential)?)
     } else {
         Err(Rejection::InvalidToken.into())
     }
 }
 
 /// Returns the OIDC token that identifies the caller, if the request has one.
-pub fn issued_token(request: &WireRequest) -> Option<&str> {
-    token_of(request).filter(|token| token.contains('.'))
+pub fn oidc_token(request: &WireRequest) -> Option<&str> {
+    bearer_token(request).filter(|token| token.contains('.'))
 }
 
 /// Whether a request identifies its caller by a session token without a proof.
 pub fn lacks_proof(request: &WireRequest) -> bool {
-    let session_token = token_of(request).filter(|token| !token.contains('.'));
-    session_token.is_some_and(|token| with_proof(request, token).1.is_none())
+    let session_token = bearer_token(request).filter(|token| !token.contains('.'));
+    session_token.is_some_and(|token| split_proof(request, token).1.is_none())
 }
 
 /// Returns the bearer token that identifies the caller, unless it is an access key.
-fn token_of(request: &WireRequest) -> Option<&str> {
+fn bearer_token(request: &WireRequest) -> Option<&str> {
     let takes_tokens =
         matches!(request.authentication, Authentication::Token | Authentication::AccessKeyOrToken);
-    let given = takes_tokens.then(|| bearer_of(request).ok()).flatten()?;
+    let given = takes_tokens.then(|| bearer_value(request).ok()).flatten()?;
     (!given.contains(':')).then_some(given)
 }
 
 /// Returns the session token and its proof, which is in the bearer token or in the metadata.
-fn with_proof<'a>(request: &'a WireRequest, bearer: &'a str) -> (&'a str, Option<&'a str>) {
+fn split_proof<'a>(request: &'a WireRequest, bearer: &'a str) -> (&'a str, Option<&'a str>) {
     let (token, proof) = token_proof::split(bearer);
     (token, proof.or_else(|| request.header(token_proof::METADATA)))
 }
 
 /// Returns the text after `Bearer`. The scheme is case-insensitive (RFC 9110, section 11.1).
-fn bearer_of(request: &WireRequest) -> Result<&str, Denied> {
+fn bearer_value(request: &WireRequest) -> Result<&str, AuthenticationError> {
     let header = request.header("authorization").ok_or(Rejection::MissingAuthentication)?;
     let given = header.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
     let given = given.map(|(_, given)| given.trim()).filter(|given| !given.is_empty());
-    given.ok_or_else(|| refused("The metadata 'authorization' must be 'Bearer TOKEN'."))
+    given.ok_or_else(|| token_error("The metadata 'authorization' must be 'Bearer TOKEN'."))
 }
 
 /// Creates an error that explains why a token was rejected.
-fn refused(text: impl Into<String>) -> Denied {
+fn token_error(text: impl Into<String>) -> AuthenticationError {
     Error::new(ErrorCode::UnrecognizedClientException, text.into()).into()
 }
 
 /// Authenticates a session token and checks the proof of its secret.
-fn session_token(
+fn from_session_token(
     request: &WireRequest,
     region: &RegionServer,
     view: &View,
     bearer: &str,
-) -> Result<Caller, Denied> {
-    let (token, proof) = with_proof(request, bearer);
-    let (session, secret) = session(region, token).map_err(|denied| match denied {
-        Denied::Rejected(_) => {
-            refused("The token is not a session token of this Region, or it is incomplete.")
+) -> Result<Caller, AuthenticationError> {
+    let (token, proof) = split_proof(request, bearer);
+    let (session, secret) = open_session(region, token).map_err(|denied| match denied {
+        AuthenticationError::Rejected(_) => {
+            token_error("The token is not a session token of this Region, or it is incomplete.")
         }
         failed => failed,
     })?;
     match proof {
         Some(proof) if !token_proof::is_valid(proof, &secret) => {
-            Err(refused("The proof does not match the secret access key of the session token."))
+            Err(token_error("The proof does not match the secret access key of the session token."))
         }
-        None if region.security.require_token_proof => Err(refused(
+        None if region.security.require_token_proof => Err(token_error(
             "The session token needs the proof of its secret access key. `keystead token` prints a \
              token with its proof.",
         )),
-        _ => in_session(request.time, view, session).map_err(|rejection| match rejection {
-            Rejection::InvalidToken => refused("The session of the token has been ended."),
+        _ => session_caller(request.time, view, session).map_err(|rejection| match rejection {
+            Rejection::InvalidToken => token_error("The session of the token has been ended."),
             rejection => rejection.into(),
         }),
     }
 }
 
 /// Authenticates a session token, or an OIDC token together with the role to assume.
-fn token(
+fn from_token(
     request: &WireRequest,
     region: &RegionServer,
     view: &View,
     token: &str,
-) -> Result<Caller, Denied> {
+) -> Result<Caller, AuthenticationError> {
     if !token.contains('.') {
-        return session_token(request, region, view, token);
+        return from_session_token(request, region, view, token);
     }
-    let role = request.header(ROLE).and_then(|arn| arn.parse::<IamArn>().ok());
+    let role = request.header(ROLE_ARN_METADATA).and_then(|arn| arn.parse::<IamArn>().ok());
     let role = role.filter(|arn| arn.role_name().is_some()).ok_or_else(|| {
-        refused(format!(
-            "The token of an OIDC provider needs the ARN of a role in the metadata '{ROLE}'."
+        token_error(format!(
+            "The token of an OIDC provider needs the ARN of a role in the metadata '{ROLE_ARN_METADATA}'."
         ))
     })?;
-    let place = IdentityPlace { region, view, request };
-    let session = place.session(token, &role).map_err(|fault| match fault.code() {
-        FaultCode::ExpiredTokenException => Denied::from(Rejection::ExpiredToken),
+    let context = WebIdentityContext { region, view, request };
+    let session = context.session(token, &role).map_err(|fault| match fault.code() {
+        FaultCode::ExpiredTokenException => AuthenticationError::from(Rejection::ExpiredToken),
         FaultCode::IDPCommunicationError => {
             Error::new(ErrorCode::DependencyTimeoutException, fault.message().to_owned()).into()
         }
-        _ => refused(fault.message()),
+        _ => token_error(fault.message()),
     })?;
-    let caller = in_session(request.time, view, session)?;
+    let caller = session_caller(request.time, view, session)?;
     // No credentials are issued for this session, so there is no access key to report.
     Ok(Caller { access_key_id: None, ..caller })
 }
 
 /// Authenticates the client certificate. A principal that the certificate names must still exist.
 /// For a role, the trust policy must still allow the session.
-fn certified(request: &WireRequest, region: &RegionServer, view: &View) -> Result<Caller, Denied> {
+fn from_certificate(
+    request: &WireRequest,
+    region: &RegionServer,
+    view: &View,
+) -> Result<Caller, AuthenticationError> {
     let role = match request.certificate.clone().ok_or(Rejection::MissingAuthentication)? {
-        Certified::Principal(named) => return itself(view, &named),
+        Certified::Principal(named) => return root_or_user_caller(view, &named),
         Certified::Role(named) => named,
         Certified::Workload { id, session } => {
             let role = workloads::role_of(region.workloads(), &id).cloned();
@@ -321,12 +329,12 @@ fn certified(request: &WireRequest, region: &RegionServer, view: &View) -> Resul
         }
     };
     let session = certificate_session::by_certificate(request, region, view, &role);
-    let caller = in_session(request.time, view, session.ok_or(Rejection::InvalidToken)?)?;
+    let caller = session_caller(request.time, view, session.ok_or(Rejection::InvalidToken)?)?;
     // No credentials are issued for this session, so there is no access key to report.
     Ok(Caller { access_key_id: None, ..caller })
 }
 
-fn itself(view: &View, named: &PrincipalArn) -> Result<Caller, Denied> {
+fn root_or_user_caller(view: &View, named: &PrincipalArn) -> Result<Caller, AuthenticationError> {
     let user = view.principal_id(named);
     if matches!(named, PrincipalArn::User(_)) && user.is_none() {
         return Err(Rejection::InvalidToken.into());
@@ -336,20 +344,23 @@ fn itself(view: &View, named: &PrincipalArn) -> Result<Caller, Denied> {
 }
 
 /// Decrypts a session token of this Region. Returns the session and its secret access key.
-fn session(region: &RegionServer, token: &str) -> Result<(Session, Zeroizing<String>), Denied> {
+fn open_session(
+    region: &RegionServer,
+    token: &str,
+) -> Result<(Session, Zeroizing<String>), AuthenticationError> {
     Ok(sessions::open(region.keyring(), token)?.ok_or(Rejection::InvalidToken)?)
 }
 
 /// Returns the caller if the session is still valid. Uses the later of the node's clock and the
 /// replicated clock, so that a slow clock cannot admit an expired session.
-fn in_session(time: UnixMillis, view: &View, session: Session) -> Result<Caller, Rejection> {
+fn session_caller(time: UnixMillis, view: &View, session: Session) -> Result<Caller, Rejection> {
     let now = time.max(view.clock());
     let principal = session.principal(view, now)?;
     let access_key_id = Some(session.access_key_id());
     Ok(Caller { principal, access_key_id, session: Some(session) })
 }
 
-fn active<'a>(view: &'a View, id: &str) -> Result<&'a Credential, Rejection> {
+fn active_credential<'a>(view: &'a View, id: &str) -> Result<&'a Credential, Rejection> {
     let id: AccessKeyId = id.parse().map_err(|_| Rejection::InvalidToken)?;
     match view.credential(&id) {
         Some(credential) if credential.active => Ok(credential),
@@ -357,7 +368,7 @@ fn active<'a>(view: &'a View, id: &str) -> Result<&'a Credential, Rejection> {
     }
 }
 
-fn caller(view: &View, credential: &Credential) -> Result<Caller, Rejection> {
+fn access_key_caller(view: &View, credential: &Credential) -> Result<Caller, Rejection> {
     let principal = principal(view, credential.account, credential.user.as_ref())?;
     Ok(Caller { principal, access_key_id: Some(credential.id.clone()), session: None })
 }
@@ -377,7 +388,7 @@ fn principal(
 }
 
 /// Returns the error for a gRPC call that has no credentials, or sends a token without TLS.
-fn without_credentials(is_secure: bool) -> Error {
+fn missing_credentials_error(is_secure: bool) -> Error {
     let text = if is_secure {
         "The call has no credentials. Send the metadata 'authorization: Bearer TOKEN' (`keystead \
         token` prints a token), or use a client certificate."

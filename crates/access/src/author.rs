@@ -1,7 +1,7 @@
 //! Builds commands and records on whose behalf they are proposed.
 
 use keystead_state::proto::{self, command};
-use keystead_state::{Command, View, least_version};
+use keystead_state::{Command, View, required_version};
 
 use crate::caller::Caller;
 
@@ -27,7 +27,7 @@ impl Operation {
             request_id: request_id.to_vec(),
             principal: operator,
             authorised_at,
-            version: least_version(&self.0),
+            version: required_version(&self.0),
             operation: Some(self.0),
             ..Command::default()
         }
@@ -45,21 +45,27 @@ impl Author<'_> {
         let Caller { principal, session, .. } = self.caller;
         let via = self.caller.via();
         let provider = session.as_ref().and_then(|session| session.provider.as_ref());
-        let managed = session.iter().flat_map(|session| &session.managed);
+        let managed_policies = session.iter().flat_map(|session| &session.managed_policies);
         Command {
             request_id: request_id.into(),
             time_ms: 0,
             principal: principal.author_arn(),
             user_id: principal.signing_user().unwrap_or_default().to_owned(),
-            access_key_id: self.caller.stored_key().map(ToString::to_string).unwrap_or_default(),
+            access_key_id: self
+                .caller
+                .stored_access_key()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
             authorised_at: self.view.applied(),
-            version: least_version(&operation.0),
+            version: required_version(&operation.0),
             quotas: None,
             role_id: principal.role_id().unwrap_or_default().to_owned(),
             via_access_key_id: via.map(|via| via.issuer.id.to_string()).unwrap_or_default(),
-            session_issued_ms: session.as_ref().map_or(0, |session| session.ordered.0),
+            session_issued_ms: session
+                .as_ref()
+                .map_or(0, |session| session.issued_by_replicated_clock.0),
             provider_id: provider.map(|provider| provider.id.to_string()).unwrap_or_default(),
-            session_policy_ids: managed.map(ToString::to_string).collect(),
+            session_policy_ids: managed_policies.map(ToString::to_string).collect(),
             operation: Some(operation.0),
         }
     }

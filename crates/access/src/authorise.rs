@@ -4,8 +4,8 @@ use keystead_api::{Error, messages};
 use keystead_policy::{By, Missing, Policies, Query, Source, Verdict};
 use keystead_types::{GrantId, Principal};
 
-use crate::conditions::Circumstances;
-use crate::question::{Asker, Question};
+use crate::authorisation_query::{AuthorisationQuery, Requester};
+use crate::conditions::ConditionContext;
 use crate::record::Record;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
 
@@ -14,13 +14,13 @@ use keystead_policy as policy;
 /// Authorises the requests of one principal.
 pub struct Authoriser<'a> {
     principal: &'a Principal,
-    asker: Asker<'a>,
+    requester: Requester<'a>,
 }
 
 impl<'a> Authoriser<'a> {
     /// Collects the policies of the principal.
-    pub fn new(principal: &'a Principal, circumstances: Circumstances<'a>) -> Self {
-        Self { principal, asker: Asker::new(principal, circumstances) }
+    pub fn new(principal: &'a Principal, condition_context: ConditionContext<'a>) -> Self {
+        Self { principal, requester: Requester::new(principal, condition_context) }
     }
 
     /// Authorises every resource of a request. Sets `by_grant` where only a grant allows access.
@@ -33,7 +33,7 @@ impl<'a> Authoriser<'a> {
             resource.by_grant = self.decide(resource, record)?;
         }
         for resource in resources {
-            if let ResolvedTarget::Absent(error) = &resource.found {
+            if let ResolvedTarget::NotFound(error) = &resource.resolved {
                 return Err(error.clone());
             }
         }
@@ -42,7 +42,9 @@ impl<'a> Authoriser<'a> {
 
     /// Returns whether the action is allowed, for checks whose denial does not end the request.
     pub fn allows(&self, resource: &Resource<'_>) -> bool {
-        self.asker.ask(resource, |question| question.decide().is_allow()).unwrap_or(false)
+        self.requester
+            .evaluate(resource, |auth_query| auth_query.decide().is_allow())
+            .unwrap_or(false)
     }
 
     /// Authorises one resource. Returns the grant that allowed access, if any.
@@ -51,12 +53,12 @@ impl<'a> Authoriser<'a> {
         resource: &Resource<'_>,
         record: &mut Record,
     ) -> Result<Option<GrantId>, Error> {
-        let answer = self.asker.ask(resource, |question| match question.decide() {
+        let answer = self.requester.evaluate(resource, |auth_query| match auth_query.decide() {
             Verdict::Allow { by: By::Grant(id), .. } => Ok(id.parse().ok()),
             Verdict::Allow { .. } => Ok(None),
             denied => {
                 record.decision(&denied);
-                Err(self.unseen_denial(resource, question, &denied))
+                Err(self.opaque_denial(resource, auth_query, &denied))
             }
         });
         answer.unwrap_or_else(|| Err(denial(self.principal, resource, None)))
@@ -65,21 +67,21 @@ impl<'a> Authoriser<'a> {
     /// Builds a denial that does not reveal whether the resource exists: it has the text that the
     /// same request would get for a missing resource. If that request would be allowed, the real
     /// verdict is used, because any error other than "not found" already reveals the resource.
-    fn unseen_denial(
+    fn opaque_denial(
         &self,
         resource: &Resource<'_>,
-        question: &Question<'_, '_>,
+        auth_query: &AuthorisationQuery<'_, '_>,
         denied: &Verdict<'_>,
     ) -> Error {
-        let context = self.asker.circumstances.context(&resource.unseen());
-        let name = resource.shown().unwrap_or_default();
-        let query = Query { resource: &name, context: &context, ..question.query };
-        let policies = Policies { key: None, grants: &[], ..question.policies };
-        let unseen = match policy::decision_steps(&query, &policies) {
+        let context = self.requester.condition_context.context(&resource.as_not_found());
+        let name = resource.display_name().unwrap_or_default();
+        let query = Query { resource: &name, context: &context, ..auth_query.query };
+        let policies = Policies { key: None, grants: &[], ..auth_query.policies };
+        let verdict_if_missing = match policy::decision_steps(&query, &policies) {
             Some(_) => policy::decide(&query, &policies),
             None => Verdict::ImplicitDeny(Missing::Steps),
         };
-        let verdict = if unseen.is_allow() { denied } else { &unseen };
+        let verdict = if verdict_if_missing.is_allow() { denied } else { &verdict_if_missing };
         denial(self.principal, resource, Some(verdict))
     }
 }
@@ -88,16 +90,16 @@ impl<'a> Authoriser<'a> {
 fn denial(principal: &Principal, resource: &Resource<'_>, verdict: Option<&Verdict<'_>>) -> Error {
     let action = resource.action;
     if let Some(Verdict::ExplicitDeny(statement)) = verdict
-        && let Some(policy) = denying(statement.source)
-        && let Some(name) = resource.shown()
+        && let Some(policy) = denying_policy_text(statement.source)
+        && let Some(name) = resource.display_name()
     {
         return messages::access_denied_explicitly(principal, action, name, policy);
     }
     let missing = match verdict {
-        Some(Verdict::ImplicitDeny(missing)) => lacking(*missing),
-        _ => lacking(Missing::Identity),
+        Some(Verdict::ImplicitDeny(missing)) => missing_policy_text(*missing),
+        _ => missing_policy_text(Missing::Identity),
     };
-    match &resource.asked {
+    match &resource.requested {
         RequestedName::Ciphertext => messages::access_denied_ciphertext(principal, action),
         RequestedName::Arn(_)
             if resource.owner.is_some_and(|owner| owner != principal.account()) =>
@@ -106,13 +108,13 @@ fn denial(principal: &Principal, resource: &Resource<'_>, verdict: Option<&Verdi
         }
         RequestedName::Arn(arn) => messages::access_denied(principal, action, arn, missing),
         RequestedName::Role(arn) => messages::access_denied_role(principal, action, arn),
-        RequestedName::Named(arn) => messages::access_denied(principal, action, arn, missing),
+        RequestedName::IamEntity(arn) => messages::access_denied(principal, action, arn, missing),
         RequestedName::Anything => messages::access_denied(principal, action, "*", missing),
     }
 }
 
 /// Returns AWS's wording for the type of policy that has the explicit deny.
-fn denying(source: Source) -> Option<&'static str> {
+fn denying_policy_text(source: Source) -> Option<&'static str> {
     match source {
         Source::Key => Some("a resource-based policy"),
         Source::Trust => None,
@@ -123,7 +125,7 @@ fn denying(source: Source) -> Option<&'static str> {
 }
 
 /// Returns AWS's wording for the type of policy that lacks an allow.
-fn lacking(missing: Missing) -> &'static str {
+fn missing_policy_text(missing: Missing) -> &'static str {
     match missing {
         Missing::Key | Missing::Trust => "resource-based policy",
         Missing::Identity | Missing::Account | Missing::Steps => "identity-based policy",

@@ -20,7 +20,7 @@ impl Caller {
     }
 
     /// Returns the long-term access key: for a session, the key that the session originates from.
-    pub fn stored_key(&self) -> Option<&AccessKeyId> {
+    pub fn stored_access_key(&self) -> Option<&AccessKeyId> {
         match &self.session {
             Some(session) => session.issuer.as_ref().map(|issuer| &issuer.id),
             None => self.access_key_id.as_ref(),

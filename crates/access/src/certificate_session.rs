@@ -9,9 +9,9 @@ use keystead_region::region::RegionServer;
 use keystead_state::{Role, View};
 use keystead_types::UnixMillis;
 
-use crate::conditions::{Circumstances, Sent};
+use crate::authorisation_query::Requester;
+use crate::conditions::{ConditionContext, RequestSource};
 use crate::facts::Facts;
-use crate::question::Asker;
 use crate::request::WireRequest;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
 use crate::sessions::{CERTIFICATE_URI, Holder, NO_TOKEN, Session, SessionTag};
@@ -19,13 +19,13 @@ use crate::sessions::{CERTIFICATE_URI, Holder, NO_TOKEN, Session, SessionTag};
 /// The service principal that a trust policy names to allow certificates, as in AWS.
 pub const SERVICE: &str = "rolesanywhere.amazonaws.com";
 
-const ASSUME: &str = "sts:AssumeRole";
+const ASSUME_ROLE_ACTION: &str = "sts:AssumeRole";
 
 /// The condition key with the URI in the certificate.
 const URI_KEY: &str = "aws:PrincipalTag/x509SAN/URI";
 
 /// The nominal lifetime of a session. No token is issued for it.
-const SECONDS: u64 = 3600;
+const SESSION_SECONDS: u64 = 3600;
 
 /// Starts a session of the role that a certificate names. Returns `None` if the role does not exist
 /// or its trust policy does not allow the certificate.
@@ -40,24 +40,24 @@ pub fn by_certificate(
     let mut facts = Facts::default();
     facts.add(URI_KEY, named.uri.as_str());
     let resource = Resource {
-        action: ASSUME,
+        action: ASSUME_ROLE_ACTION,
         facts,
         by_grant: None,
         unused_days: None,
-        asked: RequestedName::Role(named.role.to_string()),
+        requested: RequestedName::Role(named.role.to_string()),
         owner: Some(role.account),
-        found: ResolvedTarget::Role(role.clone()),
+        resolved: ResolvedTarget::Role(role.clone()),
     };
-    let circumstances = Circumstances {
+    let condition_context = ConditionContext {
         view,
         region: region.name(),
         principal: None,
         session: None,
-        sent: Sent::Request(request),
+        source: RequestSource::Request(request),
     };
-    let asker = Asker::outsider(Caller::service(SERVICE), circumstances);
-    let allowed =
-        asker.ask(&resource, |question| matches!(question.decide(), Verdict::Allow { .. }));
+    let requester = Requester::external(Caller::service(SERVICE), condition_context);
+    let allowed = requester
+        .evaluate(&resource, |auth_query| matches!(auth_query.decide(), Verdict::Allow { .. }));
     allowed.unwrap_or(false).then(|| session(request, view, role, named))
 }
 
@@ -71,15 +71,15 @@ fn session(request: &WireRequest, view: &View, role: &Role, named: &CertifiedRol
         issuer: None,
         issued: now,
         // This View includes the last revocation, so the session must be ordered after it.
-        ordered: UnixMillis(view.clock().0.max(role.sessions_valid_after.0)),
-        expires: now.plus(SECONDS * 1000),
+        issued_by_replicated_clock: UnixMillis(view.clock().0.max(role.sessions_valid_after.0)),
+        expires: now.plus(SESSION_SECONDS * 1000),
         chained: false,
         source_identity: String::new(),
         provider: None,
         via: None,
         subject: String::new(),
         policy: String::new(),
-        managed: Vec::new(),
+        managed_policies: Vec::new(),
         tags: BTreeMap::from([(CERTIFICATE_URI.to_owned(), uri)]),
     }
 }

@@ -8,13 +8,13 @@ use keystead_types::{
     AccountId, KeyId, KeySpec, KeyUsage, KmsArn, Origin, Principal, Region, ServiceName, UnixMillis,
 };
 
+use crate::pending_managed_key::PendingManagedKey;
 use crate::request::WireRequest;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
 use crate::sessions::{Session, SessionTag};
-use crate::unmade::Unmade;
 
 /// Condition keys and the headers in which a service names the resource it acts for, as in AWS.
-const SOURCES: [(&str, &str); 2] =
+const SOURCE_HEADERS: [(&str, &str); 2] =
     [("aws:SourceArn", "x-amz-source-arn"), ("aws:SourceAccount", "x-amz-source-account")];
 
 /// The properties of a key that conditions can test. The key need not exist yet.
@@ -38,7 +38,7 @@ impl<'a> From<&'a Key> for KeyFacts<'a> {
 
 /// The properties of a simulated request.
 #[derive(Debug, Clone, Default)]
-pub struct Supposed {
+pub struct Simulation {
     pub time: UnixMillis,
     /// Condition keys whose values override the computed ones.
     pub given: Vec<(String, Vec<String>)>,
@@ -46,29 +46,29 @@ pub struct Supposed {
 
 /// A real or a simulated request.
 #[derive(Clone, Copy)]
-pub enum Sent<'a> {
+pub enum RequestSource<'a> {
     Request(&'a WireRequest),
-    Supposed(&'a Supposed),
+    Simulation(&'a Simulation),
 }
 
 /// The inputs from which condition keys are computed: caller, request and state.
 #[derive(Clone, Copy)]
-pub struct Circumstances<'a> {
+pub struct ConditionContext<'a> {
     pub view: &'a View,
     pub region: &'a Region,
     /// `None` for principals that policies name but that cannot call Keystead, such as services.
     pub principal: Option<&'a Principal>,
     /// The session of the principal, if any.
     pub session: Option<&'a Session>,
-    pub sent: Sent<'a>,
+    pub source: RequestSource<'a>,
 }
 
-impl Circumstances<'_> {
+impl ConditionContext<'_> {
     /// Returns all condition keys for one resource of the request.
     pub fn context(&self, resource: &Resource<'_>) -> Context {
         let mut context = Context::new();
         if let Some(principal) = self.principal {
-            self.principal(principal, &mut context);
+            self.add_principal_keys(principal, &mut context);
             // AWS KMS sets this key even for requests that name no KMS key.
             if resource.action.starts_with("kms:") {
                 context.add("kms:CallerAccount", principal.account().to_string());
@@ -77,13 +77,15 @@ impl Circumstances<'_> {
                 }
             }
         }
-        self.sent(&mut context);
-        match &resource.found {
-            ResolvedTarget::Key(key) => self.key(&KeyFacts::from(&**key), &mut context),
-            ResolvedTarget::Unmade(unmade) => self.unmade(unmade, &mut context),
+        self.add_request_keys(&mut context);
+        match &resource.resolved {
+            ResolvedTarget::Key(key) => self.add_key_facts(&KeyFacts::from(&**key), &mut context),
+            ResolvedTarget::PendingManagedKey(pending) => {
+                self.add_pending_key_facts(pending, &mut context)
+            }
             ResolvedTarget::Grant { grant, key } => {
-                self.names(key.id, &key.tags, &mut context);
-                constraints(&grant.constraints, &mut context);
+                self.add_tags_and_aliases(key.id, &key.tags, &mut context);
+                add_grant_constraints(&grant.constraints, &mut context);
             }
             ResolvedTarget::Role(role) => {
                 for (key, value) in &role.tags {
@@ -92,7 +94,7 @@ impl Circumstances<'_> {
                     }
                 }
             }
-            ResolvedTarget::Named(named) => {
+            ResolvedTarget::IamEntity(named) => {
                 named.facts.iter().for_each(|(key, value)| context.add(key, value));
             }
             _ => {}
@@ -103,23 +105,23 @@ impl Circumstances<'_> {
         if let Some(days) = resource.unused_days {
             context.add("kms:TrailingDaysWithoutKeyUsage", days.to_string());
         }
-        if let RequestedName::Arn(KmsArn::Alias(alias)) = &resource.asked
-            && !matches!(resource.found, ResolvedTarget::Alias(_))
+        if let RequestedName::Arn(KmsArn::Alias(alias)) = &resource.requested
+            && !matches!(resource.resolved, ResolvedTarget::Alias(_))
         {
             context.add("kms:RequestAlias", alias.name.as_str());
         }
         resource.facts.fill(&mut context);
-        if let Sent::Supposed(supposed) = self.sent {
-            supposed.replace(&mut context);
+        if let RequestSource::Simulation(simulation) = self.source {
+            simulation.apply_overrides(&mut context);
         }
         context
     }
 
     /// Returns the condition keys that depend only on the principal.
-    pub fn of_caller(&self) -> Context {
+    pub fn caller_context(&self) -> Context {
         let mut context = Context::new();
         if let Some(principal) = self.principal {
-            self.principal(principal, &mut context);
+            self.add_principal_keys(principal, &mut context);
             context.add("kms:CallerAccount", principal.account().to_string());
         }
         context
@@ -130,22 +132,22 @@ impl Circumstances<'_> {
         Some(&self.session?.via.as_ref()?.service)
     }
 
-    fn principal(&self, principal: &Principal, context: &mut Context) {
+    fn add_principal_keys(&self, principal: &Principal, context: &mut Context) {
         match principal {
-            Principal::Service { account, name } => self.service(*account, name, context),
-            _ => self.known(principal, context),
+            Principal::Service { account, name } => self.add_service_keys(*account, name, context),
+            _ => self.add_account_principal_keys(principal, context),
         }
     }
 
     /// Adds the keys of a service principal. Signed headers name the resource it acts for.
-    fn service(&self, account: AccountId, name: &ServiceName, context: &mut Context) {
+    fn add_service_keys(&self, account: AccountId, name: &ServiceName, context: &mut Context) {
         context.add("aws:PrincipalIsAWSService", "true");
         context.add("aws:ViaAWSService", "false");
         context.add("aws:PrincipalAccount", account.to_string());
         context.add("aws:PrincipalServiceName", name.as_str());
         context.add("aws:PrincipalServiceNamesList", name.as_str());
-        let Sent::Request(request) = self.sent else { return };
-        for (key, header) in SOURCES {
+        let RequestSource::Request(request) = self.source else { return };
+        for (key, header) in SOURCE_HEADERS {
             if let Some(text) = request.header(header) {
                 context.add(key, text);
             }
@@ -153,7 +155,7 @@ impl Circumstances<'_> {
     }
 
     /// Adds the keys of a principal of an account, which may act through a service.
-    fn known(&self, principal: &Principal, context: &mut Context) {
+    fn add_account_principal_keys(&self, principal: &Principal, context: &mut Context) {
         let arn = principal.role_arn().unwrap_or_else(|| principal.to_string());
         context.add("aws:PrincipalArn", arn);
         context.add("aws:PrincipalAccount", principal.account().to_string());
@@ -176,7 +178,7 @@ impl Circumstances<'_> {
         if let Some(name) = principal.user_name() {
             context.add("aws:username", name);
         }
-        self.tags(principal, context);
+        self.add_principal_tags(principal, context);
         if let Some(session) = self.session {
             context.add("aws:TokenIssueTime", session.issued.to_string());
             // Keystead has no MFA devices.
@@ -191,7 +193,7 @@ impl Circumstances<'_> {
     }
 
     /// Adds the principal's tags. A session tag overrides a tag with the same key.
-    fn tags(&self, principal: &Principal, context: &mut Context) {
+    fn add_principal_tags(&self, principal: &Principal, context: &mut Context) {
         const NONE: &BTreeMap<String, SessionTag> = &BTreeMap::new();
         let own = self.session.map_or(NONE, |session| &session.tags);
         let hidden = |key: &str| own.keys().any(|tag| tag.eq_ignore_ascii_case(key));
@@ -202,10 +204,10 @@ impl Circumstances<'_> {
         }
     }
 
-    fn sent(&self, context: &mut Context) {
-        let time = match self.sent {
-            Sent::Request(request) => request.time,
-            Sent::Supposed(supposed) => supposed.time,
+    fn add_request_keys(&self, context: &mut Context) {
+        let time = match self.source {
+            RequestSource::Request(request) => request.time,
+            RequestSource::Simulation(simulation) => simulation.time,
         };
         // Use the later of the node's clock and the replicated clock, so that a node with a slow
         // clock does not evaluate conditions at a time that has already passed.
@@ -213,7 +215,7 @@ impl Circumstances<'_> {
         context.add("aws:CurrentTime", now.to_string());
         context.add("aws:EpochTime", now.seconds().to_string());
         context.add("aws:RequestedRegion", self.region.as_str());
-        let Sent::Request(request) = self.sent else { return };
+        let RequestSource::Request(request) = self.source else { return };
         context.add("aws:SourceIp", request.source().to_string());
         context.add("aws:SecureTransport", if request.is_secure() { "true" } else { "false" });
         for (key, header) in [("aws:UserAgent", "user-agent"), ("aws:referer", "referer")] {
@@ -225,10 +227,10 @@ impl Circumstances<'_> {
 
     /// Returns the condition keys of a future PutKeyPolicy on the key, assuming that it comes from
     /// the same source as this request and has only the required parameters.
-    pub fn next_policy(&self, key: &KeyFacts<'_>, owner: AccountId) -> Context {
-        let mut context = self.of_caller();
-        self.sent(&mut context);
-        self.key(key, &mut context);
+    pub fn lockout_check_context(&self, key: &KeyFacts<'_>, owner: AccountId) -> Context {
+        let mut context = self.caller_context();
+        self.add_request_keys(&mut context);
+        self.add_key_facts(key, &mut context);
         context.add("aws:ResourceAccount", owner.to_string());
         context.add_default("kms:PolicyName", "default");
         context.add_default("kms:BypassPolicyLockoutSafetyCheck", "false");
@@ -236,12 +238,12 @@ impl Circumstances<'_> {
     }
 
     /// Adds the condition keys that the AWS managed key will have once it is created.
-    fn unmade(&self, unmade: &Unmade, context: &mut Context) {
-        self.key(&KeyFacts::from(&*unmade.key), context);
-        context.add("kms:ResourceAliases", unmade.alias.as_str());
+    fn add_pending_key_facts(&self, pending: &PendingManagedKey, context: &mut Context) {
+        self.add_key_facts(&KeyFacts::from(&*pending.key), context);
+        context.add("kms:ResourceAliases", pending.alias.as_str());
     }
 
-    fn key(&self, key: &KeyFacts<'_>, context: &mut Context) {
+    fn add_key_facts(&self, key: &KeyFacts<'_>, context: &mut Context) {
         context.add("kms:KeyOrigin", key.origin.as_str());
         for name in ["kms:KeySpec", "kms:CustomerMasterKeySpec"] {
             context.add(name, key.spec.as_str());
@@ -254,10 +256,15 @@ impl Circumstances<'_> {
             let primary = *primary == *self.region;
             context.add("kms:MultiRegionKeyType", if primary { "PRIMARY" } else { "REPLICA" });
         }
-        self.names(key.id, key.tags, context);
+        self.add_tags_and_aliases(key.id, key.tags, context);
     }
 
-    fn names(&self, id: KeyId, tags: &BTreeMap<String, String>, context: &mut Context) {
+    fn add_tags_and_aliases(
+        &self,
+        id: KeyId,
+        tags: &BTreeMap<String, String>,
+        context: &mut Context,
+    ) {
         for (name, value) in tags {
             context.add(&format!("aws:ResourceTag/{name}"), value);
         }
@@ -268,7 +275,7 @@ impl Circumstances<'_> {
 }
 
 /// Adds the condition keys for the constraints of a grant that is being retired.
-fn constraints(constraints: &GrantConstraints, context: &mut Context) {
+fn add_grant_constraints(constraints: &GrantConstraints, context: &mut Context) {
     let GrantConstraints { equals, subset, source_arn } = constraints;
     for (name, given) in [
         ("EncryptionContextEquals", equals.is_some()),
@@ -285,8 +292,8 @@ fn constraints(constraints: &GrantConstraints, context: &mut Context) {
     }
 }
 
-impl Supposed {
-    fn replace(&self, context: &mut Context) {
+impl Simulation {
+    fn apply_overrides(&self, context: &mut Context) {
         for (key, values) in &self.given {
             context.remove(key);
             for value in values {

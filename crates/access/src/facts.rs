@@ -14,7 +14,7 @@ pub struct Facts<'a> {
     tag_keys: &'a [String],
     claims: &'a [(String, String)],
     /// Overrides `aws:RequestedRegion` if the action applies to another Region.
-    elsewhere: Option<&'a str>,
+    other_region: Option<&'a str>,
     /// Overrides `kms:ResourceAliases` if the key is in another Region.
     aliases: Option<&'a [String]>,
 }
@@ -60,7 +60,7 @@ impl<'a> Facts<'a> {
 
     /// Sets the other Region in which the request creates a resource.
     pub fn set_region(&mut self, region: &'a str) {
-        self.elsewhere = Some(region);
+        self.other_region = Some(region);
     }
 
     /// Sets the aliases of a key in another Region.
@@ -69,7 +69,7 @@ impl<'a> Facts<'a> {
     }
 
     /// Returns an owned copy of only the values from `add` and `add_flag`.
-    pub fn kept(&self) -> Facts<'static> {
+    pub fn to_static(&self) -> Facts<'static> {
         let named = self.named.iter().map(|(key, value, given)| {
             let value: Cow<'static, str> = value.clone().into_owned().into();
             (*key, value, *given)
@@ -110,7 +110,7 @@ impl<'a> Facts<'a> {
         for (key, value) in self.claims {
             context.add(key, value);
         }
-        if let Some(region) = self.elsewhere {
+        if let Some(region) = self.other_region {
             context.remove("aws:RequestedRegion");
             context.add("aws:RequestedRegion", region);
         }

@@ -17,13 +17,13 @@ const BINDING: &[u8] = b"grant token";
 const LENGTH: usize = 1 + 16 + 32;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Named {
+pub struct GrantTokenIds {
     pub key: KeyId,
     pub grant: GrantId,
 }
 
 /// Creates a token for a grant. Each call returns a different token.
-pub fn make(region: &RegionServer, key: KeyId, grant: GrantId) -> Result<String, Error> {
+pub fn create(region: &RegionServer, key: KeyId, grant: GrantId) -> Result<String, Error> {
     let mut ids = Vec::with_capacity(LENGTH);
     ids.push(u8::from(key.multi_region()));
     ids.extend_from_slice(key.bytes());
@@ -39,14 +39,14 @@ pub fn make(region: &RegionServer, key: KeyId, grant: GrantId) -> Result<String,
 ///
 /// # Errors
 /// `InvalidGrantTokenException` if this Region did not issue the token.
-pub fn read(region: &RegionServer, token: &str) -> Result<Named, Error> {
+pub fn read(region: &RegionServer, token: &str) -> Result<GrantTokenIds, Error> {
     let named = || {
         let sealed = URL_SAFE_NO_PAD.decode(token).ok()?;
         let ids = region.keyring().open_value(Purpose::Token, BINDING, &sealed).ok()?;
         let (flag, ids) = ids.split_first()?;
         let (key, grant) = ids.split_at_checked(16)?;
         let key = KeyId::new(key.try_into().ok()?, *flag == 1);
-        Some(Named { key, grant: GrantId::new(grant.try_into().ok()?) })
+        Some(GrantTokenIds { key, grant: GrantId::new(grant.try_into().ok()?) })
     };
     named().ok_or_else(messages::invalid_grant_token)
 }

@@ -4,14 +4,15 @@
 
 pub mod authenticate;
 pub mod author;
+pub mod authorisation_query;
 pub mod authorise;
 pub mod caller;
 pub mod certificate_session;
 pub mod conditions;
 pub mod facts;
 pub mod grant_token;
+pub mod pending_managed_key;
 pub mod pipeline;
-pub mod question;
 pub mod record;
 pub mod request;
 pub mod resolve;
@@ -20,5 +21,4 @@ pub mod role_session;
 pub mod sessions;
 pub mod target;
 pub mod token_proof;
-pub mod unmade;
 pub mod web_identity;

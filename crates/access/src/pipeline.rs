@@ -1,7 +1,7 @@
 //! The request pipeline that KMS, IAM and STS share.
 //!
 //! ```text
-//! barrier → View ─ authenticate ─ carry out ─ audit
+//! barrier → View ─ authenticate ─── execute ─ audit
 //!     ▲                               │
 //!     └─── stale: a right is gone ◄───┘
 //! ```
@@ -30,11 +30,11 @@ use crate::request::WireRequest;
 const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Denials are delayed to a multiple of this interval after the start of the request.
-const DENIAL_GRID: Duration = Duration::from_millis(2);
+const DENIAL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The steps of the pipeline that differ between services.
-pub trait Way: Sync {
-    type Answer: Send;
+pub trait RequestHandler: Sync {
+    type Response: Send;
     /// The error that a failed request returns.
     type Fault: ServiceError;
 
@@ -42,15 +42,15 @@ pub trait Way: Sync {
     fn authenticate(&self, view: &View) -> Result<Option<Caller>, Self::Fault>;
 
     /// Executes the request, using only the View of this attempt.
-    fn carry_out(
+    fn execute(
         &self,
-        admitted: Admitted,
+        attempt: Attempt,
         record: &mut Record,
-    ) -> impl Future<Output = Result<Self::Answer, Failure<Self::Fault>>> + Send;
+    ) -> impl Future<Output = Result<Self::Response, Failure<Self::Fault>>> + Send;
 }
 
 /// One attempt at a request, after authentication.
-pub struct Admitted {
+pub struct Attempt {
     pub view: Arc<View>,
     pub caller: Option<Caller>,
     /// Whether this is the first attempt. Quotas count a request only once.
@@ -80,10 +80,10 @@ pub trait ServiceError: From<Error> + Send {
     /// Returns whether this is an "access denied" error.
     fn is_denial(&self) -> bool;
 
-    fn note_in(&self, record: &mut Record);
+    fn add_to_record(&self, record: &mut Record);
 
     /// Returns the error for a request whose audit record could not be written.
-    fn unrecorded() -> Self;
+    fn audit_failure() -> Self;
 }
 
 impl ServiceError for Error {
@@ -95,11 +95,11 @@ impl ServiceError for Error {
         self.code() == ErrorCode::AccessDeniedException
     }
 
-    fn note_in(&self, record: &mut Record) {
+    fn add_to_record(&self, record: &mut Record) {
         record.error(self);
     }
 
-    fn unrecorded() -> Self {
+    fn audit_failure() -> Self {
         messages::internal()
     }
 }
@@ -113,86 +113,91 @@ impl ServiceError for Fault {
         self.code() == FaultCode::AccessDenied
     }
 
-    fn note_in(&self, record: &mut Record) {
+    fn add_to_record(&self, record: &mut Record) {
         record.fault(self.code().as_str(), self.message());
     }
 
-    fn unrecorded() -> Self {
+    fn audit_failure() -> Self {
         Self::new(FaultCode::InternalFailure, "The request could not be recorded.")
     }
 }
 
 /// Runs a request, and retries it while it is stale and the deadline has not passed.
-pub async fn run<W: Way>(
-    way: &W,
+pub async fn run<H: RequestHandler>(
+    handler: &H,
     region: &RegionServer,
     request: &WireRequest,
     record: &mut Record,
-) -> Result<W::Answer, W::Fault> {
+) -> Result<H::Response, H::Fault> {
     if let Some(faults) = &region.faults {
         faults.inject(record.operation()).await?;
     }
-    if let Some(token) = authenticate::issued_token(request) {
-        region.issuers.expect(token).await;
+    if let Some(token) = authenticate::oidc_token(request) {
+        region.issuers.wait_for_key(token).await;
     }
     let deadline = Instant::now() + DEADLINE;
-    let mut made = 0;
+    let mut attempts = 0;
     loop {
-        match attempt(way, region, request, record, (made == 0, deadline)).await {
+        match run_attempt(handler, region, request, record, (attempts == 0, deadline)).await {
             Ok(answer) => return Ok(answer),
             Err(Failure::Error(fault)) => return Err(fault),
             Err(Failure::Stale) if Instant::now() < deadline => {
-                tokio::time::sleep(pause(made, request.request_id)).await;
-                made += 1;
+                tokio::time::sleep(retry_backoff(attempts, request.request_id)).await;
+                attempts += 1;
             }
             Err(Failure::Stale) => return Err(messages::internal().into()),
         }
     }
 }
 
-async fn attempt<W: Way>(
-    way: &W,
+async fn run_attempt<H: RequestHandler>(
+    handler: &H,
     region: &RegionServer,
     request: &WireRequest,
     record: &mut Record,
     (is_first, deadline): (bool, Instant),
-) -> Result<W::Answer, Failure<W::Fault>> {
-    let _inside = region.throttle.enter().map_err(W::Fault::from)?;
+) -> Result<H::Response, Failure<H::Fault>> {
+    let _in_flight = region.throttle.enter().map_err(H::Fault::from)?;
     let step = request.trace.step("read barrier");
-    let view = region.barrier(deadline).await.map_err(W::Fault::from)?;
+    let view = region.barrier(deadline).await.map_err(H::Fault::from)?;
     drop(step);
     record.index(view.applied());
-    let caller = way.authenticate(&view)?;
+    let caller = handler.authenticate(&view)?;
     if let Some(caller) = &caller {
         record.caller(caller);
-        note_use(caller, region, request, record.service());
-        request.connection.note(caller.principal.account());
+        record_identity_use(caller, region, request, record.service());
+        request.connection.set_account(caller.principal.account());
         if is_first && authenticate::lacks_proof(request) {
-            note_unsafe_use(UnsafeUse::TokenWithoutProof, record);
+            record_unsafe_use(UnsafeUse::TokenWithoutProof, record);
         }
     }
-    way.carry_out(Admitted { view, caller, is_first }, record).await
+    handler.execute(Attempt { view, caller, is_first }, record).await
 }
 
 /// Counts a request that a `[security]` setting would have rejected. The warning in the audit
 /// record shows the operator which client or policy must change before the setting is turned on.
-pub fn note_unsafe_use(kind: UnsafeUse, record: &mut Record) {
+pub fn record_unsafe_use(kind: UnsafeUse, record: &mut Record) {
     metrics::unsafe_use(kind);
     record.warning(kind.warning());
 }
 
 /// Records the use of an access key or role, so that administrators can find unused ones.
-fn note_use(caller: &Caller, region: &RegionServer, request: &WireRequest, service: &str) {
+fn record_identity_use(
+    caller: &Caller,
+    region: &RegionServer,
+    request: &WireRequest,
+    service: &str,
+) {
     let id = match (&caller.principal, &caller.session, &caller.access_key_id) {
         (Principal::Session { id, .. }, _, _) => id.clone(),
         (_, None, Some(key)) => key.as_str().into(),
         _ => return,
     };
-    region.identity_uses.note(IdentityUse { id, at: request.time, service: service.into() });
+    region.identity_uses.record(IdentityUse { id, at: request.time, service: service.into() });
 }
 
 /// Writes the audit record and reports metrics. The request fails if the record cannot be written.
-pub async fn conclude<T, F: ServiceError>(
+pub async fn audit_and_finish<T, F: ServiceError>(
     audit: &AuditTrail,
     request: &WireRequest,
     begun: Instant,
@@ -200,17 +205,17 @@ pub async fn conclude<T, F: ServiceError>(
     mut result: Result<T, F>,
 ) -> Result<T, F> {
     if let Err(fault) = &result {
-        fault.note_in(&mut record);
+        fault.add_to_record(&mut record);
     }
     if let Err(error) = audit.append(&record) {
         tracing::error!(
             %error,
             "cannot write the audit trail; all requests fail until it can be written"
         );
-        result = Err(F::unrecorded());
+        result = Err(F::audit_failure());
     }
     if result.as_ref().err().is_some_and(F::is_denial) {
-        hide_time(begun).await;
+        delay_denial(begun).await;
     }
     // Report after the delay, so that metrics and traces do not reveal the real duration.
     let error = result.as_ref().err().map(F::name);
@@ -221,16 +226,16 @@ pub async fn conclude<T, F: ServiceError>(
 
 /// Delays a denial so that its timing does not reveal whether the resource exists. Denying an
 /// existing resource takes longer, because its policy and grants are evaluated too.
-async fn hide_time(begun: Instant) {
-    let passed = begun.elapsed().as_micros() / DENIAL_GRID.as_micros();
+async fn delay_denial(begun: Instant) {
+    let passed = begun.elapsed().as_micros() / DENIAL_INTERVAL.as_micros();
     let steps = u32::try_from(passed).unwrap_or(u32::MAX).saturating_add(1);
-    tokio::time::sleep_until((begun + DENIAL_GRID.saturating_mul(steps)).into()).await;
+    tokio::time::sleep_until((begun + DENIAL_INTERVAL.saturating_mul(steps)).into()).await;
 }
 
 /// Returns the delay before a stale request is retried. Concurrent changes of one key make each
 /// other stale, and every attempt costs a log entry. So the limit of the delay doubles up to 64 ms,
 /// and the request id supplies the jitter.
-fn pause(attempts: usize, request: RequestId) -> Duration {
+fn retry_backoff(attempts: usize, request: RequestId) -> Duration {
     let most = Duration::from_millis(1 << attempts.min(6));
     let bytes = request.bytes();
     most * u32::from(bytes[(attempts + 9) % bytes.len()]) / 256

@@ -17,9 +17,9 @@ use crate::caller::Caller;
 use crate::sessions::Session;
 
 /// The limit on request parameters in a record. Every request that can succeed is below it.
-const PARAMETER_BYTES: usize = 128 * 1024;
+const MAX_PARAMETER_BYTES: usize = 128 * 1024;
 
-const USER_AGENT: usize = 1024;
+const MAX_USER_AGENT_CHARS: usize = 1024;
 
 /// The audit record of one request, in CloudTrail's event format 1.11.
 #[derive(Debug, Serialize)]
@@ -192,7 +192,7 @@ impl TlsDetails {
 }
 
 /// The properties of a request that are known before it is parsed.
-pub struct Origin<'a> {
+pub struct RequestInfo<'a> {
     pub service: &'static str,
     pub operation: &'static str,
     pub region: &'a Region,
@@ -205,7 +205,7 @@ pub struct Origin<'a> {
 }
 
 impl Record {
-    pub fn new(origin: Origin<'_>) -> Self {
+    pub fn new(info: RequestInfo<'_>) -> Self {
         Self {
             event_version: "1.11",
             user_identity: Identity {
@@ -219,26 +219,26 @@ impl Record {
                 invoked_by: None,
                 identity_provider: None,
             },
-            event_time: AsText(origin.time),
-            event_source: origin.service,
-            event_name: origin.operation,
-            aws_region: AsText(origin.region.clone()),
-            source_ip_address: AsText(origin.source),
-            user_agent: start_of(origin.user_agent, USER_AGENT).to_owned(),
+            event_time: AsText(info.time),
+            event_source: info.service,
+            event_name: info.operation,
+            aws_region: AsText(info.region.clone()),
+            source_ip_address: AsText(info.source),
+            user_agent: truncate_chars(info.user_agent, MAX_USER_AGENT_CHARS).to_owned(),
             error_code: None,
             error_message: None,
             request_parameters: Parameters::none(),
             response_elements: Parameters::none(),
             additional_event_data: None,
-            request_id: AsText(origin.request_id),
-            event_id: AsText(origin.event_id),
+            request_id: AsText(info.request_id),
+            event_id: AsText(info.event_id),
             read_only: true,
             resources: Vec::new(),
             event_type: "AwsApiCall",
             management_event: true,
             recipient_account_id: None,
             event_category: "Management",
-            tls_details: origin.tls,
+            tls_details: info.tls,
         }
     }
 
@@ -296,7 +296,7 @@ impl Record {
     }
 
     pub fn parameters(&mut self, parameters: Parameters) {
-        self.request_parameters = parameters.within(PARAMETER_BYTES);
+        self.request_parameters = parameters.truncate_to(MAX_PARAMETER_BYTES);
     }
 
     pub fn response(&mut self, elements: Parameters) {
@@ -362,6 +362,6 @@ impl Record {
     }
 }
 
-fn start_of(text: &str, characters: usize) -> &str {
+fn truncate_chars(text: &str, characters: usize) -> &str {
     text.char_indices().nth(characters).map_or(text, |(end, _)| &text[..end])
 }

@@ -49,7 +49,7 @@ pub struct WireRequest {
     pub headers: HeaderMap,
     pub body: Bytes,
     /// The error that occurred while the body was read, if any.
-    pub broken: Option<Error>,
+    pub body_error: Option<Error>,
     pub time: UnixMillis,
     /// The identity in the client certificate, if there is one.
     pub certificate: Option<Certified>,
@@ -77,7 +77,7 @@ impl WireRequest {
         parts: Parts,
         body: Result<Bytes, Error>,
         client: Client,
-        (connection, tls): (Arc<Connection>, Option<Secured>),
+        (connection, tls): (Arc<Connection>, Option<TlsConnection>),
     ) -> Result<Self, Error> {
         // Generate both ids at once: the call to the generator costs more than the bytes.
         let drawn = random::bytes::<32>().map_err(|_| messages::internal())?;
@@ -86,10 +86,10 @@ impl WireRequest {
             bytes.try_into().map(RequestId::from_random).map_err(|_| messages::internal())
         };
         let (tls, certificate) = match tls {
-            Some(Secured { details, certified }) => (Some(details), certified),
+            Some(TlsConnection { details, certified }) => (Some(details), certified),
             None => (None, None),
         };
-        let (body, broken) = match body {
+        let (body, body_error) = match body {
             Ok(body) => (body, None),
             Err(error) => (Bytes::new(), Some(error)),
         };
@@ -104,7 +104,7 @@ impl WireRequest {
             trace: RequestTrace::start(&parts.headers),
             headers: parts.headers,
             body,
-            broken,
+            body_error,
             time: clock::now(),
             client,
             tls,
@@ -133,7 +133,7 @@ impl WireRequest {
     }
 
     /// Returns the parts of the request that Signature Version 4 covers.
-    pub fn signed(&self) -> sigv4::Request<'_> {
+    pub fn to_sigv4(&self) -> sigv4::Request<'_> {
         sigv4::Request {
             method: self.method.as_str(),
             path: self.uri.path(),
@@ -150,11 +150,11 @@ impl WireRequest {
     }
 
     /// Returns whether the client sent an id by which a retry can be recognised.
-    pub fn may_be_repeated(&self) -> bool {
-        self.invocation().is_some()
+    pub fn has_invocation_id(&self) -> bool {
+        self.invocation_id().is_some()
     }
 
-    fn invocation(&self) -> Option<&str> {
+    fn invocation_id(&self) -> Option<&str> {
         self.header(INVOCATION_ID).or_else(|| self.header(GRPC_REQUEST_ID))
     }
 
@@ -162,8 +162,12 @@ impl WireRequest {
     ///
     /// # Errors
     /// The random generator failed.
-    pub fn idempotency(&self, principal: &Principal, operation: &str) -> Result<[u8; 32], Error> {
-        let Some(id) = self.invocation() else {
+    pub fn idempotency_key(
+        &self,
+        principal: &Principal,
+        operation: &str,
+    ) -> Result<[u8; 32], Error> {
+        let Some(id) = self.invocation_id() else {
             return random::bytes().map_err(|_| messages::internal());
         };
         let mut identity = Vec::with_capacity(160);
@@ -188,7 +192,7 @@ impl WireRequest {
         operation: &'static str,
         region: &Region,
     ) -> Record {
-        Record::new(record::Origin {
+        Record::new(record::RequestInfo {
             service,
             operation,
             region,
@@ -209,14 +213,14 @@ impl WireRequest {
 
 /// The TLS properties of a connection.
 #[derive(Debug, Clone)]
-pub struct Secured {
+pub struct TlsConnection {
     pub details: TlsDetails,
     /// The identity in the client certificate, if there is one.
     pub certified: Option<Certified>,
 }
 
-impl Secured {
-    pub fn by(session: &ServerConnection) -> Self {
+impl TlsConnection {
+    pub fn from_session(session: &ServerConnection) -> Self {
         let version = session.protocol_version().map(name_of).unwrap_or_default();
         let suite = session.negotiated_cipher_suite().map(|suite| name_of(suite.suite()));
         let certificate = session.peer_certificates().and_then(<[_]>::first);

@@ -13,14 +13,14 @@ use keystead_types::{
 };
 
 use crate::grant_token;
-use crate::resource::{Named, RequestedName, ResolvedTarget, Resource, key_arn};
+use crate::pending_managed_key::PendingManagedKey;
+use crate::resource::{IamEntity, RequestedName, ResolvedTarget, Resource, key_arn};
 use crate::target::Name;
-use crate::unmade::Unmade;
 
 pub use crate::target::Target;
 
 /// The actions that make a key unusable. They have `kms:TrailingDaysWithoutKeyUsage`.
-const ENDS_USE: [&str; 2] = ["kms:DisableKey", "kms:ScheduleKeyDeletion"];
+const DISABLING_ACTIONS: [&str; 2] = ["kms:DisableKey", "kms:ScheduleKeyDeletion"];
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
@@ -42,20 +42,20 @@ impl Resolver<'_> {
     /// # Errors
     /// The name is malformed.
     pub fn resolve<'t>(&self, target: Target<'t>) -> Result<Resource<'t>, Error> {
-        let (asked, owner, found) = match target.name {
+        let (requested, owner, resolved) = match target.name {
             Name::Account => (RequestedName::Anything, Some(self.account), ResolvedTarget::Account),
             // A service's first use of its AWS managed key creates that key.
             Name::Key { reference, aliases: true } if self.via_service => {
-                self.key_or_unmade(reference)?
+                self.key_or_pending(reference)?
             }
             Name::Key { reference, aliases } => self.key(reference, aliases)?,
-            Name::KeyOrUnmade(reference) => self.key_or_unmade(reference)?,
+            Name::KeyOrPendingManagedKey(reference) => self.key_or_pending(reference)?,
             Name::Ciphertext(id) => {
                 let key = self.known_key(&id);
                 let owner = key.as_ref().map(|key| key.account);
                 // This error is never returned: a resource without an owner is always denied.
                 let absent =
-                    || ResolvedTarget::Absent(Error::bare(ErrorCode::AccessDeniedException));
+                    || ResolvedTarget::NotFound(Error::bare(ErrorCode::AccessDeniedException));
                 (RequestedName::Ciphertext, owner, key.map_or_else(absent, ResolvedTarget::Key))
             }
             Name::Alias { name, must_exist: true } => self.alias(alias_name(name)?, true)?,
@@ -67,24 +67,26 @@ impl Resolver<'_> {
                 self.alias(name, false)?
             }
             Name::Grant { key, id } => self.grant(key, id)?,
-            Name::GrantToken(token) => self.granted(token)?,
-            Name::Retiring(name) => self.retiring(name)?,
+            Name::GrantToken(token) => self.grant_by_token(token)?,
+            Name::RetiringPrincipal(name) => self.retiring(name)?,
             Name::AliasTarget(name) => {
                 let name = alias_name(name)?;
                 let alias = self.view.alias(self.account, &name);
                 let key = alias.and_then(|alias| self.known_key(&alias.target));
                 let arn = self.alias_arn(self.account, name);
-                let absent = || ResolvedTarget::Absent(messages::alias_not_found(&arn));
-                let found = key.map_or_else(absent, ResolvedTarget::Key);
-                (RequestedName::Arn(arn.into()), Some(self.account), found)
+                let absent = || ResolvedTarget::NotFound(messages::alias_not_found(&arn));
+                let resolved = key.map_or_else(absent, ResolvedTarget::Key);
+                (RequestedName::Arn(arn.into()), Some(self.account), resolved)
             }
         };
         let Target { action, facts, .. } = target;
-        let unused_days = match &found {
-            ResolvedTarget::Key(key) if ENDS_USE.contains(&action) => self.unused_days(&key.id),
+        let unused_days = match &resolved {
+            ResolvedTarget::Key(key) if DISABLING_ACTIONS.contains(&action) => {
+                self.unused_days(&key.id)
+            }
             _ => None,
         };
-        Ok(Resource { action, facts, by_grant: None, asked, owner, found, unused_days })
+        Ok(Resource { action, facts, by_grant: None, requested, owner, resolved, unused_days })
     }
 
     /// Returns the whole days since the last use that this node knows of; `None` if never used.
@@ -111,19 +113,19 @@ impl Resolver<'_> {
     }
 
     /// Also resolves an AWS managed key that does not exist yet, but only in the caller's account.
-    fn key_or_unmade(
+    fn key_or_pending(
         &self,
         reference: &str,
     ) -> Result<(RequestedName, Option<AccountId>, ResolvedTarget), Error> {
-        let (asked, owner, found) = self.key(reference, true)?;
-        if let (ResolvedTarget::Absent(_), RequestedName::Arn(KmsArn::Alias(alias))) =
-            (&found, &asked)
+        let (requested, owner, resolved) = self.key(reference, true)?;
+        if let (ResolvedTarget::NotFound(_), RequestedName::Arn(KmsArn::Alias(alias))) =
+            (&resolved, &requested)
             && alias.account == self.account
-            && let Some(unmade) = Unmade::named(self.region, alias)?
+            && let Some(pending) = PendingManagedKey::for_alias(self.region, alias)?
         {
-            return Ok((asked, owner, ResolvedTarget::Unmade(Box::new(unmade))));
+            return Ok((requested, owner, ResolvedTarget::PendingManagedKey(Box::new(pending))));
         }
-        Ok((asked, owner, found))
+        Ok((requested, owner, resolved))
     }
 
     /// Resolves a grant. Only callers who may retire it or manage the key learn whether it exists.
@@ -132,17 +134,17 @@ impl Resolver<'_> {
         key: &str,
         id: &str,
     ) -> Result<(RequestedName, Option<AccountId>, ResolvedTarget), Error> {
-        let (asked, owner, found) = self.key(key, false)?;
-        let ResolvedTarget::Key(key) = found else { return Ok((asked, owner, found)) };
+        let (requested, owner, resolved) = self.key(key, false)?;
+        let ResolvedTarget::Key(key) = resolved else { return Ok((requested, owner, resolved)) };
         let grant = id.parse().ok().and_then(|id| self.view.grant(&id)).cloned();
         let grant = grant.filter(|grant| grant.key == key.id);
-        let absent = || ResolvedTarget::Absent(messages::grant_not_found(id));
-        let found = grant.map_or_else(absent, |grant| ResolvedTarget::Grant { grant, key });
-        Ok((asked, owner, found))
+        let absent = || ResolvedTarget::NotFound(messages::grant_not_found(id));
+        let resolved = grant.map_or_else(absent, |grant| ResolvedTarget::Grant { grant, key });
+        Ok((requested, owner, resolved))
     }
 
     /// Resolves a grant token. Any holder of the token may learn that the grant no longer exists.
-    fn granted(
+    fn grant_by_token(
         &self,
         token: &str,
     ) -> Result<(RequestedName, Option<AccountId>, ResolvedTarget), Error> {
@@ -164,14 +166,15 @@ impl Resolver<'_> {
         &self,
         name: &str,
     ) -> Result<(RequestedName, Option<AccountId>, ResolvedTarget), Error> {
-        let found =
-            |arn: &str| ResolvedTarget::Named(Named { arn: arn.to_owned(), facts: Vec::new() });
+        let resolved = |arn: &str| {
+            ResolvedTarget::IamEntity(IamEntity { arn: arn.to_owned(), facts: Vec::new() })
+        };
         if !name.contains(':') {
-            return Ok((RequestedName::Anything, Some(self.account), found("*")));
+            return Ok((RequestedName::Anything, Some(self.account), resolved("*")));
         }
         let arn = Arn::parse(name).ok_or_else(|| messages::invalid_arn(name))?;
         let account = arn.account.parse().map_err(|_| messages::invalid_arn(name))?;
-        Ok((RequestedName::Named(name.to_owned()), Some(account), found(name)))
+        Ok((RequestedName::IamEntity(name.to_owned()), Some(account), resolved(name)))
     }
 
     fn key_by_arn(
@@ -212,9 +215,9 @@ impl Resolver<'_> {
     ) -> (RequestedName, Option<AccountId>, ResolvedTarget) {
         let arn = KeyArn { region: self.region.name().clone(), account, id };
         let key = self.known_key(&id).filter(|key| key.account == account);
-        let absent = || ResolvedTarget::Absent(messages::key_not_found(&arn));
-        let found = key.map_or_else(absent, ResolvedTarget::Key);
-        (RequestedName::Arn(arn.into()), Some(account), found)
+        let absent = || ResolvedTarget::NotFound(messages::key_not_found(&arn));
+        let resolved = key.map_or_else(absent, ResolvedTarget::Key);
+        (RequestedName::Arn(arn.into()), Some(account), resolved)
     }
 
     fn key_by_alias(
@@ -225,9 +228,9 @@ impl Resolver<'_> {
         let alias = self.view.alias(account, &name);
         let key = alias.and_then(|alias| self.known_key(&alias.target));
         let arn = self.alias_arn(account, name);
-        let absent = || ResolvedTarget::Absent(messages::alias_not_found(&arn));
-        let found = key.map_or_else(absent, ResolvedTarget::Key);
-        (RequestedName::Arn(arn.into()), Some(account), found)
+        let absent = || ResolvedTarget::NotFound(messages::alias_not_found(&arn));
+        let resolved = key.map_or_else(absent, ResolvedTarget::Key);
+        (RequestedName::Arn(arn.into()), Some(account), resolved)
     }
 
     fn alias(
@@ -240,12 +243,12 @@ impl Resolver<'_> {
         }
         let exists = self.view.alias(self.account, &name).is_some();
         let arn = self.alias_arn(self.account, name.clone());
-        let found = if must_exist && !exists {
-            ResolvedTarget::Absent(messages::alias_not_found(&arn))
+        let resolved = if must_exist && !exists {
+            ResolvedTarget::NotFound(messages::alias_not_found(&arn))
         } else {
             ResolvedTarget::Alias(name)
         };
-        Ok((RequestedName::Arn(arn.into()), Some(self.account), found))
+        Ok((RequestedName::Arn(arn.into()), Some(self.account), resolved))
     }
 
     fn alias_arn(&self, account: AccountId, name: AliasName) -> AliasArn {

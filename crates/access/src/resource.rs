@@ -7,7 +7,7 @@ use keystead_state::{Grant, Key, Policy, Role};
 use keystead_types::{AccountId, AliasName, GrantId, KeyArn, KmsArn, Region};
 
 use crate::facts::Facts;
-use crate::unmade::Unmade;
+use crate::pending_managed_key::PendingManagedKey;
 
 pub use crate::target::Target;
 
@@ -19,10 +19,10 @@ pub struct Resource<'a> {
     /// The grant that allows the action, if no policy does.
     pub by_grant: Option<GrantId>,
     /// The name that the caller used, as an ARN. Denial messages show this name.
-    pub asked: RequestedName,
+    pub requested: RequestedName,
     /// The account that owns the resource, if known.
     pub owner: Option<AccountId>,
-    pub found: ResolvedTarget,
+    pub resolved: ResolvedTarget,
     /// Whole days since the key was last used, for actions that have this condition key.
     pub unused_days: Option<u64>,
 }
@@ -30,18 +30,18 @@ pub struct Resource<'a> {
 impl Resource<'_> {
     /// Returns the key, including an AWS managed key that is yet to be created.
     pub fn key(&self) -> Option<&Arc<Key>> {
-        match &self.found {
+        match &self.resolved {
             ResolvedTarget::Key(key) => Some(key),
-            ResolvedTarget::Unmade(unmade) => Some(&unmade.key),
+            ResolvedTarget::PendingManagedKey(pending) => Some(&pending.key),
             _ => None,
         }
     }
 
     /// Returns the resource-based policy: a key policy, or the trust policy of a role.
     pub fn policy(&self) -> Option<&Arc<Policy>> {
-        match &self.found {
+        match &self.resolved {
             ResolvedTarget::Key(key) => Some(&key.policy),
-            ResolvedTarget::Unmade(unmade) => Some(&unmade.key.policy),
+            ResolvedTarget::PendingManagedKey(pending) => Some(&pending.key.policy),
             ResolvedTarget::Role(role) => Some(&role.trust_policy),
             _ => None,
         }
@@ -49,36 +49,36 @@ impl Resource<'_> {
 
     /// Returns the ARN that policies match, even if the resource is missing; `*` for no resource.
     pub fn name(&self, region: &Region) -> String {
-        match &self.found {
+        match &self.resolved {
             ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. } => {
                 key_arn(region, key).to_string()
             }
-            ResolvedTarget::Unmade(unmade) => key_arn(region, &unmade.key).to_string(),
-            ResolvedTarget::Named(named) => named.arn.clone(),
+            ResolvedTarget::PendingManagedKey(pending) => key_arn(region, &pending.key).to_string(),
+            ResolvedTarget::IamEntity(named) => named.arn.clone(),
             ResolvedTarget::Role(role) => role.arn().to_string(),
-            _ => self.shown().unwrap_or_default(),
+            _ => self.display_name().unwrap_or_default(),
         }
     }
 
     /// Returns a copy that treats the resource as missing.
-    pub fn unseen(&self) -> Self {
+    pub fn as_not_found(&self) -> Self {
         Self {
             action: self.action,
             facts: self.facts.clone(),
             by_grant: None,
-            asked: self.asked.clone(),
+            requested: self.requested.clone(),
             owner: self.owner,
-            found: ResolvedTarget::Absent(messages::internal()),
+            resolved: ResolvedTarget::NotFound(messages::internal()),
             unused_days: None,
         }
     }
 
     /// Returns the name that the caller used; `None` if only a ciphertext identifies the key.
-    pub fn shown(&self) -> Option<String> {
-        match &self.asked {
+    pub fn display_name(&self) -> Option<String> {
+        match &self.requested {
             RequestedName::Anything => Some("*".to_owned()),
             RequestedName::Arn(arn) => Some(arn.to_string()),
-            RequestedName::Named(name) | RequestedName::Role(name) => Some(name.clone()),
+            RequestedName::IamEntity(name) | RequestedName::Role(name) => Some(name.clone()),
             RequestedName::Ciphertext => None,
         }
     }
@@ -92,7 +92,7 @@ pub enum RequestedName {
     /// The ARN of a key or alias.
     Arn(KmsArn),
     /// The ARN of an IAM entity.
-    Named(String),
+    IamEntity(String),
     /// The ARN of a role to assume.
     Role(String),
     /// Shown as "the resource associated with this ciphertext".
@@ -101,7 +101,7 @@ pub enum RequestedName {
 
 /// A principal or other IAM entity, which policies match by ARN only.
 #[derive(Debug, Default)]
-pub struct Named {
+pub struct IamEntity {
     pub arn: String,
     /// The condition keys of the entity, with their values.
     pub facts: Vec<(String, String)>,
@@ -113,18 +113,18 @@ pub enum ResolvedTarget {
     Account,
     Key(Arc<Key>),
     /// An AWS managed key that the caller's account does not have yet.
-    Unmade(Box<Unmade>),
+    PendingManagedKey(Box<PendingManagedKey>),
     Alias(AliasName),
     Grant {
         grant: Arc<Grant>,
         key: Arc<Key>,
     },
     /// An IAM entity, which need not exist.
-    Named(Named),
+    IamEntity(IamEntity),
     /// A role to assume.
     Role(Arc<Role>),
     /// The resource does not exist. Only authorised callers get this error.
-    Absent(Error),
+    NotFound(Error),
 }
 
 pub fn key_arn(region: &Region, key: &Key) -> KeyArn {

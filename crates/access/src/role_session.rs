@@ -17,15 +17,15 @@ use crate::sessions::{Holder, Issuer, MAX_PACKED_BYTES, Session, SessionTag};
 pub const DEFAULT_SECONDS: i32 = 3600;
 
 /// The maximum length of an inline session policy.
-const MAX_PLAINTEXT: usize = 2048;
+const MAX_POLICY_CHARS: usize = 2048;
 
-const MAX_MANAGED: usize = 10;
+const MAX_MANAGED_POLICIES: usize = 10;
 
 /// The additional action that must be allowed if the session gets tags.
-pub const TAG: &str = "sts:TagSession";
+pub const TAG_SESSION: &str = "sts:TagSession";
 
 /// The additional action that must be allowed if the session gets a source identity.
-pub const SET_SOURCE: &str = "sts:SetSourceIdentity";
+pub const SET_SOURCE_IDENTITY: &str = "sts:SetSourceIdentity";
 
 /// Returns the condition keys of the request.
 pub fn facts<'a>(request: &'a sts::AssumeRoleRequest, source_identity: &'a str) -> Facts<'a> {
@@ -67,8 +67,10 @@ pub fn seconds(request: &sts::AssumeRoleRequest, role: &Role) -> Result<u32, Fau
 pub fn policy(request: &sts::AssumeRoleRequest) -> Result<String, Fault> {
     let Some(text) = &request.policy else { return Ok(String::new()) };
     let characters = text.chars().count();
-    if characters > MAX_PLAINTEXT {
-        return Err(messages::packed_policy_too_large((characters * 100).div_ceil(MAX_PLAINTEXT)));
+    if characters > MAX_POLICY_CHARS {
+        return Err(messages::packed_policy_too_large(
+            (characters * 100).div_ceil(MAX_POLICY_CHARS),
+        ));
     }
     match Document::parse(Kind::Identity, text) {
         Ok(_) => Ok(text.clone()),
@@ -89,8 +91,8 @@ pub fn managed_policies(
     };
     let absent =
         |named: &sts::PolicyDescriptorType| messages::session_policy_not_found(named.arn());
-    if request.policy_arns.len() > MAX_MANAGED {
-        return Err(messages::quota_exceeded("PolicyArns", MAX_MANAGED));
+    if request.policy_arns.len() > MAX_MANAGED_POLICIES {
+        return Err(messages::quota_exceeded("PolicyArns", MAX_MANAGED_POLICIES));
     }
     let named = request.policy_arns.iter();
     named.map(|named| find(named).ok_or_else(|| absent(named))).collect()
@@ -127,7 +129,7 @@ pub fn session_tags(
 
 /// Returns the percentage of the size limit that policies and tags use, rounded up, if any exist.
 pub fn packed_percent(session: &Session) -> Result<Option<i32>, Fault> {
-    if session.policy.is_empty() && session.managed.is_empty() && session.tags.is_empty() {
+    if session.policy.is_empty() && session.managed_policies.is_empty() && session.tags.is_empty() {
         return Ok(None);
     }
     let bytes = session.packed_bytes().unwrap_or(usize::MAX);
@@ -139,7 +141,7 @@ pub fn packed_percent(session: &Session) -> Result<Option<i32>, Fault> {
 }
 
 /// The common inputs of a new session.
-pub struct Beginning<'a> {
+pub struct SessionBuilder<'a> {
     pub region: &'a RegionServer,
     pub view: &'a View,
     /// The later of the node's clock and the replicated clock.
@@ -148,7 +150,7 @@ pub struct Beginning<'a> {
     pub issuer: Option<Issuer>,
 }
 
-impl<'a> Beginning<'a> {
+impl<'a> SessionBuilder<'a> {
     /// Builds a session without policies or tags. `valid_after` is the holder's last revocation.
     pub fn session(
         self,
@@ -163,14 +165,14 @@ impl<'a> Beginning<'a> {
             issuer: self.issuer,
             issued: self.now,
             // This View includes the last revocation, so the session must be ordered after it.
-            ordered: UnixMillis(self.view.clock().0.max(valid_after.0)),
+            issued_by_replicated_clock: UnixMillis(self.view.clock().0.max(valid_after.0)),
             expires: self.now.plus(seconds * 1000),
             chained: false,
             source_identity: String::new(),
             provider: None,
             subject: String::new(),
             policy: String::new(),
-            managed: Vec::new(),
+            managed_policies: Vec::new(),
             tags: BTreeMap::new(),
             via: None,
         })

@@ -25,7 +25,7 @@ pub enum Name<'a> {
     /// A key id or key ARN; if `aliases` is true, also an alias name or alias ARN.
     Key { reference: &'a str, aliases: bool },
     /// A key by any of its names, including an AWS managed key that does not exist yet.
-    KeyOrUnmade(&'a str),
+    KeyOrPendingManagedKey(&'a str),
     /// The key whose id is in a ciphertext.
     Ciphertext(KeyId),
     /// An alias itself, not its key.
@@ -37,7 +37,7 @@ pub enum Name<'a> {
     /// A grant, by a token.
     GrantToken(&'a str),
     /// A retiring principal: a service name or a principal's ARN.
-    Retiring(&'a str),
+    RetiringPrincipal(&'a str),
 }
 
 impl<'a> Target<'a> {
@@ -52,8 +52,8 @@ impl<'a> Target<'a> {
     }
 
     /// Like `any_name`, but also accepts an AWS managed key that does not exist yet.
-    pub fn any_name_or_unmade(reference: &'a str, action: &'static str) -> Self {
-        Self { action, facts: Facts::default(), name: Name::KeyOrUnmade(reference) }
+    pub fn any_name_or_pending(reference: &'a str, action: &'static str) -> Self {
+        Self { action, facts: Facts::default(), name: Name::KeyOrPendingManagedKey(reference) }
     }
 
     /// Targets a key by id or key ARN, but not by alias.
@@ -107,7 +107,7 @@ impl<'a> Target<'a> {
 
     /// Targets a retiring principal.
     pub fn retiring(name: &'a str, action: &'static str) -> Self {
-        Self { action, facts: Facts::default(), name: Name::Retiring(name) }
+        Self { action, facts: Facts::default(), name: Name::RetiringPrincipal(name) }
     }
 
     /// Adds a value of a condition key. Ignores an empty value.
@@ -151,7 +151,7 @@ impl<'a> Target<'a> {
         Self { action, facts: Facts::default(), name: Name::AliasTarget(name) }
     }
 
-    pub fn stating(self, facts: Facts<'a>) -> Self {
+    pub fn with_facts(self, facts: Facts<'a>) -> Self {
         Self { facts, ..self }
     }
 
@@ -160,12 +160,12 @@ impl<'a> Target<'a> {
     }
 
     pub fn is_key(&self) -> bool {
-        use Name::{AliasTarget, Ciphertext, Key, KeyOrUnmade};
-        matches!(self.name, Key { .. } | KeyOrUnmade(_) | Ciphertext(_) | AliasTarget(_))
+        use Name::{AliasTarget, Ciphertext, Key, KeyOrPendingManagedKey};
+        matches!(self.name, Key { .. } | KeyOrPendingManagedKey(_) | Ciphertext(_) | AliasTarget(_))
     }
 
     /// Describes the target in words if it is the account or an alias.
-    pub fn beside_keys(&self) -> Option<&'static str> {
+    pub fn non_key_description(&self) -> Option<&'static str> {
         match self.name {
             Name::Account => Some("*"),
             Name::Alias { .. } => Some("the alias"),
@@ -175,7 +175,7 @@ impl<'a> Target<'a> {
 
     /// Returns whether the target is a key that an alias may name.
     pub fn takes_alias(&self) -> bool {
-        use Name::{AliasTarget, Key, KeyOrUnmade};
-        matches!(self.name, Key { aliases: true, .. } | KeyOrUnmade(_) | AliasTarget(_))
+        use Name::{AliasTarget, Key, KeyOrPendingManagedKey};
+        matches!(self.name, Key { aliases: true, .. } | KeyOrPendingManagedKey(_) | AliasTarget(_))
     }
 }

@@ -5,43 +5,43 @@ use std::sync::Arc;
 
 use keystead_api::query::{Fault, messages};
 use keystead_api::{query as wire, sts};
-use keystead_oidc::{Claims, Refused, Token};
+use keystead_oidc::{Claims, Token, TokenError};
 use keystead_policy::{Caller, Verdict};
 use keystead_region::region::RegionServer;
 use keystead_state::{OidcProvider, Role, View};
 use keystead_types::{IamArn, Principal};
 
-use crate::conditions::{Circumstances, Sent};
-use crate::question::Asker;
+use crate::authorisation_query::Requester;
+use crate::conditions::{ConditionContext, RequestSource};
 use crate::request::WireRequest;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
 use crate::role_session::{
-    Beginning, DEFAULT_SECONDS, SET_SOURCE, TAG, facts, holder, managed_policies, policy, seconds,
-    session_tags,
+    DEFAULT_SECONDS, SET_SOURCE_IDENTITY, SessionBuilder, TAG_SESSION, facts, holder,
+    managed_policies, policy, seconds, session_tags,
 };
 use crate::sessions::{Provider, Session, SessionTag};
 
-const ASSUME: &str = "sts:AssumeRoleWithWebIdentity";
+const ASSUME_ROLE_ACTION: &str = "sts:AssumeRoleWithWebIdentity";
 
 /// The Region, View and request in which an OIDC token is verified.
 #[derive(Clone, Copy)]
-pub struct Place<'a> {
+pub struct WebIdentityContext<'a> {
     pub region: &'a RegionServer,
     pub view: &'a View,
     pub request: &'a WireRequest,
 }
 
-impl Place<'_> {
+impl WebIdentityContext<'_> {
     /// Starts a role session for one request, for callers that send the OIDC token with every
     /// request. The session is named after the token's subject.
     pub fn session(self, token: &str, role: &IamArn) -> Result<Session, Fault> {
-        let identity = Identity::of(&self, token, role)?;
+        let identity = WebIdentity::verify(&self, token, role)?;
         let input = sts::AssumeRoleWithWebIdentityRequest {
             role_arn: Some(role.to_string()),
             role_session_name: Some(session_name(&identity.claims.subject)),
             ..Default::default()
         };
-        identity.takes_on(&self, &input, role, |_| {}).map(|(session, _)| session)
+        identity.assume_role(&self, &input, role, |_| {}).map(|(session, _)| session)
     }
 }
 
@@ -53,36 +53,42 @@ fn session_name(subject: &str) -> String {
 }
 
 /// A caller that an OIDC provider has authenticated.
-pub struct Identity<'a> {
+pub struct WebIdentity<'a> {
     pub provider: &'a Arc<OidcProvider>,
     pub claims: Claims,
     /// The client id that the token was issued for.
     pub audience: String,
 }
 
-impl<'a> Identity<'a> {
+impl<'a> WebIdentity<'a> {
     /// Verifies a token. The role's account must have an OIDC provider for the token's issuer.
-    pub fn of(at: &Place<'a>, token: &str, role: &IamArn) -> Result<Self, Fault> {
-        let refused = |why: Refused| match why {
-            Refused::Expired => messages::identity_token_expired(),
+    pub fn verify(
+        context: &WebIdentityContext<'a>,
+        token: &str,
+        role: &IamArn,
+    ) -> Result<Self, Fault> {
+        let refused = |why: TokenError| match why {
+            TokenError::Expired => messages::identity_token_expired(),
             other => messages::invalid_identity_token(other),
         };
         let token = Token::read(token).map_err(refused)?;
         let issuer = token.issuer().clone();
-        let provider = at.view.oidc_provider_of(role.account, &issuer).ok_or_else(|| {
+        let provider = context.view.oidc_provider_of(role.account, &issuer).ok_or_else(|| {
             let url = issuer.url();
             let text = format!("No OpenIDConnect provider found in your account for {url}");
             messages::invalid_identity_token(text)
         })?;
-        let issuers = &at.region.issuers;
+        let issuers = &context.region.issuers;
         let Some(keys) = issuers.keys(&issuer) else {
             return Err(messages::issuer_keys_missing());
         };
-        let now = at.request.time;
-        let verified = token.verify(&keys, now, at.request.now(at.view));
+        let now = context.request.time;
+        let verified = token.verify(&keys, now, context.request.now(context.view));
         let claims = verified.map_err(|why| match why {
             // Clients retry after this error.
-            Refused::UnknownKey if issuers.is_behind(&issuer) => messages::issuer_keys_missing(),
+            TokenError::UnknownKey if issuers.may_be_stale(&issuer) => {
+                messages::issuer_keys_missing()
+            }
             other => refused(other),
         })?;
         let audience = claims.audience(&provider.client_ids);
@@ -94,17 +100,17 @@ impl<'a> Identity<'a> {
 
     /// Returns a session of the role and its principal, if the trust policy allows it. Calls
     /// `on_denial` with the verdict otherwise.
-    pub fn takes_on(
+    pub fn assume_role(
         &self,
-        at: &Place<'_>,
+        context: &WebIdentityContext<'_>,
         input: &sts::AssumeRoleWithWebIdentityRequest,
         arn: &IamArn,
-        note: impl FnMut(&Verdict<'_>),
+        on_denial: impl FnMut(&Verdict<'_>),
     ) -> Result<(Session, Principal), Fault> {
         let request = self.request(input)?;
         let tags = session_tags(&request, None)?;
-        let role = authorise(at, self, &request, arn, note)?;
-        session(at, self, &request, tags, &role)
+        let role = authorise(context, self, &request, arn, on_denial)?;
+        session(context, self, &request, tags, &role)
     }
 
     /// Converts the input and the claims to an AssumeRole request, so the same limits apply.
@@ -140,34 +146,34 @@ impl<'a> Identity<'a> {
 /// Returns the role if its trust policy allows this request. A missing role gets the same denial as
 /// an existing one.
 fn authorise(
-    at: &Place<'_>,
-    identity: &Identity<'_>,
+    context: &WebIdentityContext<'_>,
+    identity: &WebIdentity<'_>,
     request: &sts::AssumeRoleRequest,
     arn: &IamArn,
-    mut note: impl FnMut(&Verdict<'_>),
+    mut on_denial: impl FnMut(&Verdict<'_>),
 ) -> Result<Arc<Role>, Fault> {
-    let view = at.view;
+    let view = context.view;
     let role = arn.role_name().and_then(|name| view.role_named(arn.account, name));
     let role = role.filter(|role| role.arn() == *arn);
     let suspended = view.account(arn.account).is_none_or(|account| account.suspended);
     let Some(role) = role.filter(|_| !suspended) else {
-        return Err(messages::web_identity_denied(ASSUME));
+        return Err(messages::web_identity_denied(ASSUME_ROLE_ACTION));
     };
     let provider = identity.provider.arn().to_string();
     let mut claims = identity.claims.conditions(&identity.audience);
     claims.push(("aws:FederatedProvider".to_owned(), provider.clone()));
-    let circumstances = Circumstances {
+    let condition_context = ConditionContext {
         view,
-        region: at.region.name(),
+        region: context.region.name(),
         principal: None,
         session: None,
-        sent: Sent::Request(at.request),
+        source: RequestSource::Request(context.request),
     };
-    let asker = Asker::outsider(Caller::federated_provider(&provider), circumstances);
+    let requester = Requester::external(Caller::federated_provider(&provider), condition_context);
     let actions = [
-        (ASSUME, true),
-        (TAG, !request.tags.is_empty()),
-        (SET_SOURCE, request.source_identity.is_some()),
+        (ASSUME_ROLE_ACTION, true),
+        (TAG_SESSION, !request.tags.is_empty()),
+        (SET_SOURCE_IDENTITY, request.source_identity.is_some()),
     ];
     for (action, _) in actions.into_iter().filter(|(_, wanted)| *wanted) {
         let mut facts = facts(request, request.source_identity());
@@ -177,14 +183,14 @@ fn authorise(
             facts,
             by_grant: None,
             unused_days: None,
-            asked: RequestedName::Role(arn.to_string()),
+            requested: RequestedName::Role(arn.to_string()),
             owner: Some(arn.account),
-            found: ResolvedTarget::Role(role.clone()),
+            resolved: ResolvedTarget::Role(role.clone()),
         };
-        let allowed = asker.ask(&resource, |question| match question.decide() {
+        let allowed = requester.evaluate(&resource, |auth_query| match auth_query.decide() {
             Verdict::Allow { .. } => true,
             denied => {
-                note(&denied);
+                on_denial(&denied);
                 false
             }
         });
@@ -196,17 +202,17 @@ fn authorise(
 }
 
 fn session(
-    at: &Place<'_>,
-    identity: &Identity<'_>,
+    context: &WebIdentityContext<'_>,
+    identity: &WebIdentity<'_>,
     request: &sts::AssumeRoleRequest,
     tags: BTreeMap<String, SessionTag>,
     role: &Role,
 ) -> Result<(Session, Principal), Fault> {
     let (holder, principal) = holder(role, request)?;
-    let beginning = Beginning {
-        region: at.region,
-        view: at.view,
-        now: at.request.now(at.view),
+    let builder = SessionBuilder {
+        region: context.region,
+        view: context.view,
+        now: context.request.now(context.view),
         account: role.account,
         issuer: None,
     };
@@ -217,9 +223,9 @@ fn session(
         provider: Some(Provider { id: provider.id, arn: provider.arn() }),
         subject: identity.claims.subject.clone(),
         policy: policy(request)?,
-        managed: managed_policies(at.view, request, role.account)?,
+        managed_policies: managed_policies(context.view, request, role.account)?,
         tags,
-        ..beginning.session(holder, role.sessions_valid_after, seconds.into())?
+        ..builder.session(holder, role.sessions_valid_after, seconds.into())?
     };
     Ok((session, principal))
 }

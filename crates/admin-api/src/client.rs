@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
-use keystead_net::cause::first_cause;
+use keystead_net::cause::root_cause;
 use keystead_net::client_certificate::read_roots;
 use keystead_net::tls;
 use keystead_net::tls_error::TlsError;
@@ -21,7 +21,7 @@ use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 
-use crate::heard::Heard;
+use crate::first_byte::FirstByteNotifier;
 use crate::proto;
 use crate::proto::root_of_trust_client::RootOfTrustClient;
 
@@ -40,10 +40,7 @@ pub enum AdminClientError {
         "cannot connect to the node at {path} ({cause}); check that a node is running with this \
         data directory; while it waits to join a cluster, only its log says why"
     )]
-    NoNode {
-        path: PathBuf,
-        cause: io::Error,
-    },
+    NoNode { path: PathBuf, cause: io::Error },
     /// The socket belongs to another user.
     #[error("permission denied for {0}: run this command as the node's user or as root")]
     NotPermitted(PathBuf),
@@ -61,19 +58,13 @@ pub enum AdminClientError {
     Address(String),
     /// No node listens at the address, or its certificate is not the expected one.
     #[error("cannot connect to {address}: {cause}")]
-    Unreachable {
-        address: String,
-        cause: io::Error,
-    },
+    Unreachable { address: String, cause: io::Error },
     /// The node sent nothing, which happens when it rejects the operator's certificate.
     #[error(
         "the node at {address} closed the connection ({cause}); it may not accept this \
         certificate: check admin.client_ca in its configuration"
     )]
-    NotLetIn {
-        address: String,
-        cause: io::Error,
-    },
+    NotAccepted { address: String, cause: io::Error },
     /// The connection failed before the response arrived.
     #[error("the node did not answer: {0}")]
     NoAnswer(String),
@@ -86,7 +77,7 @@ pub enum AdminClientError {
 }
 
 /// A streaming response.
-pub type Answers<T> = tonic::Streaming<T>;
+pub type ResponseStream<T> = tonic::Streaming<T>;
 
 /// A node on another machine, and the operator's TLS files for connecting to it.
 #[derive(Debug, Clone)]
@@ -161,7 +152,7 @@ impl AdminClient {
     /// See [`AdminClientError`].
     pub fn connect_to(node: &RemoteNode) -> BoxFuture<'_, Result<Self, AdminClientError>> {
         Box::pin(async move {
-            let (stream, first) = Heard::new(node.connect().await?);
+            let (stream, first) = FirstByteNotifier::new(node.connect().await?);
             let client = Self::over(stream, node.address.clone()).await?;
             let heard = match tokio::time::timeout(TIMEOUT, first).await {
                 Ok(Ok(heard)) => heard,
@@ -169,7 +160,7 @@ impl AdminClient {
                 Err(_) => Err(io::ErrorKind::TimedOut.into()),
             };
             let address = || node.address.clone();
-            heard.map_err(|cause| AdminClientError::NotLetIn { address: address(), cause })?;
+            heard.map_err(|cause| AdminClientError::NotAccepted { address: address(), cause })?;
             Ok(client)
         })
     }
@@ -217,7 +208,7 @@ impl AdminClient {
     /// # Errors
     /// [`AdminClientError::Outdated`], [`AdminClientError::Refused`], or
     /// [`AdminClientError::NoAnswer`].
-    pub fn told<T>(
+    pub fn into_message<T>(
         answer: Result<tonic::Response<T>, tonic::Status>,
     ) -> Result<T, AdminClientError> {
         Ok(answer.map_err(|status| failed(&status))?.into_inner())
@@ -227,7 +218,7 @@ impl AdminClient {
     ///
     /// # Errors
     /// See [`AdminClient::into_message`].
-    pub async fn next<T>(answers: &mut Answers<T>) -> Result<Option<T>, AdminClientError> {
+    pub async fn next<T>(answers: &mut ResponseStream<T>) -> Result<Option<T>, AdminClientError> {
         answers.message().await.map_err(|status| failed(&status))
     }
 
@@ -236,13 +227,13 @@ impl AdminClient {
     /// # Errors
     /// See [`AdminClient::into_message`].
     pub async fn status(&mut self) -> Result<proto::StatusResponse, AdminClientError> {
-        Self::told(self.inner.status(proto::StatusRequest {}).await)
+        Self::into_message(self.inner.status(proto::StatusRequest {}).await)
     }
 }
 
 fn failed(status: &tonic::Status) -> AdminClientError {
     // A status with a source was created locally, which means that the connection failed.
-    match (first_cause(status), status.code()) {
+    match (root_cause(status), status.code()) {
         (Some(cause), _) => AdminClientError::NoAnswer(cause),
         (None, tonic::Code::Aborted) => AdminClientError::Outdated(status.message().into()),
         (None, tonic::Code::Unimplemented) if status.message().is_empty() => {

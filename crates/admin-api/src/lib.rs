@@ -3,7 +3,7 @@
 #![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 pub mod client;
-pub mod heard;
+pub mod first_byte;
 mod secret;
 
 /// The messages, the server and the client, generated from `proto/keystead/admin/v1`.

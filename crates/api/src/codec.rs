@@ -52,11 +52,11 @@ pub fn encode<M: Message>(wire: Wire, message: &M) -> Bytes {
 
 /// Returns the error for a body that cannot be decoded, without quoting the body.
 fn unreadable(error: &serde_json::Error, violations: Violations) -> Error {
-    if let Some(too_many) = violations.too_many() {
+    if let Some(too_many) = violations.item_limit_error() {
         return too_many;
     }
     let text = if error.is_data() {
-        violations.into_fault()
+        violations.into_decode_error()
     } else {
         let (line, column) = (error.line(), error.column());
         format!("The request body is not valid JSON: line {line}, column {column}.")

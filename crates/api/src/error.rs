@@ -27,7 +27,7 @@ impl Error {
 
     /// Adds a cause, for protocols in which every error has a message.
     #[must_use]
-    pub fn because(self, cause: &'static str) -> Self {
+    pub fn with_cause(self, cause: &'static str) -> Self {
         Self { cause: Some(cause), ..self }
     }
 

@@ -64,13 +64,13 @@ pub fn valid_to_required() -> Error {
 }
 
 /// The `ValidTo` date is in the past or too far ahead.
-pub fn valid_to_not_taken() -> Error {
+pub fn valid_to_out_of_range() -> Error {
     let text = "The validTo date must be in the future and at most 365 days ahead.";
     Error::new(ErrorCode::ValidationException, text)
 }
 
 /// The request has a member that is valid only for symmetric encryption keys.
-pub fn member_for_symmetric(member: &str, arn: impl Display) -> Error {
+pub fn member_requires_symmetric_key(member: &str, arn: impl Display) -> Error {
     let text = format!("{member} is not valid for {arn}, which is no symmetric encryption key.");
     Error::new(ErrorCode::ValidationException, text)
 }
@@ -133,7 +133,7 @@ pub fn region_not_connected() -> Error {
 }
 
 /// The Region that must agree to the change does not respond.
-pub fn region_silent(region: impl Display) -> Error {
+pub fn region_unreachable(region: impl Display) -> Error {
     let text = format!("{region} does not answer. Nothing has changed; try again later.");
     Error::new(ErrorCode::KMSInternalException, text)
 }
@@ -148,13 +148,13 @@ pub fn replica_refused(region: impl Display, reason: impl Display) -> Error {
 }
 
 /// The key was rotated, and not all replicas have the new material yet.
-pub fn material_spreading(arn: impl Display) -> Error {
+pub fn material_not_replicated(arn: impl Display) -> Error {
     let text = format!("{arn} has new key material that not all of its replicas have yet.");
     Error::new(ErrorCode::KMSInvalidStateException, text)
 }
 
 /// Changes to related keys in other Regions may not have arrived yet.
-pub fn relatives_unknown(arn: impl Display) -> Error {
+pub fn related_keys_not_synced(arn: impl Display) -> Error {
     let text = format!("{arn} waits for word of its related keys in other Regions.");
     Error::new(ErrorCode::KMSInternalException, text)
 }
@@ -230,7 +230,7 @@ pub fn rotation_limit(arn: impl Display) -> Error {
 }
 
 /// The key is about to be rotated automatically.
-pub fn rotation_near(arn: impl Display) -> Error {
+pub fn rotation_imminent(arn: impl Display) -> Error {
     let text = format!("{arn} is about to be rotated automatically.");
     Error::new(ErrorCode::ConflictException, text)
 }
@@ -261,7 +261,7 @@ pub fn algorithm_incompatible(algorithm: impl Display, spec: impl Display) -> Er
 }
 
 /// The signing algorithm does not accept the message type.
-pub fn message_type_not_taken(algorithm: impl Display, message_type: impl Display) -> Error {
+pub fn message_type_not_supported(algorithm: impl Display, message_type: impl Display) -> Error {
     let text = format!("Algorithm {algorithm} does not take messages of type {message_type}.");
     Error::new(ErrorCode::ValidationException, text)
 }
@@ -281,7 +281,7 @@ pub fn plaintext_too_long(algorithm: impl Display, spec: impl Display, max: usiz
 }
 
 /// The algorithm does not support an encryption context.
-pub fn context_not_taken(algorithm: impl Display) -> Error {
+pub fn context_not_supported(algorithm: impl Display) -> Error {
     let text = format!("Algorithm {algorithm} does not take an encryption context.");
     Error::new(ErrorCode::ValidationException, text)
 }
@@ -455,7 +455,7 @@ pub fn access_denied_explicitly(
 
 /// Access to another account's resource is denied, without revealing whether it exists.
 pub fn access_denied_foreign(principal: impl Display, action: &str) -> Error {
-    denied(principal, action, format_args!("on this resource {UNSEEN}"))
+    denied(principal, action, format_args!("on this resource {OPAQUE_DENIAL_REASON}"))
 }
 
 /// Access to a ciphertext's key is denied, without revealing whether the key exists.
@@ -463,12 +463,12 @@ pub fn access_denied_ciphertext(principal: impl Display, action: &str) -> Error 
     denied(
         principal,
         action,
-        format_args!("on the resource associated with this ciphertext {UNSEEN}"),
+        format_args!("on the resource associated with this ciphertext {OPAQUE_DENIAL_REASON}"),
     )
 }
 
 /// The reason given in denials that must not reveal whether the resource exists.
-const UNSEEN: &str = "because the resource does not exist in this Region, no resource-based \
+const OPAQUE_DENIAL_REASON: &str = "because the resource does not exist in this Region, no resource-based \
                       policies allow access, or a resource-based policy explicitly denies access";
 
 fn denied(principal: impl Display, action: &str, rest: impl Display) -> Error {

@@ -8,7 +8,7 @@ use crate::shape::{EnumShape, ValueShape};
 use crate::wire::Wire;
 
 /// The maximum number of violations that an error lists. The rest are only counted.
-const MAX_SPELT_OUT: usize = 25;
+const MAX_LISTED: usize = 25;
 /// How many characters of an offending value are shown.
 const MAX_SHOWN: usize = 256;
 
@@ -16,13 +16,13 @@ const MAX_SHOWN: usize = 256;
 #[derive(Debug)]
 pub struct Violations {
     /// Whether the decoder already reports unknown enumeration values.
-    enums_known: bool,
+    decoder_checks_enums: bool,
     path: Vec<Segment>,
     count: usize,
     texts: Vec<String>,
     fault: Option<&'static str>,
     /// The first member that exceeds the global limit on items.
-    crowded: Option<&'static str>,
+    oversized_member: Option<&'static str>,
 }
 
 /// One segment of the path to a value.
@@ -37,12 +37,12 @@ impl Violations {
     /// Creates an empty collection for a request in this wire format.
     pub fn new(wire: Wire) -> Self {
         Self {
-            enums_known: wire == Wire::AwsJson,
+            decoder_checks_enums: wire == Wire::AwsJson,
             path: Vec::new(),
             count: 0,
             texts: Vec::new(),
             fault: None,
-            crowded: None,
+            oversized_member: None,
         }
     }
 
@@ -51,7 +51,7 @@ impl Violations {
     /// # Errors
     /// `ValidationException` with the violations, if there are any.
     pub fn finish(self) -> Result<(), Error> {
-        if let Some(error) = self.too_many() {
+        if let Some(error) = self.item_limit_error() {
             return Err(error);
         }
         match self.into_text() {
@@ -91,12 +91,12 @@ impl Violations {
     /// Records a name that is not in the enumeration.
     pub(crate) fn unknown_text(&mut self, shape: &EnumShape, text: &str) {
         let texts = shape.texts.join(", ");
-        self.record(&shown(text), format_args!("satisfy enum value set: [{texts}]"));
+        self.record(&quote_value(text), format_args!("satisfy enum value set: [{texts}]"));
     }
 
     /// Records a number that is not in the enumeration, unless the decoder has reported it.
     pub(crate) fn unknown_number(&mut self, shape: &EnumShape, number: i32) {
-        if !self.enums_known {
+        if !self.decoder_checks_enums {
             self.unknown_text(shape, &number.to_string());
         }
     }
@@ -108,20 +108,20 @@ impl Violations {
     }
 
     /// Whether `items` exceeds `most`. If so, records the member, which needs no further checks.
-    pub(crate) fn crowded(&mut self, items: usize, most: usize) -> bool {
+    pub(crate) fn exceeds_item_limit(&mut self, items: usize, most: usize) -> bool {
         let member = self.path.iter().find_map(|segment| match segment {
             Segment::Member(name) => Some(*name),
             Segment::Item(_) => None,
         });
         if items > most {
-            self.crowded = self.crowded.or(member).or(Some(""));
+            self.oversized_member = self.oversized_member.or(member).or(Some(""));
         }
         items > most
     }
 
     /// Returns the error for a member with too many items, if there is one.
-    pub(crate) fn too_many(&self) -> Option<Error> {
-        self.crowded.map(|member| match member {
+    pub(crate) fn item_limit_error(&self) -> Option<Error> {
+        self.oversized_member.map(|member| match member {
             "tags" => messages::tags_too_many(),
             _ => {
                 let text =
@@ -157,12 +157,12 @@ impl Violations {
     }
 
     /// Returns a message that says why and where decoding failed.
-    pub(crate) fn into_fault(self) -> String {
-        self.into_fault_or(None)
+    pub(crate) fn into_decode_error(self) -> String {
+        self.into_decode_error_or(None)
     }
 
     /// Like `into_decode_error`, but uses the decoder's reason `other` if none was recorded.
-    pub(crate) fn into_fault_or(self, other: Option<&'static str>) -> String {
+    pub(crate) fn into_decode_error_or(self, other: Option<&'static str>) -> String {
         let fault = self.fault.or(other).unwrap_or("Unexpected type of value");
         if self.path.is_empty() {
             return "The request body must be one JSON object.".to_owned();
@@ -181,7 +181,7 @@ impl Violations {
 
     fn record(&mut self, subject: &str, constraint: fmt::Arguments<'_>) {
         self.count += 1;
-        if self.texts.len() < MAX_SPELT_OUT {
+        if self.texts.len() < MAX_LISTED {
             let path = Path(&self.path);
             self.texts.push(format!(
                 "{subject} at '{path}' failed to satisfy constraint: Member must {constraint}"
@@ -193,13 +193,13 @@ impl Violations {
 /// Returns `Value 'x'`, or only `Value` if the value is hidden.
 fn subject(shape: &ValueShape, text: Option<&str>) -> String {
     match text {
-        Some(text) if !shape.hidden() => shown(text),
+        Some(text) if !shape.hidden() => quote_value(text),
         _ => "Value".to_owned(),
     }
 }
 
 /// Returns `Value 'x'`, truncated and with control characters escaped.
-fn shown(text: &str) -> String {
+fn quote_value(text: &str) -> String {
     let mut out = "Value '".to_owned();
     for (index, next) in text.chars().enumerate() {
         if index == MAX_SHOWN {

@@ -68,7 +68,7 @@ impl RevokeArguments {
         let chained = self.chained;
         let request = proto::RevokeSessionsRequest { region, account, of, reached_too: chained };
         let answer = self.node.connect().await?.api().revoke_sessions(request).await;
-        let reached = AdminClient::told(answer)?.reached;
+        let reached = AdminClient::into_message(answer)?.reached;
         if reached.is_empty() {
             return Ok(());
         }
@@ -87,7 +87,7 @@ impl AccountArguments {
         let (region, account) = (String::new(), self.account.to_string());
         let request = proto::SetAccountSuspendedRequest { region, account, suspended };
         let answer = self.node.connect().await?.api().set_account_suspended(request).await;
-        AdminClient::told(answer)?;
+        AdminClient::into_message(answer)?;
         Ok(())
     }
 }
@@ -99,7 +99,7 @@ pub async fn run(command: AccountCommand) -> Result<()> {
         AccountCommand::Create(AccountArguments { node, account }) => {
             let request = proto::CreateAccountRequest { region, account: account.to_string() };
             let answer = node.connect().await?.api().create_account(request).await;
-            let made = AdminClient::told(answer)?;
+            let made = AdminClient::into_message(answer)?;
             show_access_key(account, &made.access_key_id, &made.secret_access_key)
         }
         AccountCommand::Suspend(arguments) => arguments.suspend(true).await,
@@ -108,7 +108,7 @@ pub async fn run(command: AccountCommand) -> Result<()> {
         AccountCommand::List { node, output } => {
             let request = proto::ListAccountsRequest { region };
             let answer = node.connect().await?.api().list_accounts(request).await;
-            let rows: Vec<Value> = AdminClient::told(answer)?
+            let rows: Vec<Value> = AdminClient::into_message(answer)?
                 .accounts
                 .into_iter()
                 .map(|found| {

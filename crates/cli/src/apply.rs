@@ -11,7 +11,7 @@ use keystead_server::admin::proto::{
     ApplyDeclaredRequest, PlanDeclaredRequest, PlanDeclaredResponse, PlannedStep, StepKind,
 };
 use keystead_server::admin::{AdminClient, AdminClientError};
-use keystead_server::boot::{Place, Setup};
+use keystead_server::boot::{DataLocation, Setup};
 use keystead_server::declared::{self, DeclaredState};
 use keystead_server::process::Seal;
 use keystead_server::{AuditTrail, RegionServer};
@@ -50,32 +50,32 @@ pub struct ApplyArguments {
 }
 
 /// A mass deletion removes at least this many entities, and at least 1/divisor of all entities.
-const MANY: usize = 5;
-const SHARE: usize = 4;
+const MASS_DELETION_MIN: usize = 5;
+const MASS_DELETION_DIVISOR: usize = 4;
 
 /// Runs `keystead apply`.
 pub async fn run(arguments: ApplyArguments) -> Result<()> {
     let state = file::read(&arguments.file)?;
     let mut client = arguments.node.connect().await?;
-    let mut plan = arguments.planned(&mut client, &state).await?;
+    let mut plan = arguments.request_plan(&mut client, &state).await?;
     loop {
         show(&plan)?;
         if plan.steps.is_empty() || arguments.plan {
             return Ok(());
         }
-        match arguments.much(&plan) {
+        match arguments.mass_deletion(&plan) {
             Some(deleted) if arguments.deletions == Some(deleted) => {}
             Some(deleted) => confirm_deletions(deleted, plan.entities).await?,
             None if arguments.yes || confirmed().await? => {}
             None => bail!("nothing was changed"),
         }
-        match arguments.applied(&mut client, &state, &plan).await {
+        match arguments.apply_plan(&mut client, &state, &plan).await {
             Ok(()) => return Ok(()),
-            Err(Failed::Outdated) => {
+            Err(ApplyError::Outdated) => {
                 line("The state has changed since this plan was made. Nothing was applied.")?;
-                plan = arguments.planned(&mut client, &state).await?;
+                plan = arguments.request_plan(&mut client, &state).await?;
             }
-            Err(Failed::Other(error)) => return Err(error),
+            Err(ApplyError::Other(error)) => return Err(error),
         }
         if arguments.yes {
             show(&plan)?;
@@ -85,13 +85,13 @@ pub async fn run(arguments: ApplyArguments) -> Result<()> {
 }
 
 /// Why a plan was not applied.
-enum Failed {
+enum ApplyError {
     /// The state has changed since the plan was made.
     Outdated,
     Other(anyhow::Error),
 }
 
-impl<E: Into<anyhow::Error>> From<E> for Failed {
+impl<E: Into<anyhow::Error>> From<E> for ApplyError {
     fn from(error: E) -> Self {
         Self::Other(error.into())
     }
@@ -99,39 +99,40 @@ impl<E: Into<anyhow::Error>> From<E> for Failed {
 
 impl ApplyArguments {
     /// Returns the number of deleted entities for a mass deletion, which suggests a truncated file.
-    fn much(&self, plan: &PlanDeclaredResponse) -> Option<usize> {
+    fn mass_deletion(&self, plan: &PlanDeclaredResponse) -> Option<usize> {
         let is_whole =
             |step: &&PlannedStep| step.kind() == StepKind::Delete && step.what.is_empty();
         let deleted = plan.steps.iter().filter(is_whole).count();
         let entities = usize::try_from(plan.entities).unwrap_or(usize::MAX);
-        (self.prune && deleted >= MANY && deleted * SHARE >= entities).then_some(deleted)
+        (self.prune && deleted >= MASS_DELETION_MIN && deleted * MASS_DELETION_DIVISOR >= entities)
+            .then_some(deleted)
     }
 
-    async fn planned(
+    async fn request_plan(
         &self,
         client: &mut AdminClient,
         state: &DeclaredState,
     ) -> Result<PlanDeclaredResponse> {
         let (region, state) = (self.region.clone(), Some(state.clone()));
         let request = PlanDeclaredRequest { region, state, prune: self.prune };
-        Ok(AdminClient::told(client.api().plan_declared(request).await)?)
+        Ok(AdminClient::into_message(client.api().plan_declared(request).await)?)
     }
 
-    async fn applied(
+    async fn apply_plan(
         &self,
         client: &mut AdminClient,
         state: &DeclaredState,
         plan: &PlanDeclaredResponse,
-    ) -> Result<(), Failed> {
+    ) -> Result<(), ApplyError> {
         let request = ApplyDeclaredRequest {
             region: self.region.clone(),
             state: Some(state.clone()),
             prune: self.prune,
             fingerprint: plan.fingerprint.clone(),
         };
-        let answer = AdminClient::told(client.api().apply_declared(request).await);
+        let answer = AdminClient::into_message(client.api().apply_declared(request).await);
         let mut steps = match answer {
-            Err(AdminClientError::Outdated(_)) => return Err(Failed::Outdated),
+            Err(AdminClientError::Outdated(_)) => return Err(ApplyError::Outdated),
             answer => answer?,
         };
         let (mut taken, all) = (0, plan.steps.len());
@@ -150,12 +151,12 @@ impl ApplyArguments {
                 "the node stopped after {taken} of {all} steps; run the command again to continue"
             ))?;
         }
-        line(&format!("Done: {}.", counted(taken)))?;
+        line(&format!("Done: {}.", format_steps(taken)))?;
         Ok(())
     }
 }
 
-fn counted(steps: usize) -> String {
+fn format_steps(steps: usize) -> String {
     if steps == 1 { "1 step".to_owned() } else { format!("{steps} steps") }
 }
 
@@ -177,7 +178,7 @@ fn show(plan: &PlanDeclaredResponse) -> Result<()> {
     let of = |kind| plan.steps.iter().filter(|step| step.kind() == kind).count();
     let (create, change, delete) =
         (of(StepKind::Create), of(StepKind::Change), of(StepKind::Delete));
-    let steps = counted(plan.steps.len());
+    let steps = format_steps(plan.steps.len());
     line(&format!("{steps}: {create} to create, {change} to change, {delete} to delete."))
 }
 
@@ -204,7 +205,7 @@ async fn confirm_deletions(deleted: usize, of: u32) -> Result<()> {
         bail!("{much}; if the file is complete, confirm with --deletions {deleted}");
     }
     let question = format!("{}. Enter their number to continue: ", much.replacen('t', "T", 1));
-    if asked(question).await? == deleted.to_string() {
+    if prompt(question).await? == deleted.to_string() {
         return Ok(());
     }
     bail!("nothing was changed")
@@ -218,11 +219,11 @@ async fn confirmed() -> Result<bool> {
             --plan to show it"
         );
     }
-    Ok(asked("Apply this plan? Enter \"yes\" to continue: ".to_owned()).await? == "yes")
+    Ok(prompt("Apply this plan? Enter \"yes\" to continue: ".to_owned()).await? == "yes")
 }
 
 /// Prints a question and reads the answer from standard input.
-async fn asked(question: String) -> Result<String> {
+async fn prompt(question: String) -> Result<String> {
     write!(std::io::stdout(), "{question}")?;
     std::io::stdout().flush()?;
     let answer = tokio::task::spawn_blocking(|| {
@@ -234,9 +235,9 @@ async fn asked(question: String) -> Result<String> {
 
 /// Checks declared state on an in-memory cluster with the same first account, so that an invalid
 /// file is rejected before the real cluster is created.
-pub async fn try_out(region: &Region, first: AccountId, state: &DeclaredState) -> Result<()> {
+pub async fn dry_run(region: &Region, first: AccountId, state: &DeclaredState) -> Result<()> {
     let seals = [Seal::in_memory()?];
-    let server = Setup::alone(region, &Place::Memory, &seals).open_or_initialise().await?;
+    let server = Setup::alone(region, &DataLocation::Memory, &seals).open_or_initialise().await?;
     let server = Arc::new(server);
     accounts::ensure_account(&server, &NewAccount::generate(first)?).await?;
     let checked = declared::check(&server, state).await;

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand};
-use keystead_server::admin::{AdminClient, Answers, FolderHold, proto};
+use keystead_server::admin::{AdminClient, DataDirectoryLock, ResponseStream, proto};
 use keystead_server::backup::Backup;
-use keystead_server::boot::{self, Place};
+use keystead_server::boot::{self, DataLocation};
 use keystead_server::corrected_statements;
 use keystead_server::process::Seal;
 use keystead_server::process::seal::SealedRoot;
-use keystead_server::recovery::{Remains, Revived};
+use keystead_server::recovery::{Recovered, RecoverySource};
 use keystead_types::{UnixMillis, lower_hex};
 use serde_json::json;
 
@@ -29,7 +29,7 @@ use crate::{logging, serve};
 /// The time limit of a test restore, during which the node makes no other backup.
 const REHEARSAL_LIMIT: Duration = Duration::from_secs(3600);
 /// The number of bytes between two progress messages.
-const PROGRESS: u64 = 64 << 20;
+const PROGRESS_BYTES: u64 = 64 << 20;
 
 /// `keystead backup`
 #[derive(Subcommand)]
@@ -156,7 +156,7 @@ async fn create(region: &RegionArguments, path: &Path, local: bool) -> Result<()
     }
     let mut client = region.node.connect().await?;
     let request = proto::CreateBackupRequest { region: region.name(), local };
-    let parts = AdminClient::told(client.root_of_trust().create_backup(request).await)?;
+    let parts = AdminClient::into_message(client.root_of_trust().create_backup(request).await)?;
     let draft = path.with_added_extension("part");
     let written = write_parts(parts, &draft).await;
     if written.is_err() {
@@ -174,7 +174,7 @@ async fn create(region: &RegionArguments, path: &Path, local: bool) -> Result<()
 }
 
 /// Writes a streamed backup to a file and reports progress. Returns the number of bytes.
-async fn write_parts(mut parts: Answers<proto::BackupPart>, path: &Path) -> Result<u64> {
+async fn write_parts(mut parts: ResponseStream<proto::BackupPart>, path: &Path) -> Result<u64> {
     let mut options = OpenOptions::new();
     let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(path)?;
     let mut bytes = 0u64;
@@ -182,7 +182,7 @@ async fn write_parts(mut parts: Answers<proto::BackupPart>, path: &Path) -> Resu
         file.write_all(&part.data)?;
         let before = bytes;
         bytes += part.data.len() as u64;
-        if before / PROGRESS != bytes / PROGRESS {
+        if before / PROGRESS_BYTES != bytes / PROGRESS_BYTES {
             eprint_line(&format!("{} MiB", bytes >> 20));
         }
     }
@@ -193,7 +193,7 @@ async fn write_parts(mut parts: Answers<proto::BackupPart>, path: &Path) -> Resu
 async fn schedule(region: &RegionArguments, shown: Output) -> Result<()> {
     let request = proto::BackupScheduleRequest { region: region.name() };
     let answer = region.node.connect().await?.root_of_trust().backup_schedule(request).await;
-    let found = AdminClient::told(answer)?;
+    let found = AdminClient::into_message(answer)?;
     if found.folder.is_empty() {
         bail!("no backups are scheduled on this node; set backup.folder in its configuration");
     }
@@ -247,7 +247,10 @@ fn open(path: &Path) -> Result<Backup<BufReader<File>>> {
 }
 
 /// Returns a backup and a seal that opens it.
-fn opened(opening: &OpeningArguments, path: &Path) -> Result<(Backup<BufReader<File>>, Seal)> {
+fn open_with_seal(
+    opening: &OpeningArguments,
+    path: &Path,
+) -> Result<(Backup<BufReader<File>>, Seal)> {
     logging::install(false);
     serve::harden();
     let config = Config::load(opening.config.path())?;
@@ -258,7 +261,7 @@ fn opened(opening: &OpeningArguments, path: &Path) -> Result<(Backup<BufReader<F
 }
 
 fn verify(opening: &OpeningArguments, path: &Path, shown: Output) -> Result<()> {
-    let (backup, seal) = opened(opening, path)?;
+    let (backup, seal) = open_with_seal(opening, path)?;
     let opened_by = seal.id().to_string();
     let (about, view, _) = backup.read(&[seal])?;
     let facts = json!({
@@ -276,7 +279,7 @@ fn verify(opening: &OpeningArguments, path: &Path, shown: Output) -> Result<()> 
 
 fn compare(opening: &OpeningArguments, paths: [&Path; 2], shown: Output) -> Result<()> {
     let second = open(paths[1])?;
-    let (first, seal) = opened(opening, paths[0])?;
+    let (first, seal) = open_with_seal(opening, paths[0])?;
     if first.about().cluster != second.about().cluster {
         bail!(
             "{} and {} are backups of different clusters",
@@ -313,7 +316,7 @@ fn compare(opening: &OpeningArguments, paths: [&Path; 2], shown: Output) -> Resu
 }
 
 fn check_policies(opening: &OpeningArguments, path: &Path, shown: Output) -> Result<()> {
-    let (backup, seal) = opened(opening, path)?;
+    let (backup, seal) = open_with_seal(opening, path)?;
     let (_, view, _) = backup.read(&[seal])?;
     let found = corrected_statements(&view).into_iter();
     let found: Vec<_> = found
@@ -330,8 +333,8 @@ async fn restore(opening: &OpeningArguments, path: &Path, yes: bool) -> Result<(
     serve::harden();
     let config = Config::load(opening.config.path())?;
     fs::create_dir_all(&config.data_dir)?;
-    let _hold = FolderHold::take(&config.data_dir)?;
-    if boot::read_format(&Place::Folder(config.data_dir.clone()))?.is_some() {
+    let _hold = DataDirectoryLock::take(&config.data_dir)?;
+    if boot::read_format(&DataLocation::Folder(config.data_dir.clone()))?.is_some() {
         bail!("{} already belongs to a cluster; nothing was changed", config.data_dir.display());
     }
     let backup = open(path)?;
@@ -340,16 +343,16 @@ async fn restore(opening: &OpeningArguments, path: &Path, yes: bool) -> Result<(
         bail!("the backup is of Region {}, the configuration of {}", about.region, config.region);
     }
     let seal = opening.secrets.open(&config.seals, &about.sealed_roots, about.cluster)?;
-    let remains = Remains::of_backup(backup, &[seal])?;
-    refuse_living(&config, &remains).await?;
-    tell(&remains, "the backup");
+    let remains = RecoverySource::of_backup(backup, &[seal])?;
+    ensure_members_stopped(&config, &remains).await?;
+    print_recovery_notice(&remains, "the backup");
     eprint_line(
         "The cluster that it is of must be gone for good: two of them would contradict each other.",
     );
     if !yes && !confirmed("Restore it?")? {
         bail!("nothing was changed");
     }
-    go_on(&config, remains)
+    restore_data_dir(&config, remains)
 }
 
 /// Runs `keystead cluster recover`.
@@ -358,8 +361,8 @@ pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
     serve::harden();
     let RecoverArguments { opening, yes } = arguments;
     let config = Config::load(opening.config.path())?;
-    let _hold = FolderHold::take(&config.data_dir)?;
-    let format = boot::read_format(&Place::Folder(config.data_dir.clone()))?;
+    let _hold = DataDirectoryLock::take(&config.data_dir)?;
+    let format = boot::read_format(&DataLocation::Folder(config.data_dir.clone()))?;
     let format = format.with_context(|| {
         format!(
             "{} does not belong to a cluster: there is nothing to recover",
@@ -368,9 +371,9 @@ pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
     })?;
     let roots = &format.sealed_roots;
     let seal = opening.secrets.open(&config.seals, roots, format.cluster_id)?;
-    let remains = Remains::of_folder(&config.data_dir, &format, &[seal])?;
-    refuse_living(&config, &remains).await?;
-    tell(&remains, "this node");
+    let remains = RecoverySource::of_folder(&config.data_dir, &format, &[seal])?;
+    ensure_members_stopped(&config, &remains).await?;
+    print_recovery_notice(&remains, "this node");
     eprint_line(
         "Continue only if the disks of a majority of the nodes are lost. Other nodes can join",
     );
@@ -378,12 +381,12 @@ pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
     if !yes && !confirmed("Make this node the only member of the cluster?")? {
         bail!("nothing was changed");
     }
-    go_on(&config, remains)
+    restore_data_dir(&config, remains)
 }
 
 /// Fails if members of the old cluster are still running.
-async fn refuse_living(config: &Config, remains: &Remains) -> Result<()> {
-    let living = remains.living(&config.cluster.seeds).await;
+async fn ensure_members_stopped(config: &Config, remains: &RecoverySource) -> Result<()> {
+    let living = remains.live_members(&config.cluster.seeds).await;
     if living.is_empty() {
         return Ok(());
     }
@@ -396,13 +399,13 @@ async fn refuse_living(config: &Config, remains: &Remains) -> Result<()> {
 }
 
 /// Prints where the recovered state ends and which later changes are lost.
-fn tell(remains: &Remains, what: &str) {
+fn print_recovery_notice(remains: &RecoverySource, what: &str) {
     let view = remains.view();
     let (index, clock) = (view.applied(), view.clock());
     eprint_line(&format!("The state of {what} ends at log index {index}, {clock}."));
-    if remains.certain() < index {
-        let certain = remains.certain();
-        eprint_line(&format!("It is known to be acknowledged up to index {certain}."));
+    if remains.committed_index() < index {
+        let committed_index = remains.committed_index();
+        eprint_line(&format!("It is known to be acknowledged up to index {committed_index}."));
     }
     eprint_line("");
     let forgotten = [
@@ -416,12 +419,12 @@ fn tell(remains: &Remains, what: &str) {
 
 /// Returns the configured seals that are still usable: an HSM or KMS may be lost with the cluster.
 /// A configured seal that does not exist yet is created.
-fn own_seals(config: &Config, roots: &[SealedRoot]) -> Result<Vec<Seal>> {
+fn usable_seals(config: &Config, roots: &[SealedRoot]) -> Result<Vec<Seal>> {
     let (mut seals, mut failures) = (Vec::new(), Vec::new());
     for opened in config.seals.open_or_make(roots, true) {
         match opened {
             Ok(seal) => {
-                if !roots.iter().any(|root| seal.made(root)) {
+                if !roots.iter().any(|root| seal.matches(root)) {
                     let id = seal.id();
                     eprint_line(&format!("Seal {id} of this configuration opens it from now on."));
                 }
@@ -442,12 +445,12 @@ fn own_seals(config: &Config, roots: &[SealedRoot]) -> Result<Vec<Seal>> {
     Ok(seals)
 }
 
-fn go_on(config: &Config, remains: Remains) -> Result<()> {
+fn restore_data_dir(config: &Config, remains: RecoverySource) -> Result<()> {
     let clock: UnixMillis = remains.view().clock();
-    let seals = own_seals(config, remains.view().sealed_roots())?;
+    let seals = usable_seals(config, remains.view().sealed_roots())?;
     ensure_join_secret(config)?;
-    let Revived { node, incarnation, former } =
-        remains.revive(&config.data_dir, member(config, None), &seals)?;
+    let Recovered { node, incarnation, former } =
+        remains.recover_into(&config.data_dir, member(config, None), &seals)?;
     line(&format!("{} continues from {clock} as node {node},", config.region))?;
     line(&format!(
         "in incarnation {incarnation}. Start it with `keystead server`; let new nodes join it."

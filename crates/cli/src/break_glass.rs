@@ -49,7 +49,7 @@ pub async fn run(command: BreakGlassCommand) -> Result<()> {
     let mut client = region.node.connect().await?;
     let secrets = secrets.read_or_ask()?.iter().map(|secret| secret.to_string()).collect();
     let request = proto::BreakGlassRequest { region: region.name(), secrets, what: Some(what) };
-    let done = AdminClient::told(client.root_of_trust().break_glass(request).await)?;
+    let done = AdminClient::into_message(client.root_of_trust().break_glass(request).await)?;
     match command {
         BreakGlassCommand::KeyPolicy { locked, .. } => line(&format!(
             "{locked} has the default key policy again, which gives control to its account."

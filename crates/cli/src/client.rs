@@ -11,8 +11,8 @@ use keystead_server::sigv4;
 use keystead_types::UnixMillis;
 use serde_json::Value;
 
-use crate::caller::Credentials;
-use crate::exchange::{MAX_ANSWER, ServiceError, exchange, form, text};
+use crate::aws_credentials::Credentials;
+use crate::exchange::{MAX_RESPONSE_BYTES, ServiceError, exchange, form, text};
 use crate::web_identity;
 
 /// An endpoint, a Region and credentials, found in the same way as AWS tools find them.
@@ -50,7 +50,7 @@ impl Client {
     }
 
     /// Calls a KMS operation on a pooled connection, without a timeout.
-    pub async fn call_by(
+    pub async fn call_pooled(
         &self,
         pool: &PooledClient,
         operation: &str,
@@ -60,7 +60,7 @@ impl Client {
         let mut url = self.endpoint.clone().into_parts();
         url.path_and_query = request.uri().path_and_query().cloned();
         *request.uri_mut() = url.try_into().context("the endpoint needs https:// or http://")?;
-        let response = pool.send(request, MAX_ANSWER).await;
+        let response = pool.send(request, MAX_RESPONSE_BYTES).await;
         self.output(response.with_context(|| format!("call {}", self.endpoint))?)
     }
 

@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use keystead_server::accounts::{self, NewAccount};
 use keystead_server::admin::{AdminClient, proto};
-use keystead_server::boot::{self, Place};
+use keystead_server::boot::{self, DataLocation};
 use keystead_server::peer::join::Admission;
 use keystead_server::peer::{GrpcTransport, Realm};
 use keystead_server::process::seal::{SealedRoot, passphrase, shares};
@@ -40,7 +40,7 @@ pub enum ClusterCommand {
         #[arg(long, value_name = "FILE")]
         apply: Option<PathBuf>,
         /// Add a seal that is split into shares: how many are needed, of how many, such as 3/5.
-        #[arg(long, value_name = "NEEDED/COUNT", value_parser = seal::division)]
+        #[arg(long, value_name = "NEEDED/COUNT", value_parser = seal::parse_shares)]
         shares: Option<(u8, u8)>,
         /// Add a passphrase seal; prompts for the passphrase.
         #[arg(long)]
@@ -136,18 +136,20 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
         ClusterCommand::Status { node, output } => status(&node, output).await,
         ClusterCommand::Promote(MemberArguments { node, member }) => {
             let request = proto::PromoteRequest { region, node: member };
-            AdminClient::told(node.connect().await?.api().promote(request).await)?;
+            AdminClient::into_message(node.connect().await?.api().promote(request).await)?;
             Ok(())
         }
         ClusterCommand::Remove(MemberArguments { node, member }) => {
             let request = proto::RemoveRequest { region, node: member };
-            AdminClient::told(node.connect().await?.api().remove(request).await)?;
+            AdminClient::into_message(node.connect().await?.api().remove(request).await)?;
             Ok(())
         }
         ClusterCommand::TransferLeader { node, member } => {
             let node_named = member.unwrap_or_default();
             let request = proto::TransferLeadershipRequest { region, node: node_named };
-            AdminClient::told(node.connect().await?.api().transfer_leadership(request).await)?;
+            AdminClient::into_message(
+                node.connect().await?.api().transfer_leadership(request).await,
+            )?;
             Ok(())
         }
         ClusterCommand::Token { node, valid_for, unseal } => {
@@ -158,7 +160,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
                 sealed_node: unseal.unwrap_or_default(),
             };
             let answer = node.connect().await?.api().create_join_token(request).await;
-            line(&AdminClient::told(answer)?.token)
+            line(&AdminClient::into_message(answer)?.token)
         }
         ClusterCommand::RotateAuthority { node } => rotate_authority(&node).await,
         ClusterCommand::IssueNodeCert { node } => issue(&node).await,
@@ -183,15 +185,15 @@ async fn init(
     let declared = match declared {
         Some(path) => {
             let state = declared::read(path)?;
-            let tried = apply::try_out(&config.region, account, &state).await;
+            let tried = apply::dry_run(&config.region, account, &state).await;
             tried.with_context(|| format!("apply {}", path.display()))?;
             Some((path, state, open_audit(&config)?))
         }
         None => None,
     };
-    let place = Place::Folder(config.data_dir.clone());
+    let place = DataLocation::Folder(config.data_dir.clone());
     if boot::read_format(&place)?.is_none() {
-        refuse_second(&config).await?;
+        ensure_no_other_cluster(&config).await?;
     }
     if (new.passphrase || new.shares.is_some()) && boot::read_format(&place)?.is_some() {
         bail!(
@@ -217,13 +219,13 @@ async fn init(
     // The shares are shown first, because a cluster could be lost if they were never handed out.
     let texts: Vec<_> = divided.iter().map(shares::Share::to_text).collect();
     seal::show_shares(texts.iter().map(|text| text.as_str()))?;
-    seal::await_entry(new.shares.map_or(0, |(needed, _)| needed), &divided)?;
+    seal::confirm_shares(new.shares.map_or(0, |(needed, _)| needed), &divided)?;
     let setup =
         setup(&config, &place, &seals, Arc::new(GrpcTransport::new(&config.cluster.seeds)), None);
     let server = setup.open_or_initialise().await?;
     let regions = [Arc::new(server)];
     let founding = async {
-        found(&config, &regions[0], account).await?;
+        bootstrap(&config, &regions[0], account).await?;
         let Some((path, state, audit)) = &declared else { return Ok(()) };
         apply::at_start(&regions[0], audit, state, path).await?;
         line(&format!("Applied {}.", path.display()))
@@ -233,10 +235,10 @@ async fn init(
 }
 
 /// Fails if a seed already belongs to a cluster, which this node should join instead.
-async fn refuse_second(config: &Config) -> Result<()> {
+async fn ensure_no_other_cluster(config: &Config) -> Result<()> {
     let path = config.cluster.join_secret.as_deref().filter(|path| path.exists());
     let own = path.map(ticket).transpose()?;
-    if let Some(seed) = cluster::serving(&config.cluster.seeds, own.as_ref()).await {
+    if let Some(seed) = cluster::find_member_seed(&config.cluster.seeds, own.as_ref()).await {
         bail!(
             "{seed} is a member of a cluster; nothing was changed. To add this node to it, run \
             `keystead server` with the seal file and the join secret of that member, or \
@@ -246,7 +248,7 @@ async fn refuse_second(config: &Config) -> Result<()> {
     Ok(())
 }
 
-async fn found(config: &Config, server: &RegionServer, account: AccountId) -> Result<()> {
+async fn bootstrap(config: &Config, server: &RegionServer, account: AccountId) -> Result<()> {
     if server.view().accounts().next().is_some() {
         bail!("{} already contains a cluster; nothing was changed", config.data_dir.display());
     }
@@ -270,7 +272,7 @@ async fn join(arguments: JoinArguments) -> Result<()> {
     logging::install(false);
     serve::harden();
     let config = Config::load(arguments.config.path())?;
-    if boot::read_format(&Place::Folder(config.data_dir.clone()))?.is_some() {
+    if boot::read_format(&DataLocation::Folder(config.data_dir.clone()))?.is_some() {
         bail!("{} already belongs to a cluster; nothing was changed", config.data_dir.display());
     }
     if let Some(path) = &arguments.admission {
@@ -298,7 +300,7 @@ async fn join(arguments: JoinArguments) -> Result<()> {
 async fn status(node: &NodeArguments, shown: Output) -> Result<()> {
     let request = proto::MembersRequest::default();
     let mut client = node.connect().await?;
-    let found = AdminClient::told(client.api().members(request).await)?;
+    let found = AdminClient::into_message(client.api().members(request).await)?;
     let role = |member: &proto::Member| match (member.leader, member.voter) {
         (true, _) => "leader",
         (false, true) => "follower",
@@ -352,43 +354,43 @@ async fn status(node: &NodeArguments, shown: Output) -> Result<()> {
 }
 
 /// The interval at which the progress of a CA rotation is polled.
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A running member finishes a step within this time. Slower members are listed for the operator.
-const NOT_AWAY: Duration = Duration::from_secs(5);
+const SLOW_MEMBER_AFTER: Duration = Duration::from_secs(5);
 
 /// Replaces the CA of the members' certificates, and waits until all members have switched.
 async fn rotate_authority(node: &NodeArguments) -> Result<()> {
     let mut client = node.connect().await?;
-    let (mut begin, mut waiting, mut told) = (true, (Instant::now(), Vec::new()), false);
+    let (mut begin, mut waiting, mut reported) = (true, (Instant::now(), Vec::new()), false);
     loop {
         let request = proto::RotateAuthorityRequest { region: String::new(), begin };
-        let said = AdminClient::told(client.api().rotate_authority(request).await)?;
-        if said.done {
+        let status = AdminClient::into_message(client.api().rotate_authority(request).await)?;
+        if status.done {
             line("All members have certificates of the new authority, and trust no other.")?;
-            if !said.peers.is_empty() {
+            if !status.peers.is_empty() {
                 line(&format!(
                     "Connected Regions trust only the old one. Run `keystead region card` here, and \
                      `keystead region peer add` with that card in: {}",
-                    said.peers.join(", ")
+                    status.peers.join(", ")
                 ))?;
             }
             return Ok(());
         }
-        if said.waiting_for != waiting.1 {
-            (waiting, told) = ((Instant::now(), said.waiting_for), false);
-        } else if !told && !waiting.1.is_empty() && waiting.0.elapsed() >= NOT_AWAY {
+        if status.waiting_for != waiting.1 {
+            (waiting, reported) = ((Instant::now(), status.waiting_for), false);
+        } else if !reported && !waiting.1.is_empty() && waiting.0.elapsed() >= SLOW_MEMBER_AFTER {
             eprint_line(&format!("Waiting for: {}", waiting.1.join(", ")));
-            told = true;
+            reported = true;
         }
         begin = false;
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 async fn issue(node: &NodeArguments) -> Result<()> {
     let request = proto::IssueNodeCertificateRequest::default();
     let answer = node.connect().await?.api().issue_node_certificate(request).await;
-    let made = AdminClient::told(answer)?;
+    let made = AdminClient::into_message(answer)?;
     let roots = made.roots.iter().map(|root| {
         json!({
             "SealId": root.seal_id,

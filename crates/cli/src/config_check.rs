@@ -27,7 +27,7 @@ pub fn config(command: ConfigCommand) -> Result<()> {
     match command {
         ConfigCommand::Check(arguments) => {
             let config = Config::load(arguments.path())?;
-            as_service(&config.data_dir);
+            switch_to_service_user(&config.data_dir);
             // Seals in a PKCS#11 token or another KMS can be checked only with a cluster.
             let missing = |path: &&Path| !path.exists();
             let files = config.seals.files.iter().map(PathBuf::as_path);
@@ -50,7 +50,7 @@ pub fn config(command: ConfigCommand) -> Result<()> {
             config.otlp.iter().try_for_each(Otlp::check)?;
             config.external.backends(&config.region)?;
             config.external.attestation()?;
-            for doubt in config.doubts() {
+            for doubt in config.warnings() {
                 eprint_line(&format!("warning: {doubt}"));
             }
             line(&format!("{} is valid", arguments.path().display()))
@@ -59,7 +59,7 @@ pub fn config(command: ConfigCommand) -> Result<()> {
 }
 
 /// If run by root, re-executes as the data directory's owner, as whom the service reads its files.
-fn as_service(data_dir: &Path) {
+fn switch_to_service_user(data_dir: &Path) {
     let Ok(folder) = std::fs::metadata(data_dir) else { return };
     let is_root = std::fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);
     if !is_root || folder.uid() == 0 {

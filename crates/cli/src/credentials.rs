@@ -20,5 +20,5 @@ pub struct CredentialsArguments {
 
 /// Runs `keystead credentials`.
 pub async fn run(arguments: CredentialsArguments) -> Result<()> {
-    output::object(true, &arguments.role.assume_by(&arguments.token_file).await?)
+    output::object(true, &arguments.role.assume_with_file(&arguments.token_file).await?)
 }

@@ -158,7 +158,7 @@ impl Provider {
 impl ManagedPolicy {
     fn declared(self, folder: &Path) -> Result<DeclaredPolicy> {
         let Self { name, path, description, document, document_file, tags } = self;
-        let document = either("document", document, document_file.as_deref(), folder);
+        let document = inline_or_file("document", document, document_file.as_deref(), folder);
         let document = document.with_context(|| format!("policy {name}"))?;
         Ok(DeclaredPolicy { name, path, description, document, tags })
     }
@@ -186,7 +186,7 @@ impl Role {
     fn declared(self, folder: &Path) -> Result<DeclaredRole> {
         let at = || format!("role {}", self.name);
         let trust_file = self.trust_policy_file.as_deref();
-        let trust_policy = either("trust_policy", self.trust_policy, trust_file, folder);
+        let trust_policy = inline_or_file("trust_policy", self.trust_policy, trust_file, folder);
         let max_session_seconds = match &self.max_session_duration {
             None => 0,
             Some(text) => seconds(text)
@@ -214,7 +214,7 @@ fn permissions(
     folder: &Path,
 ) -> Result<DeclaredPermissions> {
     let inline = policies.into_iter().map(|InlinePolicy { name, document, document_file }| {
-        let document = either("document", document, document_file.as_deref(), folder);
+        let document = inline_or_file("document", document, document_file.as_deref(), folder);
         let document = document.with_context(|| format!("inline policy {name}"))?;
         Ok(DeclaredInlinePolicy { name, document })
     });
@@ -222,7 +222,12 @@ fn permissions(
 }
 
 /// Returns a document that is given either inline or as a file name.
-fn either(key: &str, text: Option<String>, file: Option<&Path>, folder: &Path) -> Result<String> {
+fn inline_or_file(
+    key: &str,
+    text: Option<String>,
+    file: Option<&Path>,
+    folder: &Path,
+) -> Result<String> {
     match (text, file) {
         (Some(text), None) => Ok(text),
         (None, Some(file)) => {

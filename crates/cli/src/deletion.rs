@@ -26,14 +26,14 @@ pub async fn schedule(
     input.insert("KeyId".into(), key_id.into());
     let mut notes = std::io::stderr();
     for note in last_use(client, &input).await? {
-        writeln!(notes, "{}", output::printed(&note))?;
+        writeln!(notes, "{}", output::escaped(&note))?;
     }
     if !agreed {
         let days = window.unwrap_or(30);
         write!(
             notes,
             "Schedule the deletion of {} in {days} days? [y/N] ",
-            output::printed(key_id)
+            output::escaped(key_id)
         )?;
         let mut answer = String::new();
         std::io::stdin().read_line(&mut answer)?;

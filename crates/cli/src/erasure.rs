@@ -27,11 +27,11 @@ pub async fn status(json: bool, arguments: ErasureArguments) -> Result<()> {
     let ErasureArguments { node, region, key_id: key } = arguments;
     let request = proto::ErasureStatusRequest { region, key };
     let answer = node.connect().await?.api().erasure_status(request).await;
-    let told = AdminClient::told(answer)?;
-    if json { output::object(true, &as_json(&told)) } else { show(&told) }
+    let response = AdminClient::into_message(answer)?;
+    if json { output::object(true, &as_json(&response)) } else { show(&response) }
 }
 
-fn as_json(told: &proto::ErasureStatusResponse) -> Value {
+fn as_json(response: &proto::ErasureStatusResponse) -> Value {
     let node = |node: &proto::NodeErasure| {
         json!({
             "Name": node.name,
@@ -40,32 +40,32 @@ fn as_json(told: &proto::ErasureStatusResponse) -> Value {
         })
     };
     json!({
-        "KeyArn": told.key,
-        "KeyExists": told.exists,
-        "MaterialLostAt": time(told.lost_ms),
-        "MaterialLostAtIndex": told.lost_ms.map(|_| told.lost_index),
-        "Erased": told.lost_ms.is_some() && is_everywhere(told),
-        "Nodes": told.nodes.iter().map(node).collect::<Vec<_>>(),
-        "Copies": told.copies,
+        "KeyArn": response.key,
+        "KeyExists": response.exists,
+        "MaterialLostAt": time(response.lost_ms),
+        "MaterialLostAtIndex": response.lost_ms.map(|_| response.lost_index),
+        "Erased": response.lost_ms.is_some() && is_erased_everywhere(response),
+        "Nodes": response.nodes.iter().map(node).collect::<Vec<_>>(),
+        "Copies": response.copies,
     })
 }
 
-fn show(told: &proto::ErasureStatusResponse) -> Result<()> {
-    let Some(lost) = time(told.lost_ms) else {
-        return output::text(&format!("{} has not lost any material", told.key));
+fn show(response: &proto::ErasureStatusResponse) -> Result<()> {
+    let Some(lost) = time(response.lost_ms) else {
+        return output::text(&format!("{} has not lost any material", response.key));
     };
-    let exists = if told.exists { "lost material" } else { "was deleted" };
-    output::text(&format!("{} {exists} at {lost}", told.key))?;
-    let rows: Vec<Value> = told.nodes.iter().map(row).collect();
+    let exists = if response.exists { "lost material" } else { "was deleted" };
+    output::text(&format!("{} {exists} at {lost}", response.key))?;
+    let rows: Vec<Value> = response.nodes.iter().map(row).collect();
     output::table(&["Node", "Name", "Erased"], &rows)?;
-    if told.nodes.iter().any(|node| node.erased_ms.is_none()) {
+    if response.nodes.iter().any(|node| node.erased_ms.is_none()) {
         output::line("Members without a time may still have a copy on their disks.")?;
     }
-    if !told.copies.is_empty() {
+    if !response.copies.is_empty() {
         output::line("Backups on this node from before that time, which may contain a copy:")?;
-        return told.copies.iter().try_for_each(|path| output::text(path));
+        return response.copies.iter().try_for_each(|path| output::text(path));
     }
-    if is_everywhere(told) {
+    if is_erased_everywhere(response) {
         output::line("All members have erased it from their databases.")?;
         output::line(
             "Backups and copies of data directories in other places may still contain it.",
@@ -79,8 +79,8 @@ fn row(node: &proto::NodeErasure) -> Value {
     json!({ "Node": node.node_id, "Name": node.name, "Erased": erased })
 }
 
-fn is_everywhere(told: &proto::ErasureStatusResponse) -> bool {
-    told.copies.is_empty() && told.nodes.iter().all(|node| node.erased_ms.is_some())
+fn is_erased_everywhere(response: &proto::ErasureStatusResponse) -> bool {
+    response.copies.is_empty() && response.nodes.iter().all(|node| node.erased_ms.is_some())
 }
 
 fn time(millis: Option<u64>) -> Option<String> {

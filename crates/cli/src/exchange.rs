@@ -20,7 +20,7 @@ use tokio_rustls::client::TlsStream;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The size limit of a response, which is more than any operation returns.
-pub const MAX_ANSWER: usize = 4 * 1024 * 1024;
+pub const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
 
 /// An error response from the service.
 #[derive(Debug)]
@@ -50,12 +50,15 @@ pub async fn exchange(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<(
 
 /// Sends a request and returns the whole response.
 pub async fn response_to(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<Response<Bytes>> {
-    tokio::time::timeout(TIMEOUT, unhurried(endpoint, request))
+    tokio::time::timeout(TIMEOUT, send_without_timeout(endpoint, request))
         .await
         .map_err(|_| anyhow!("no answer from {endpoint} within {TIMEOUT:?}"))?
 }
 
-async fn unhurried(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<Response<Bytes>> {
+async fn send_without_timeout(
+    endpoint: &Uri,
+    request: Request<Full<Bytes>>,
+) -> Result<Response<Bytes>> {
     if is_https(endpoint) {
         send(connect_tls(endpoint, tls_config()?).await?, request).await
     } else {
@@ -94,10 +97,13 @@ pub async fn connect_tls(
 
 /// Encodes fields as a form body.
 pub fn form<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> String {
-    fields.map(|(name, value)| format!("{name}={}", encoded(value))).collect::<Vec<_>>().join("&")
+    fields
+        .map(|(name, value)| format!("{name}={}", percent_encode(value)))
+        .collect::<Vec<_>>()
+        .join("&")
 }
 
-fn encoded(value: &str) -> String {
+fn percent_encode(value: &str) -> String {
     let unreserved = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
     let text = |byte: u8| match unreserved(byte) {
         true => char::from(byte).to_string(),
@@ -119,7 +125,7 @@ where
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let connection = tokio::spawn(connection);
     let (head, body) = sender.send_request(request).await?.into_parts();
-    let body = Limited::new(body, MAX_ANSWER).collect().await;
+    let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
     connection.abort();
     let body = body.map_err(|error| anyhow!("the answer cannot be read: {error}"))?;
     Ok(Response::from_parts(head, body.to_bytes()))

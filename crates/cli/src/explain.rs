@@ -11,7 +11,7 @@ use crate::status::NodeArguments;
 
 /// Of which Region, and how the answer is printed.
 #[derive(Args)]
-struct Shown {
+struct OutputArguments {
     /// Region to use, if the node serves several.
     #[arg(long, value_name = "REGION", default_value = "", hide_default_value = true)]
     region: String,
@@ -25,7 +25,7 @@ struct Shown {
 
 /// Arguments that say what is asked.
 #[derive(Args)]
-struct Asked {
+struct RequestArguments {
     /// Action, such as kms:Encrypt.
     #[arg(long)]
     action: String,
@@ -50,9 +50,9 @@ pub struct ExplainArguments {
     #[arg(long, value_name = "ARN")]
     principal: String,
     #[command(flatten)]
-    asked: Asked,
+    asked: RequestArguments,
     #[command(flatten)]
-    shown: Shown,
+    shown: OutputArguments,
 }
 
 /// Arguments of `keystead who-can`.
@@ -61,9 +61,9 @@ pub struct WhoCanArguments {
     #[command(flatten)]
     node: NodeArguments,
     #[command(flatten)]
-    asked: Asked,
+    asked: RequestArguments,
     #[command(flatten)]
-    shown: Shown,
+    shown: OutputArguments,
 }
 
 /// Arguments of `keystead report`.
@@ -75,7 +75,7 @@ pub struct ReportArguments {
     #[arg(long, value_name = "AGE", default_value = "90d", value_parser = days)]
     older_than: u64,
     #[command(flatten)]
-    shown: Shown,
+    shown: OutputArguments,
 }
 
 /// Runs `keystead explain`, and returns whether the action is allowed.
@@ -83,48 +83,48 @@ pub async fn explain(arguments: ExplainArguments) -> Result<bool> {
     let request = proto::ExplainRequest {
         region: arguments.shown.region.clone(),
         principal: arguments.principal,
-        supposition: Some(arguments.asked.supposition()),
+        supposition: Some(arguments.asked.into_proto()),
     };
     let answer = arguments.node.connect().await?.api().explain(request).await;
-    let told = AdminClient::told(answer)?;
-    let decision = told.decision.context("the node returned no decision")?;
-    let others: Vec<Value> = told.others.iter().map(step).collect();
+    let response = AdminClient::into_message(answer)?;
+    let decision = response.decision.context("the node returned no decision")?;
+    let others: Vec<Value> = response.others.iter().map(step).collect();
     if arguments.shown.is_json() {
         let answer = json!({
             "Allowed": decision.allowed,
             "Reason": decision.reason,
-            "Principal": told.principal,
-            "Action": told.action,
-            "KeyArn": told.key,
+            "Principal": response.principal,
+            "Action": response.action,
+            "KeyArn": response.key,
             "DecidedBy": decision.by.iter().map(source).collect::<Vec<_>>(),
             "Others": others,
-            "Notes": told.notes,
-            "EvaluatedAtIndex": told.index,
+            "Notes": response.notes,
+            "EvaluatedAtIndex": response.index,
         });
         output::object(true, &answer)?;
     } else {
         output::text(&capitalised(&decision.reason))?;
-        output::text(&format!("  {}", told.principal))?;
-        output::text(&format!("  {} on {}", told.action, told.key))?;
+        output::text(&format!("  {}", response.principal))?;
+        output::text(&format!("  {} on {}", response.action, response.key))?;
         if !others.is_empty() {
             output::text("")?;
-            let rows: Vec<Value> = told.others.iter().map(step_for_people).collect();
+            let rows: Vec<Value> = response.others.iter().map(step_row).collect();
             output::table(&["Effect", "Of", "Why it did not decide"], &rows)?;
         }
-        show_notes(&told.notes)?;
+        show_notes(&response.notes)?;
     }
     Ok(decision.allowed)
 }
 
 /// Runs `keystead who-can`.
 pub async fn who_can(arguments: WhoCanArguments) -> Result<()> {
-    let supposition = Some(arguments.asked.supposition());
+    let supposition = Some(arguments.asked.into_proto());
     let region = arguments.shown.region.clone();
     let request = proto::WhoCanRequest { region, supposition };
     let answer = arguments.node.connect().await?.api().who_can(request).await;
-    let told = AdminClient::told(answer)?;
+    let response = AdminClient::into_message(answer)?;
     if arguments.shown.is_json() {
-        let able: Vec<Value> = told
+        let able: Vec<Value> = response
             .able
             .iter()
             .map(|able| {
@@ -139,20 +139,20 @@ pub async fn who_can(arguments: WhoCanArguments) -> Result<()> {
             })
             .collect();
         let answer = json!({
-            "Action": told.action,
-            "KeyArn": told.key,
+            "Action": response.action,
+            "KeyArn": response.key,
             "Principals": able,
-            "Notes": told.notes,
-            "EvaluatedAtIndex": told.index,
+            "Notes": response.notes,
+            "EvaluatedAtIndex": response.index,
         });
         return output::object(true, &answer);
     }
-    let rows: Vec<Value> = told
+    let rows: Vec<Value> = response
         .able
         .iter()
         .map(|able| {
             let by = able.decision.iter().flat_map(|decision| &decision.by);
-            let by: Vec<_> = by.map(named).collect();
+            let by: Vec<_> = by.map(describe_source).collect();
             let taken_by = able.taken_by.join(", ");
             json!({
                 "Principal": able.principal,
@@ -163,7 +163,7 @@ pub async fn who_can(arguments: WhoCanArguments) -> Result<()> {
         })
         .collect();
     output::table(&["Principal", "Type", "Allowed by", "Assumed by"], &rows)?;
-    show_notes(&told.notes)
+    show_notes(&response.notes)
 }
 
 /// Runs `keystead report`.
@@ -171,21 +171,21 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
     let region = arguments.shown.region.clone();
     let request = proto::ReportRequest { region, older_than_ms: arguments.older_than };
     let answer = arguments.node.connect().await?.api().report(request).await;
-    let told = AdminClient::told(answer)?;
-    let open: Vec<Value> = told
+    let response = AdminClient::into_message(answer)?;
+    let open: Vec<Value> = response
         .open_keys
         .iter()
         .map(|open| json!({ "KeyArn": open.key, "Statement": open.statement, "Sid": open.sid }))
         .collect();
-    let old: Vec<Value> = told.old_access_keys.iter().map(access_key).collect();
-    let root: Vec<Value> = told.root_access_keys.iter().map(access_key).collect();
-    let corrected: Vec<Value> = told
+    let old: Vec<Value> = response.old_access_keys.iter().map(access_key).collect();
+    let root: Vec<Value> = response.root_access_keys.iter().map(access_key).collect();
+    let corrected: Vec<Value> = response
         .corrected
         .into_iter()
         .map(|one| corrected(&one.policy, one.statement, one.sid, &one.change, &one.principals))
         .collect();
-    let published: Vec<Value> = told.publishing_aliases.iter().map(publishing_alias).collect();
-    let settings: Vec<Value> = told
+    let published: Vec<Value> = response.publishing_aliases.iter().map(publishing_alias).collect();
+    let settings: Vec<Value> = response
         .unsafe_settings
         .iter()
         .map(|off| json!({ "Setting": off.setting, "Risk": off.risk }))
@@ -198,7 +198,7 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
             "CorrectedStatements": corrected,
             "PublishedKeys": published,
             "UnsafeSettings": settings,
-            "EvaluatedAtIndex": told.index,
+            "EvaluatedAtIndex": response.index,
         });
         return output::object(true, &answer);
     }
@@ -252,14 +252,14 @@ pub(crate) fn corrected(
     })
 }
 
-impl Shown {
+impl OutputArguments {
     fn is_json(&self) -> bool {
         self.json || self.output == Output::Json
     }
 }
 
-impl Asked {
-    fn supposition(self) -> proto::Supposition {
+impl RequestArguments {
+    fn into_proto(self) -> proto::Supposition {
         let context = self.context.into_iter();
         proto::Supposition {
             action: self.action,
@@ -292,7 +292,7 @@ fn source(source: &proto::Source) -> Value {
 }
 
 /// Describes a source, such as `key policy, statement 1 (Enable IAM User Permissions)`.
-fn named(source: &proto::Source) -> String {
+fn describe_source(source: &proto::Source) -> String {
     let proto::Source { kind, name, statement, sid } = source;
     let mut text =
         if kind == "root" { "being the account's root".to_owned() } else { kind.clone() };
@@ -321,8 +321,8 @@ fn step(step: &proto::Step) -> Value {
     shown
 }
 
-fn step_for_people(step: &proto::Step) -> Value {
-    let of = named(&step.source.clone().unwrap_or_default());
+fn step_row(step: &proto::Step) -> Value {
+    let of = describe_source(&step.source.clone().unwrap_or_default());
     let why = step.miss.as_deref().unwrap_or("it applies, and something else decides");
     json!({ "Effect": effect(step), "Of": of, "Why it did not decide": why })
 }

@@ -26,7 +26,7 @@ use crate::exchange::text;
 use crate::output;
 
 /// Larger than any file with one key.
-const LONGEST: usize = 16 * 1024;
+const MAX_FILE_BYTES: usize = 16 * 1024;
 const STANDARD_INPUT: &str = "-";
 /// The first byte of PKCS#8 in DER and in BER.
 const SEQUENCE: u8 = 0x30;
@@ -65,7 +65,7 @@ pub async fn run(client: &Client, json: bool, arguments: &ImportArguments) -> Re
     let answer = client.call("DescribeKey", &json!({ "KeyId": arguments.key_id })).await?;
     let metadata = &answer["KeyMetadata"];
     let spec: KeySpec = text(metadata, "KeySpec").parse().context("read the key's spec")?;
-    let name = output::printed(&arguments.file.to_string_lossy());
+    let name = output::escaped(&arguments.file.to_string_lossy());
     let material = material(spec, content, &name)?;
     let algorithm =
         arguments.wrapping_algorithm.unwrap_or_else(|| WrappingAlgorithm::for_material(spec));
@@ -110,20 +110,20 @@ fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
         File::from(io::stdin().as_fd().try_clone_to_owned().with_context(failed)?)
     } else {
         let file = File::open(path).with_context(failed)?;
-        warn_of_readers(path, &file).with_context(failed)?;
+        warn_if_readable(path, &file).with_context(failed)?;
         file
     };
-    let limit = u64::try_from(LONGEST + 1)?;
-    let mut content = Zeroizing::new(Vec::with_capacity(LONGEST + 1));
+    let limit = u64::try_from(MAX_FILE_BYTES + 1)?;
+    let mut content = Zeroizing::new(Vec::with_capacity(MAX_FILE_BYTES + 1));
     file.take(limit).read_to_end(&mut content).with_context(failed)?;
-    ensure!(content.len() <= LONGEST, "{} is longer than any key", path.display());
+    ensure!(content.len() <= MAX_FILE_BYTES, "{} is longer than any key", path.display());
     Ok(content)
 }
 
-fn warn_of_readers(path: &Path, file: &File) -> io::Result<()> {
+fn warn_if_readable(path: &Path, file: &File) -> io::Result<()> {
     let about = file.metadata()?;
     if about.is_file() && about.permissions().mode() & 0o077 != 0 {
-        let name = output::printed(&path.to_string_lossy());
+        let name = output::escaped(&path.to_string_lossy());
         writeln!(io::stderr(), "WARNING: {name} can be read by others; chmod 600 keeps it.")?;
     }
     Ok(())
@@ -133,17 +133,20 @@ fn warn_of_readers(path: &Path, file: &File) -> io::Result<()> {
 /// would, so that a mistake is reported before import parameters are requested.
 fn material(spec: KeySpec, content: Zeroizing<Vec<u8>>, name: &str) -> Result<Zeroizing<Vec<u8>>> {
     let has_der = !spec::of(spec).public_key || content.first() == Some(&SEQUENCE);
-    let material = if has_der { content } else { out_of_pem(&content, name)? };
+    let material = if has_der { content } else { pkcs8_from_pem(&content, name)? };
     match KeyMaterial::import(spec, &material) {
         Ok(_) => Ok(material),
         Err(MaterialError::Malformed) => {
-            bail!("{name} has no key material for {spec}: {}", wanted(spec, material.len()))
+            bail!(
+                "{name} has no key material for {spec}: {}",
+                expected_format(spec, material.len())
+            )
         }
         Err(error) => Err(error.into()),
     }
 }
 
-fn out_of_pem(content: &[u8], name: &str) -> Result<Zeroizing<Vec<u8>>> {
+fn pkcs8_from_pem(content: &[u8], name: &str) -> Result<Zeroizing<Vec<u8>>> {
     let Ok(key) = PrivatePkcs8KeyDer::from_pem_slice(content) else {
         bail!(
             "{name} contains no unencrypted PKCS#8 private key in PEM (BEGIN PRIVATE KEY) or DER; \
@@ -154,7 +157,7 @@ fn out_of_pem(content: &[u8], name: &str) -> Result<Zeroizing<Vec<u8>>> {
 }
 
 /// Describes the key material that a spec requires, for an error message.
-fn wanted(spec: KeySpec, len: usize) -> String {
+fn expected_format(spec: KeySpec, len: usize) -> String {
     let raw = |lengths| format!("it must be {lengths} raw bytes, not hex or base64, and has {len}");
     match spec::of(spec).uses {
         [Use::GenerateVerifyMac([mac, ..])] => raw(format!("{} to {MAX_HMAC_KEY}", mac.key)),

@@ -2,9 +2,9 @@
 
 mod account;
 mod apply;
+mod aws_credentials;
 mod backup;
 mod break_glass;
-mod caller;
 mod client;
 mod cluster;
 mod config;

@@ -22,11 +22,11 @@ pub fn line(text: &str) -> Result<()> {
 
 /// Prints a line that may contain untrusted text, with control characters escaped.
 pub fn text(text: &str) -> Result<()> {
-    line(printed(text).trim_end())
+    line(escaped(text).trim_end())
 }
 
 /// Escapes control characters, so that they never reach the terminal.
-pub fn printed(text: &str) -> String {
+pub fn escaped(text: &str) -> String {
     text.chars().flat_map(printable).collect()
 }
 
@@ -64,7 +64,7 @@ pub fn table(columns: &[&str], rows: &[Value]) -> Result<()> {
 fn cell(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
-        Value::String(text) => printed(text),
+        Value::String(text) => escaped(text),
         Value::Array(items) => items.iter().map(cell).collect::<Vec<_>>().join(", "),
         other => other.to_string(),
     }

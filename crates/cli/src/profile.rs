@@ -42,7 +42,7 @@ impl Profile {
         let path = path()?;
         // Resolves a symbolic link, so that its target is replaced and the link remains.
         let path = fs::canonicalize(&path).unwrap_or(path);
-        if replaced(&read(&path)?, name, "").is_none() {
+        if with_section(&read(&path)?, name, "").is_none() {
             bail!(
                 "{} already has a profile [{name}] that keystead did not write; choose another one \
                 with --profile",
@@ -61,10 +61,11 @@ impl Profile {
             ensure!(plain, "the answer contains an invalid {named}");
             section.push_str(&format!("{member} = {value}\n"));
         }
-        let Some(file) = replaced(&read(&self.path)?, &self.name, &section) else {
+        let Some(file) = with_section(&read(&self.path)?, &self.name, &section) else {
             bail!("another process changed profile [{}] meanwhile", self.name);
         };
-        replace(&self.path, &file).with_context(|| format!("write {}", self.path.display()))
+        write_atomically(&self.path, &file)
+            .with_context(|| format!("write {}", self.path.display()))
     }
 }
 
@@ -106,7 +107,7 @@ fn read(path: &Path) -> Result<Zeroizing<String>> {
 
 /// Returns `file` with the profile replaced by `section`, or with `section` appended. Returns
 /// `None` if the profile exists but `keystead login` did not write it.
-fn replaced(file: &str, name: &str, section: &str) -> Option<Zeroizing<String>> {
+fn with_section(file: &str, name: &str, section: &str) -> Option<Zeroizing<String>> {
     let mut new = Zeroizing::new(String::with_capacity(file.len() + section.len() + 2));
     let mut lines = file.split_inclusive('\n').peekable();
     let mut found = false;
@@ -143,7 +144,7 @@ fn header(line: &str) -> Option<&str> {
 }
 
 /// Atomically replaces a file by one that only its owner can read.
-fn replace(path: &Path, contents: &str) -> std::io::Result<()> {
+fn write_atomically(path: &Path, contents: &str) -> std::io::Result<()> {
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     let folder = folder.unwrap_or(Path::new("."));
     fs::create_dir_all(folder)?;
@@ -169,7 +170,7 @@ mod tests {
 
     #[test]
     fn only_the_profile_is_replaced() {
-        let new = |file: &str| replaced(file, "own", "[own]\nnew\n").map(|new| new.to_string());
+        let new = |file: &str| with_section(file, "own", "[own]\nnew\n").map(|new| new.to_string());
         assert_eq!(new("").as_deref(), Some("[own]\nnew\n"));
         assert_eq!(new("[a]\nb = c").as_deref(), Some("[a]\nb = c\n[own]\nnew\n"));
         let around = format!("# first\n[a]\nb = c\n\n{OWN}\n# last\n [d] # own\ne=f\n");
@@ -180,8 +181,8 @@ mod tests {
     #[test]
     fn what_somebody_else_wrote_is_left_alone() {
         for file in ["[own]\naws_access_key_id = A\n", "[own]", " [ own ]\n\n", "[own]#\n"] {
-            assert!(replaced(file, "own", "").is_none(), "{file:?}");
+            assert!(with_section(file, "own", "").is_none(), "{file:?}");
         }
-        assert!(replaced(&OWN.repeat(2), "own", "").is_none(), "twice");
+        assert!(with_section(&OWN.repeat(2), "own", "").is_none(), "twice");
     }
 }

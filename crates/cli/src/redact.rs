@@ -73,18 +73,18 @@ pub fn hide_arguments() {
 pub fn text(text: &str) -> String {
     let hidden = HIDDEN.read().unwrap_or_else(PoisonError::into_inner);
     let text = hidden.iter().fold(text.to_owned(), |text, value| text.replace(value, REDACTED));
-    let text = cut(&text, PEM_BEGIN, pem_length);
-    let text = cut(&text, ENCODED_PEM_BEGIN, |rest| {
-        length_of(rest, |letter| is_base64(letter) || matches!(letter, '\n' | '\r' | '\\'))
+    let text = redact_spans(&text, PEM_BEGIN, pem_length);
+    let text = redact_spans(&text, ENCODED_PEM_BEGIN, |rest| {
+        prefix_length(rest, |letter| is_base64(letter) || matches!(letter, '\n' | '\r' | '\\'))
     });
     PEM_ERRORS.iter().fold(text, |text, start| {
         let bytes = |letter: char| letter.is_ascii_digit() || matches!(letter, ',' | ' ' | ']');
-        cut(&text, start, |rest| start.len() + length_of(&rest[start.len()..], bytes))
+        redact_spans(&text, start, |rest| start.len() + prefix_length(&rest[start.len()..], bytes))
     })
 }
 
 /// Redacts each span that begins with `start`. `length` returns the span's length.
-fn cut(mut text: &str, start: &str, length: impl Fn(&str) -> usize) -> String {
+fn redact_spans(mut text: &str, start: &str, length: impl Fn(&str) -> usize) -> String {
     let mut kept = String::new();
     while let Some(at) = text.find(start) {
         kept.extend([&text[..at], REDACTED]);
@@ -95,7 +95,7 @@ fn cut(mut text: &str, start: &str, length: impl Fn(&str) -> usize) -> String {
 
 /// Returns the length of a PEM section: up to its END line or, if truncated, its last character.
 fn pem_length(text: &str) -> usize {
-    let length = length_of(text, |letter| {
+    let length = prefix_length(text, |letter| {
         is_base64(letter) || letter.is_whitespace() || matches!(letter, '-' | '\\' | ':' | ',')
     });
     let end = text[..length].find(PEM_END).map(|at| at + PEM_END.len());
@@ -104,7 +104,7 @@ fn pem_length(text: &str) -> usize {
 }
 
 /// Returns the length of the prefix that `belongs` accepts. A final backslash is left to the rest.
-fn length_of(text: &str, belongs: impl Fn(char) -> bool) -> usize {
+fn prefix_length(text: &str, belongs: impl Fn(char) -> bool) -> usize {
     let end = text.find(|letter| !belongs(letter)).unwrap_or(text.len());
     text[..end].trim_end_matches(['\\', '\n']).len()
 }

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, bail};
 use clap::Args;
 use keystead_server::admin::{AdminClient, proto};
 
-use crate::output::{line, printed};
+use crate::output::{escaped, line};
 use crate::secret::confirmed;
 use crate::status::NodeArguments;
 
@@ -25,14 +25,14 @@ pub struct RepairArguments {
 pub async fn run(RepairArguments { node, from, yes }: RepairArguments) -> Result<()> {
     let mut client = node.connect().await?;
     if let Some(source) = from.as_deref().filter(|_| !yes)
-        && !confirmed(&format!("Replace the state of this node by that of {}?", printed(source)))?
+        && !confirmed(&format!("Replace the state of this node by that of {}?", escaped(source)))?
     {
         bail!("nothing was changed");
     }
     let request = proto::RepairRequest { region: String::new(), source: from.unwrap_or_default() };
-    let mut answers = AdminClient::told(client.api().repair(request).await)?;
+    let mut answers = AdminClient::into_message(client.api().repair(request).await)?;
     let done = AdminClient::next(&mut answers).await?.context("the node did not answer")?;
-    let (source, index) = (printed(&done.source), done.index);
+    let (source, index) = (escaped(&done.source), done.index);
     line(&format!("This node has the state of {source} since log index {index}."))?;
     if let Some(backup) = &done.backup {
         line(&format!("Its former state is in {backup}"))?;

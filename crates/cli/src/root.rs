@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 
 use crate::output::{self, Output, line};
 use crate::region::RegionArguments;
-use crate::seal::{division, show_shares};
+use crate::seal::{parse_shares, show_shares};
 use crate::secret::{ask_new_passphrase, can_confirm, confirmed, eprint_line};
 
 /// `keystead root`
@@ -28,7 +28,7 @@ pub enum RootCommand {
         #[command(flatten)]
         region: RegionArguments,
         /// Split the new seal into shares, such as 3/5; default: as before.
-        #[arg(long, value_name = "NEEDED/COUNT", value_parser = division)]
+        #[arg(long, value_name = "NEEDED/COUNT", value_parser = parse_shares)]
         shares: Option<(u8, u8)>,
         /// Add a new passphrase seal; prompts for the passphrase.
         #[arg(long)]
@@ -51,7 +51,7 @@ pub async fn run(command: RootCommand) -> Result<()> {
             let request = proto::DomainKeyStatusRequest { region: region.name() };
             let mut client = region.node.connect().await?;
             let answer = client.root_of_trust().domain_key_status(request).await;
-            let found = AdminClient::told(answer)?;
+            let found = AdminClient::into_message(answer)?;
             let status = json!({
                 "RootKeysReplaced": found.root_epoch,
                 "DomainKeyEpoch": found.epoch,
@@ -68,7 +68,7 @@ pub async fn run(command: RootCommand) -> Result<()> {
         RootCommand::RotateDomainKey { region } => {
             let request = proto::RotateDomainKeyRequest { region: region.name() };
             let mut client = region.node.connect().await?;
-            AdminClient::told(client.root_of_trust().rotate_domain_key(request).await)?;
+            AdminClient::into_message(client.root_of_trust().rotate_domain_key(request).await)?;
             Ok(())
         }
     }
@@ -92,7 +92,7 @@ async fn rotate(
         shares: shares.map(division),
         passphrase: passphrase.map(|text| text.to_string()),
     };
-    let next = AdminClient::told(client.root_of_trust().prepare_root(request).await)?;
+    let next = AdminClient::into_message(client.root_of_trust().prepare_root(request).await)?;
     show_shares(next.shares.iter().map(String::as_str))?;
     let members = next.members.join(", ");
     eprint_line(&format!(
@@ -108,7 +108,7 @@ async fn rotate(
         bail!("the root key was not changed; discard the new shares");
     }
     let request = proto::RotateRootRequest { region: region.name(), id: next.id };
-    let answer = AdminClient::told(client.root_of_trust().rotate_root(request).await);
+    let answer = AdminClient::into_message(client.root_of_trust().rotate_root(request).await);
     if let Err(error @ AdminClientError::NoAnswer(_)) = answer {
         bail!(
             "{error}. The rotation may still complete: keep both the old and the new shares until \

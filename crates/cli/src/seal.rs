@@ -14,12 +14,14 @@ use serde_json::{Value, json};
 
 use crate::output::{self, Output, line};
 use crate::region::RegionArguments;
-use crate::secret::{SecretArguments, ask, ask_more, ask_new_passphrase, confirmed, eprint_line};
+use crate::secret::{
+    SecretArguments, ask, ask_new_passphrase, ask_optional, confirmed, eprint_line,
+};
 use crate::status::NodeArguments;
 
 /// How long `keystead unseal` waits for the node to start.
-const START: Duration = Duration::from_secs(10);
-const LOOK: Duration = Duration::from_millis(200);
+const START_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// `keystead seal`
 #[derive(Subcommand)]
@@ -84,12 +86,12 @@ pub struct NewSealArguments {
     #[arg(long)]
     passphrase: bool,
     /// Shares for several people: how many are needed, of how many, such as 3/5.
-    #[arg(long, value_name = "NEEDED/COUNT", value_parser = division)]
+    #[arg(long, value_name = "NEEDED/COUNT", value_parser = parse_shares)]
     shares: Option<(u8, u8)>,
 }
 
 /// Parses the threshold and the number of shares, such as 3/5.
-pub fn division(text: &str) -> Result<(u8, u8), String> {
+pub fn parse_shares(text: &str) -> Result<(u8, u8), String> {
     let parts = text.split_once('/').and_then(|(needed, count)| {
         Some((needed.trim().parse().ok()?, count.trim().parse().ok()?))
     });
@@ -132,7 +134,7 @@ pub async fn run(command: SealCommand) -> Result<()> {
         SealCommand::Rotate { region, seal, new, yes } => {
             // The new seal is added first, so a failure leaves one seal too many, never too few.
             add(&region, new).await?;
-            let asked = !yes && somebody_types();
+            let asked = !yes && is_interactive();
             if asked && !confirmed(&format!("Remove {seal}?"))? {
                 bail!("nothing was removed: both seals open the root key");
             }
@@ -141,7 +143,7 @@ pub async fn run(command: SealCommand) -> Result<()> {
         SealCommand::Now { node } => {
             let mut client = node.connect().await?;
             let answer = client.root_of_trust().seal_node(proto::SealNodeRequest {}).await;
-            AdminClient::told(answer)?;
+            AdminClient::into_message(answer)?;
             line("The node is being sealed. Use `keystead unseal` to unseal it.")
         }
     }
@@ -153,7 +155,7 @@ pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
     let mut client = node.connect().await?;
     if automatic {
         let answer = client.root_of_trust().unseal(proto::UnsealRequest { secret: None }).await;
-        AdminClient::told(answer)?;
+        AdminClient::into_message(answer)?;
         return line("The node is unsealing itself.");
     }
     let mut given: Vec<_> = secrets.read().collect::<Result<_>>()?;
@@ -167,7 +169,7 @@ pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
         given.push(ask("Passphrase or share: ")?);
         // A person has one share; a file or a pipe may have several.
         while !std::io::stdin().is_terminal()
-            && let Some(more) = ask_more("")?
+            && let Some(more) = ask_optional("")?
         {
             given.push(more);
         }
@@ -175,7 +177,7 @@ pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
     for secret in given {
         let secret = Some(secret.to_string());
         let answer = client.root_of_trust().unseal(proto::UnsealRequest { secret }).await;
-        let Some(progress) = AdminClient::told(answer)?.progress else { continue };
+        let Some(progress) = AdminClient::into_message(answer)?.progress else { continue };
         if progress.given >= progress.needed {
             await_start(&mut client).await;
             return line(&format!("The node is unsealed by {}.", progress.seal_id));
@@ -192,18 +194,18 @@ fn state(not_ready: &str) -> &str {
 
 /// Waits until an unsealed node accepts commands, for at most `START_TIMEOUT`.
 async fn await_start(client: &mut AdminClient) {
-    let deadline = Instant::now() + START;
+    let deadline = Instant::now() + START_TIMEOUT;
     while client.status().await.is_ok_and(|status| status.regions.is_empty())
         && Instant::now() < deadline
     {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 async fn status(region: &RegionArguments, shown: Output) -> Result<()> {
     let request = proto::SealStatusRequest { region: region.name() };
     let answer = region.node.connect().await?.root_of_trust().seal_status(request).await;
-    let found = AdminClient::told(answer)?;
+    let found = AdminClient::into_message(answer)?;
     let rows = found.seals.into_iter().map(|seal| {
         let shares = (seal.shares > 0).then(|| format!("{}/{}", seal.shares_needed, seal.shares));
         json!({ "Seal": seal.id, "Shares": shares, "OpensNode": seal.opens })
@@ -237,33 +239,33 @@ async fn add(region: &RegionArguments, new: NewSealArguments) -> Result<()> {
     let kind = Some(new.read()?);
     let request = proto::AddSealRequest { region: region.name(), kind, prepare: true };
     let mut client = region.node.connect().await?;
-    let made = AdminClient::told(client.root_of_trust().add_seal(request).await)?;
-    let told = format!("The root key is under {}, too.", made.seal);
+    let made = AdminClient::into_message(client.root_of_trust().add_seal(request).await)?;
+    let message = format!("The root key is under {}, too.", made.seal);
     let shares = made.shares.iter().map(String::as_str);
     if !made.waits {
-        line(&told)?;
+        line(&message)?;
         show_shares(shares)?;
         warn(&made.warnings);
         return Ok(());
     }
     let mut confirmation =
         proto::ConfirmSealRequest { region: region.name(), seal: made.seal, shares: Vec::new() };
-    if !somebody_types() {
+    if !is_interactive() {
         // The shares are printed first, so the seal is never activated if printing fails.
-        line(&told)?;
+        line(&message)?;
         show_shares(shares)?;
         let confirmed = client.root_of_trust().confirm_seal(confirmation).await;
-        warn(&AdminClient::told(confirmed)?.warnings);
+        warn(&AdminClient::into_message(confirmed)?.warnings);
         return Ok(());
     }
     show_shares(shares)?;
     eprint_line(&format!("Enter {needed} of them to activate the seal."));
     loop {
-        confirmation.shares = enter(needed, &made.shares)?;
+        confirmation.shares = prompt_for_shares(needed, &made.shares)?;
         let confirmed = client.root_of_trust().confirm_seal(confirmation.clone()).await;
-        match AdminClient::told(confirmed) {
+        match AdminClient::into_message(confirmed) {
             Ok(confirmed) => {
-                line(&told)?;
+                line(&message)?;
                 warn(&confirmed.warnings);
                 return Ok(());
             }
@@ -274,7 +276,7 @@ async fn add(region: &RegionArguments, new: NewSealArguments) -> Result<()> {
 }
 
 /// Whether standard input and standard output are both terminals.
-fn somebody_types() -> bool {
+fn is_interactive() -> bool {
     std::io::stdin().is_terminal() && std::io::stdout().is_terminal()
 }
 
@@ -283,13 +285,13 @@ async fn remove(region: &RegionArguments, seals: Vec<String>) -> Result<()> {
     let mut request = proto::RemoveSealsRequest {
         region: region.name(),
         seals,
-        careful: somebody_types(),
+        careful: is_interactive(),
         secrets: Vec::new(),
     };
     let mut client = region.node.connect().await?;
     let warnings = loop {
         let answer = client.root_of_trust().remove_seals(request.clone()).await;
-        match AdminClient::told(answer) {
+        match AdminClient::into_message(answer) {
             Ok(answer) if !answer.unproven => break answer.warnings,
             Ok(_) => eprint_line(
                 "Only people could open the root key then. Enter the passphrase of a seal that \
@@ -318,17 +320,17 @@ async fn remove(region: &RegionArguments, seals: Vec<String>) -> Result<()> {
 }
 
 /// Makes the operator type `needed` of the new shares. Does nothing without a terminal.
-pub fn await_entry(needed: u8, shares: &[Share]) -> Result<()> {
-    if shares.is_empty() || !somebody_types() {
+pub fn confirm_shares(needed: u8, shares: &[Share]) -> Result<()> {
+    if shares.is_empty() || !is_interactive() {
         return Ok(());
     }
     eprint_line(&format!("Enter {needed} of them to create the cluster."));
     let shares: Vec<_> = shares.iter().map(|share| share.to_text().to_string()).collect();
-    enter(needed, &shares).map(drop)
+    prompt_for_shares(needed, &shares).map(drop)
 }
 
 /// Prompts until `needed` different ones of `shares` are entered, and returns them.
-fn enter(needed: u8, shares: &[String]) -> Result<Vec<String>> {
+fn prompt_for_shares(needed: u8, shares: &[String]) -> Result<Vec<String>> {
     let mut entered = BTreeMap::new();
     while entered.len() < usize::from(needed) {
         let number = entered.len() + 1;

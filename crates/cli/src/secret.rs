@@ -33,7 +33,7 @@ impl SecretArguments {
     pub fn read_or_ask(&self) -> Result<Vec<Zeroizing<String>>> {
         let mut given: Vec<_> = self.read().collect::<Result<_>>()?;
         while !self.is_given()
-            && let Some(more) = ask_more("Passphrase or share (an empty line ends): ")?
+            && let Some(more) = ask_optional("Passphrase or share (an empty line ends): ")?
         {
             if more.is_empty() {
                 break;
@@ -109,11 +109,11 @@ fn read_file(path: &Path) -> Result<Zeroizing<String>> {
 /// Prompts for a secret without echo. Without a terminal, reads a line of standard input.
 pub fn ask(prompt: &str) -> Result<Zeroizing<String>> {
     let nothing = "there is neither a terminal nor a line on standard input to read a secret from";
-    ask_more(prompt)?.context(nothing)
+    ask_optional(prompt)?.context(nothing)
 }
 
 /// Like [`ask`], but returns `None` at the end of standard input.
-pub fn ask_more(prompt: &str) -> Result<Option<Zeroizing<String>>> {
+pub fn ask_optional(prompt: &str) -> Result<Option<Zeroizing<String>>> {
     if std::io::stdin().is_terminal() {
         let typed = rpassword::prompt_password(prompt).context("ask for a secret")?;
         return Ok(Some(Zeroizing::new(typed)));

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 /// How long requests are still accepted after the node reports that it is not ready.
-const DRAIN: Duration = Duration::from_millis(300);
+const DRAIN_DELAY: Duration = Duration::from_millis(300);
 
 /// Prepares the process for holding secrets.
 pub fn harden() {
@@ -56,7 +56,7 @@ pub async fn operations(
 pub struct Signals {
     terminate: Signal,
     interrupt: Signal,
-    order: Option<watch::Receiver<bool>>,
+    stop_request: Option<watch::Receiver<bool>>,
 }
 
 impl Signals {
@@ -65,12 +65,12 @@ impl Signals {
     pub fn watch() -> Result<Self> {
         let watch = |kind| signal(kind).context("watch for signals");
         let (terminate, interrupt) = (SignalKind::terminate(), SignalKind::interrupt());
-        Ok(Self { terminate: watch(terminate)?, interrupt: watch(interrupt)?, order: None })
+        Ok(Self { terminate: watch(terminate)?, interrupt: watch(interrupt)?, stop_request: None })
     }
 
     /// Also treats an operator's request on this channel as a signal.
-    pub fn or(self, order: watch::Receiver<bool>) -> Self {
-        Self { order: Some(order), ..self }
+    pub fn with_stop_request(self, stop_request: watch::Receiver<bool>) -> Self {
+        Self { stop_request: Some(stop_request), ..self }
     }
 
     /// Waits for a signal or a shutdown request.
@@ -78,13 +78,13 @@ impl Signals {
         tokio::select! {
             _ = self.terminate.recv() => {}
             _ = self.interrupt.recv() => {}
-            () = ordered(self.order.as_mut()) => {}
+            () = stop_requested(self.stop_request.as_mut()) => {}
         }
     }
 }
 
 /// Reopens the audit file on every SIGHUP.
-pub async fn reopen_at_hangup(mut hangup: Signal, audit: Arc<AuditTrail>) {
+pub async fn reopen_on_sighup(mut hangup: Signal, audit: Arc<AuditTrail>) {
     while hangup.recv().await.is_some() {
         match audit.reopen() {
             Ok(()) => tracing::info!("SIGHUP: the audit file was opened again"),
@@ -98,8 +98,8 @@ pub fn hangups() -> Result<Signal> {
     signal(SignalKind::hangup()).context("watch for signals")
 }
 
-async fn ordered(order: Option<&mut watch::Receiver<bool>>) {
-    let given = async { order?.wait_for(|given| *given).await.ok().map(|_| ()) };
+async fn stop_requested(stop_request: Option<&mut watch::Receiver<bool>>) {
+    let given = async { stop_request?.wait_for(|given| *given).await.ok().map(|_| ()) };
     if given.await.is_none() {
         std::future::pending().await
     }
@@ -142,7 +142,7 @@ impl Running {
 }
 
 /// Waits until a current node stops, and returns the reason. Ignores nodes replaced by a reset.
-async fn failure<R: Borrow<Running>>(mut running: watch::Receiver<Arc<R>>) -> String {
+async fn wait_for_failure<R: Borrow<Running>>(mut running: watch::Receiver<Arc<R>>) -> String {
     loop {
         let watched = running.borrow_and_update().clone();
         let regions = R::borrow(&watched).front.regions().iter();
@@ -173,7 +173,7 @@ pub async fn until_stopped<R: Borrow<Running> + Send + Sync>(
     let stop = async {
         tokio::select! {
             () = signals.received() => {}
-            failed = failure(running.clone()) => reason = Some(failed),
+            failed = wait_for_failure(running.clone()) => reason = Some(failed),
         }
         tracing::info!("stopping");
         let last = current();
@@ -184,7 +184,7 @@ pub async fn until_stopped<R: Borrow<Running> + Send + Sync>(
         for region in front.regions() {
             region.node().hand_over().await;
         }
-        tokio::time::sleep(DRAIN).await;
+        tokio::time::sleep(DRAIN_DELAY).await;
         stopping.send_replace(true);
     };
     listener.serve(service, Box::pin(stop), grace).await;

@@ -14,7 +14,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::Args;
 use keystead_server::admin::{AdminListener, AdminSocket, OperatorTls};
 use keystead_server::backup::Schedule;
-use keystead_server::boot::{self, Place, Setup};
+use keystead_server::boot::{self, DataLocation, Setup};
 use keystead_server::cluster::{self, Assembly, MemberHost, Ticket};
 use keystead_server::peer::{GrpcTransport, PeerListener};
 use keystead_server::process::seal::{SealedRoot, file};
@@ -22,14 +22,14 @@ use keystead_server::process::{Seal, random};
 use keystead_server::regions::{Exchange, GrpcRegionTransport, RegionListener};
 use keystead_server::tls::TlsIdentity;
 use keystead_server::{
-    AuditTrail, Front, FrontOptions, Gate, Issuers, Listener, Member, MinFree, Opened, Readiness,
-    Workload, closed_until, run_seals,
+    AuditTrail, Front, FrontOptions, Gate, Issuers, Listener, Member, MinFree, OpenedSeal,
+    Readiness, Workload, run_seals, serve_sealed_until,
 };
 use keystead_telemetry::Exporters;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::config::{BackupConfig, Config, LOCAL_FILE, SYSTEM_FILE, is_there};
+use crate::config::{BackupConfig, Config, LOCAL_FILE, SYSTEM_FILE, path_exists};
 use crate::{logging, serve};
 
 /// Arguments that name a configuration.
@@ -43,7 +43,7 @@ pub struct ConfigArguments {
 impl ConfigArguments {
     /// Returns the given configuration file, or else the default one.
     pub fn path(&self) -> &Path {
-        let default = || [LOCAL_FILE, SYSTEM_FILE].into_iter().find(|file| is_there(file));
+        let default = || [LOCAL_FILE, SYSTEM_FILE].into_iter().find(|file| path_exists(file));
         self.config.as_deref().unwrap_or_else(|| Path::new(default().unwrap_or(LOCAL_FILE)))
     }
 }
@@ -57,32 +57,32 @@ pub async fn run(arguments: ConfigArguments) -> Result<()> {
     let hangups = serve::hangups()?;
     serve::harden();
     let config = Config::load(arguments.path())?;
-    for doubt in config.doubts() {
+    for doubt in config.warnings() {
         tracing::warn!(%doubt, "the configuration may have a mistake");
     }
     let gate = Arc::new(Gate::new(&config.data_dir, config.seals.clone(), &config.cluster.seeds));
-    let closing = gate.closing();
+    let closing = gate.subscribe_to_sealing();
     let audit = open_audit(&config)?;
-    tokio::spawn(serve::reopen_at_hangup(hangups, audit.clone()));
+    tokio::spawn(serve::reopen_on_sighup(hangups, audit.clone()));
     let exporters =
         config.otlp.as_ref().map(|otlp| otlp.start(&config.name, config.region.as_str()));
-    let (exporters, signals) = (exporters.transpose()?, signals.or(closing.clone()));
+    let (exporters, signals) = (exporters.transpose()?, signals.with_stop_request(closing.clone()));
     let ran =
         run_node((&config, arguments.path()), signals, (gate, audit), exporters.as_ref()).await;
     if let Some(exporters) = exporters {
         exporters.stop().await;
     }
     ran?;
-    let told_to_end = tokio::select! {
+    let signalled = tokio::select! {
         biased;
         () = late.received() => true,
         () = std::future::ready(()) => false,
     };
-    if *closing.borrow() && !told_to_end { start_again() } else { Ok(()) }
+    if *closing.borrow() && !signalled { restart_sealed() } else { Ok(()) }
 }
 
 /// Re-executes the program with the same arguments, so that none of this process's memory remains.
-fn start_again() -> Result<()> {
+fn restart_sealed() -> Result<()> {
     tracing::info!("the node is sealed");
     logging::finish();
     let mut arguments = std::env::args_os();
@@ -105,16 +105,17 @@ async fn run_node(
         None => None,
     };
     let operators = bind_operators(config).await?;
-    let readiness = Arc::new(Readiness::starting().behind(gate.clone()).recorded_in(audit.clone()));
+    let readiness =
+        Arc::new(Readiness::starting().behind(gate.clone()).with_audit_trail(audit.clone()));
     let (_, reported) = watch::channel(readiness.clone());
     let operations = serve::operations(config.operations, false, reported, exporters).await?;
 
     let starting = async {
-        let place = Place::Folder(config.data_dir.clone());
+        let place = DataLocation::Folder(config.data_dir.clone());
         let ticket = config.cluster.join_secret.as_deref().map(ticket).transpose()?;
         let transport = Arc::new(GrpcTransport::new(&config.cluster.seeds));
         let backups = schedule(config, config_file);
-        let mut node = Start {
+        let mut node = StartingNode {
             config,
             audit: audit.clone(),
             backups,
@@ -125,8 +126,8 @@ async fn run_node(
         };
         let founds = node.assemble().await?;
         let admin = AdminListeners::open(config, operators, &readiness, &audit).await?;
-        let (clients, seals, told) = node.unseal(clients, &gate).await?;
-        let started = node.start((&seals, told), founds).await?;
+        let (clients, seals, received_root) = node.unseal(clients, &gate).await?;
+        let started = node.start((&seals, received_root), founds).await?;
         Ok::<_, anyhow::Error>((started, admin, clients))
     };
     let started = tokio::select! {
@@ -135,18 +136,18 @@ async fn run_node(
     };
     let (started, admin, clients) =
         started.with_context(|| format!("start the node of {}", config.data_dir.display()))?;
-    let Started { exchange, peers, others } = started;
+    let Started { exchange, peers, region_listener } = started;
     let regions = vec![exchange.region().clone()];
     readiness.started(regions.clone());
     tracing::info!(
         region = %config.region,
         clients = %clients.address(),
         operators = admin.operators_at.map(tracing::field::display),
-        regions = others.as_ref().map(RegionListener::address).map(tracing::field::display),
+        regions = region_listener.as_ref().map(RegionListener::address).map(tracing::field::display),
         %operations,
         "serving"
     );
-    let serving = Serving { config, exchange, clients, admin, peers, others, readiness };
+    let serving = Serving { config, exchange, clients, admin, peers, region_listener, readiness };
     let outcome = serving.until_stopped(audit, signals).await;
     serve::shut_down(&regions, outcome).await?;
     tracing::info!("stopped");
@@ -215,7 +216,7 @@ pub fn member(config: &Config, listening: Option<&PeerListener>) -> Member {
 /// Builds the node's start parameters from the configuration.
 pub fn setup<'a>(
     config: &'a Config,
-    place: &'a Place,
+    place: &'a DataLocation,
     seals: &'a [Seal],
     transport: Arc<GrpcTransport>,
     listening: Option<&PeerListener>,
@@ -285,11 +286,11 @@ impl AdminListeners {
 }
 
 /// A node during startup, before it takes part in the cluster.
-struct Start<'a> {
+struct StartingNode<'a> {
     config: &'a Config,
     audit: Arc<AuditTrail>,
     backups: Option<Schedule>,
-    place: &'a Place,
+    place: &'a DataLocation,
     transport: Arc<GrpcTransport>,
     peers: Option<PeerListener>,
     /// The join secret or token, with which this node joins or admits new nodes.
@@ -299,10 +300,10 @@ struct Start<'a> {
 struct Started {
     exchange: Arc<Exchange>,
     peers: Option<JoinHandle<()>>,
-    others: Option<RegionListener>,
+    region_listener: Option<RegionListener>,
 }
 
-impl Start<'_> {
+impl StartingNode<'_> {
     /// Ensures that the data directory belongs to a cluster. Returns whether this node bootstraps
     /// it.
     async fn assemble(&mut self) -> Result<bool> {
@@ -352,8 +353,9 @@ impl Start<'_> {
     ) -> Result<(Listener, Vec<Seal>, Option<SealedRoot>)> {
         match boot::read_format(self.place)? {
             Some(format) => {
-                let (clients, opened) = closed_until(clients, gate.pass(&format)).await;
-                let Opened { seal, root } = opened.context("open the root key")?;
+                let (clients, opened) =
+                    serve_sealed_until(clients, gate.wait_until_unsealed(&format)).await;
+                let OpenedSeal { seal, root } = opened.context("open the root key")?;
                 Ok((clients, vec![seal], root))
             }
             None => {
@@ -367,7 +369,7 @@ impl Start<'_> {
 
     async fn start(
         self,
-        (seals, told): (&[Seal], Option<SealedRoot>),
+        (seals, received_root): (&[Seal], Option<SealedRoot>),
         founds: bool,
     ) -> Result<Started> {
         let Self { config, audit, backups, place, transport, peers, ticket } = self;
@@ -375,7 +377,7 @@ impl Start<'_> {
         let backends = config.external.backends(&config.region)?;
         let attestation = config.external.attestation()?;
         let setup = setup(config, place, seals, transport.clone(), peers.as_ref());
-        let setup = Setup { told, ..setup };
+        let setup = Setup { received_root, ..setup };
         let opened = if founds { setup.open_or_initialise().await } else { setup.open().await };
         let region = opened?
             .with_use_interval(config.use_interval)
@@ -396,8 +398,8 @@ impl Start<'_> {
         let taking_part = async {
             if peers.is_none() && config.regions.is_none() {
                 // A node that stays alone has no certificate for a new CA to sign.
-                region.node().go_by_authority(u64::MAX);
-                return Ok(Started { exchange, peers: None, others: None });
+                region.node().set_authority_step(u64::MAX);
+                return Ok(Started { exchange, peers: None, region_listener: None });
             }
             let identity = Arc::new(cluster::ensure_identity(&region, &config.data_dir).await?);
             transport.identify(identity.clone());
@@ -407,21 +409,21 @@ impl Start<'_> {
                 (region.clone(), identity.clone(), config.data_dir.clone());
             tokio::spawn(async move { cluster::run_renewals(&renewed, &own, &folder).await });
             exchange.set_transport(Arc::new(GrpcRegionTransport::new(identity.clone())));
-            let others = match config.regions {
+            let region_listener = match config.regions {
                 Some(address) => {
                     Some(RegionListener::bind(address, exchange.clone(), &identity).await?)
                 }
                 None => None,
             };
             let Some(listener) = peers else {
-                return Ok(Started { exchange, peers: None, others });
+                return Ok(Started { exchange, peers: None, region_listener });
             };
             let audit = config.cluster.unseal_members.then_some(audit);
-            let host = MemberHost::new(region.clone(), config.name.clone()).unsealing(audit);
+            let host = MemberHost::new(region.clone(), config.name.clone()).with_unsealing(audit);
             // The token that admitted this node admits no other.
             let secret = ticket.map(|ticket| ticket.secret).filter(|secret| !secret.is_of_token());
             let serving = listener.serve(identity, region.node().inbox(), (secret, Arc::new(host)));
-            Ok(Started { exchange, peers: Some(tokio::spawn(serving)), others })
+            Ok(Started { exchange, peers: Some(tokio::spawn(serving)), region_listener })
         };
         let started: Result<Started> = taking_part.await;
         if started.is_err() {
@@ -439,13 +441,13 @@ struct Serving<'a> {
     clients: Listener,
     admin: AdminListeners,
     peers: Option<JoinHandle<()>>,
-    others: Option<RegionListener>,
+    region_listener: Option<RegionListener>,
     readiness: Arc<Readiness>,
 }
 
 impl Serving<'_> {
     async fn until_stopped(self, audit: Arc<AuditTrail>, signals: serve::Signals) -> Result<()> {
-        let Self { config, exchange, clients, admin, peers, others, readiness } = self;
+        let Self { config, exchange, clients, admin, peers, region_listener, readiness } = self;
         let region = exchange.region().clone();
         if peers.is_some() {
             let (region, seeds) = (region.clone(), config.cluster.seeds.clone());
@@ -458,8 +460,8 @@ impl Serving<'_> {
         let (front, (_, running)) = (running.front.clone(), watch::channel(running));
         let stopping = watch::Sender::new(false);
         let [mut stopped, mut stopped_too] = [stopping.subscribe(), stopping.subscribe()];
-        let others = async {
-            let Some(listener) = others else { return };
+        let region_listener = async {
+            let Some(listener) = region_listener else { return };
             let stop = async { drop(stopped.wait_for(|stopped| *stopped).await) };
             listener.serve(Box::pin(stop)).await;
         };
@@ -469,6 +471,6 @@ impl Serving<'_> {
         };
         let grace = config.shutdown_grace;
         let clients = serve::until_stopped(clients, front, running, grace, signals, stopping);
-        tokio::join!(clients, operators, others).0
+        tokio::join!(clients, operators, region_listener).0
     }
 }

@@ -55,12 +55,12 @@ pub async fn run(command: ServiceCommand) -> Result<()> {
             let (region, name) = (at.name(), service.to_string());
             let request = proto::AddServiceRequest { region, service: name };
             let made = at.node.connect().await?.api().add_service(request).await;
-            show(&service, &AdminClient::told(made)?)
+            show(&service, &AdminClient::into_message(made)?)
         }
         ServiceCommand::List { region: at, output } => {
             let request = proto::ListServicesRequest { region: at.name() };
             let answer = at.node.connect().await?.api().list_services(request).await;
-            list(AdminClient::told(answer)?.services, output)
+            list(AdminClient::into_message(answer)?.services, output)
         }
         ServiceCommand::Suspend(arguments) => suspend(arguments, true).await,
         ServiceCommand::Resume(arguments) => suspend(arguments, false).await,
@@ -68,7 +68,7 @@ pub async fn run(command: ServiceCommand) -> Result<()> {
             let (region, name) = (at.name(), service.to_string());
             let request = proto::CreateServiceKeyRequest { region, service: name };
             let made = at.node.connect().await?.api().create_service_key(request).await;
-            show(&service, &AdminClient::told(made)?)
+            show(&service, &AdminClient::into_message(made)?)
         }
         ServiceCommand::DeleteKey {
             service: ServiceArguments { region: at, service },
@@ -76,7 +76,9 @@ pub async fn run(command: ServiceCommand) -> Result<()> {
         } => {
             let (region, service) = (at.name(), service.to_string());
             let request = proto::DeleteServiceKeyRequest { region, service, access_key_id };
-            AdminClient::told(at.node.connect().await?.api().delete_service_key(request).await)?;
+            AdminClient::into_message(
+                at.node.connect().await?.api().delete_service_key(request).await,
+            )?;
             Ok(())
         }
     }
@@ -86,7 +88,7 @@ async fn suspend(arguments: ServiceArguments, suspended: bool) -> Result<()> {
     let (region, service) = (arguments.region.name(), arguments.service.to_string());
     let request = proto::SetServiceSuspendedRequest { region, service, suspended };
     let answer = arguments.region.node.connect().await?.api().set_service_suspended(request).await;
-    AdminClient::told(answer)?;
+    AdminClient::into_message(answer)?;
     Ok(())
 }
 

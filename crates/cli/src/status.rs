@@ -9,7 +9,7 @@ use keystead_server::admin::{AdminClient, AdminSocket, RemoteNode};
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
-use crate::config::{Config, LOCAL_FILE, SYSTEM_FILE, is_there};
+use crate::config::{Config, LOCAL_FILE, SYSTEM_FILE, path_exists};
 use crate::output::{self, Output};
 use crate::secret::eprint_line;
 
@@ -70,8 +70,10 @@ impl NodeArguments {
         }
         let file = match &self.config {
             Some(file) => file,
-            None if is_there(LOCAL_FILE) => Path::new(LOCAL_FILE),
-            None if !is_there(DEFAULT_DATA_DIR) && is_there(SYSTEM_FILE) => Path::new(SYSTEM_FILE),
+            None if path_exists(LOCAL_FILE) => Path::new(LOCAL_FILE),
+            None if !path_exists(DEFAULT_DATA_DIR) && path_exists(SYSTEM_FILE) => {
+                Path::new(SYSTEM_FILE)
+            }
             None => return Ok(DEFAULT_DATA_DIR.into()),
         };
         Ok(Config::load(file)?.data_dir)

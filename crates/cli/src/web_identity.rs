@@ -47,7 +47,7 @@ impl RoleArguments {
     }
 
     /// Assumes the role with the token in a file.
-    pub async fn assume_by(&self, path: &Path) -> Result<Value> {
+    pub async fn assume_with_file(&self, path: &Path) -> Result<Value> {
         let token = std::fs::read_to_string(path).map(Zeroizing::new);
         let token = token.with_context(|| format!("read the token {}", path.display()))?;
         self.assume(token.trim()).await

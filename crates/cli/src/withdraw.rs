@@ -26,7 +26,7 @@ pub async fn run(json: bool, arguments: WithdrawArguments) -> Result<()> {
     let WithdrawArguments { node, region, key_id } = arguments;
     let request = proto::WithdrawKeyRequest { region, key: key_id.clone() };
     let answer = node.connect().await?.api().withdraw_key(request).await;
-    let aliases = AdminClient::told(answer)?.aliases;
+    let aliases = AdminClient::into_message(answer)?.aliases;
     if json {
         return output::object(true, &json!({ "DeletedAliases": aliases }));
     }

@@ -33,14 +33,14 @@ pub(crate) fn pkcs8_to_der(bytes: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     if bytes.len() > MAX_LEN {
         return None;
     }
-    let info = Element::whole(bytes)?;
+    let info = Element::parse_exact(bytes)?;
     let Contents::Elements(parts) = &info.contents else { return None };
     let [version, algorithm, private_key, attributes @ ..] = &parts[..] else { return None };
     if info.tag != SEQUENCE || private_key.tag & !CONSTRUCTED != OCTET_STRING {
         return None;
     }
     let octets = private_key.octets()?;
-    let private_key = encoded(OCTET_STRING, &Element::whole(&octets)?.der()?);
+    let private_key = encoded(OCTET_STRING, &Element::parse_exact(&octets)?.der()?);
     let mut contents = vec![version.der()?, algorithm.der()?, private_key];
     for attribute in attributes {
         contents.push(attribute.der()?);
@@ -61,7 +61,7 @@ enum Contents<'a> {
 
 impl<'a> Element<'a> {
     /// Parses one element, and rejects trailing bytes.
-    fn whole(bytes: &'a [u8]) -> Option<Self> {
+    fn parse_exact(bytes: &'a [u8]) -> Option<Self> {
         let (element, rest) = Self::read(bytes, MAX_DEPTH)?;
         rest.is_empty().then_some(element)
     }

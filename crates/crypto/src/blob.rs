@@ -28,7 +28,7 @@ const LABEL: &str = "keystead.v1.sym";
 const VERSION: u8 = 0x4B;
 const SUITE: u8 = 0x01;
 /// The suite of [`double_encryption`](crate::double_encryption).
-pub(crate) const DOUBLE: u8 = 0x02;
+pub(crate) const DOUBLE_ENCRYPTION_SUITE: u8 = 0x02;
 const MULTI_REGION: u8 = 0x01;
 pub(crate) const HEADER_LEN: usize = 36;
 const _: () = assert!(OVERHEAD == HEADER_LEN + committing::OVERHEAD);
@@ -66,7 +66,7 @@ impl<'a> ParsedBlob<'a> {
     pub fn parse(bytes: &'a [u8]) -> Result<Self, OpenError> {
         let (flags, ids, (least, most)) = match bytes {
             [VERSION, SUITE, flags @ (0 | MULTI_REGION), 0, ids @ ..] => (flags, ids, (0, 0)),
-            [VERSION, DOUBLE, flags @ 0, 0, ids @ ..] => (flags, ids, OUTER_LEN),
+            [VERSION, DOUBLE_ENCRYPTION_SUITE, flags @ 0, 0, ids @ ..] => (flags, ids, OUTER_LEN),
             _ => return Err(OpenError),
         };
         if !(OVERHEAD + least + 1..=OVERHEAD + most + MAX_PLAINTEXT).contains(&bytes.len()) {

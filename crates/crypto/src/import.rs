@@ -46,7 +46,7 @@ impl WrappingAlgorithm {
 
     /// Whether this algorithm and wrapping key spec can wrap key material of a spec. OAEP alone
     /// cannot wrap RSA keys, nor P-521 keys under an RSA-2048 wrapping key.
-    pub fn takes(self, wrapping: KeySpec, material: KeySpec) -> bool {
+    pub fn can_wrap(self, wrapping: KeySpec, material: KeySpec) -> bool {
         match (self, material) {
             (Self::AesSha1 | Self::AesSha256, _) => true,
             (_, KeySpec::Rsa2048 | KeySpec::Rsa3072 | KeySpec::Rsa4096) => false,

@@ -18,7 +18,7 @@ use zeroize::Zeroizing;
 use crate::envelope::{self, Label};
 use crate::error::{CryptoError, OpenError, OperationError};
 use crate::material::{KeyMaterial, MaterialBinding};
-use crate::region::seal_letter;
+use crate::region::seal_message;
 use crate::seal::{self, Seal, SealedRoot};
 use crate::secret::Key32;
 use crate::{constant_time_eq, kbkdf};
@@ -31,7 +31,7 @@ const JOIN_SECRET_LABEL: &str = "keystead.v1.join-secret";
 /// Bytes of the secret access key of a session, before base64.
 pub const SESSION_SECRET_LEN: usize = 30;
 /// The maximum number of announced root keys that are kept until one takes effect.
-const MAX_HEIRS: usize = 8;
+const MAX_PENDING_ROOTS: usize = 8;
 /// The purpose that wraps domain keys. It is not a [`Purpose`], as only the keyring may use it.
 const DOMAIN_KEY_PURPOSE: &str = "domain-key";
 
@@ -114,7 +114,7 @@ pub struct Keyring {
     /// The root keys, indexed by epoch. Never empty.
     roots: RwLock<Vec<Arc<RootKeys>>>,
     domain: RwLock<BTreeMap<u32, Arc<DomainKey>>>,
-    succession: Mutex<Succession>,
+    rotation: Mutex<RootRotation>,
 }
 
 /// A root key and the keys derived from it.
@@ -126,12 +126,12 @@ struct RootKeys {
 
 /// The sources from which the keyring can get the next root key.
 #[derive(Default)]
-struct Succession {
+struct RootRotation {
     /// The seals that are open on this node. One of them may also wrap the next root key.
     seals: Vec<Seal>,
     /// Announced root keys that are not in effect yet, each with its sealed forms, newest last. A
     /// rotation may still take effect after its caller has stopped waiting.
-    heirs: VecDeque<(Arc<RootKey>, Vec<SealedRoot>)>,
+    pending_roots: VecDeque<(Arc<RootKey>, Vec<SealedRoot>)>,
 }
 
 impl Keyring {
@@ -144,7 +144,7 @@ impl Keyring {
         Ok(Self {
             roots: RwLock::new(roots),
             domain: RwLock::default(),
-            succession: Mutex::default(),
+            rotation: Mutex::default(),
         })
     }
 
@@ -153,14 +153,14 @@ impl Keyring {
     /// # Errors
     /// [`CryptoError::Memory`].
     pub fn with_seals(mut self, seals: &[Seal]) -> Result<Self, CryptoError> {
-        let succession = self.succession.get_mut().unwrap_or_else(PoisonError::into_inner);
-        succession.seals = seals.iter().map(Seal::duplicate).collect::<Result<_, _>>()?;
+        let rotation = self.rotation.get_mut().unwrap_or_else(PoisonError::into_inner);
+        rotation.seals = seals.iter().map(Seal::duplicate).collect::<Result<_, _>>()?;
         Ok(self)
     }
 
     /// Adds more open seals with which the keyring can unwrap later root keys.
-    pub fn keep_open(&self, seals: Vec<Seal>) {
-        let kept = &mut self.succession().seals;
+    pub fn add_open_seals(&self, seals: Vec<Seal>) {
+        let kept = &mut self.rotation().seals;
         for seal in seals {
             if kept.iter().all(|known| known.id() != seal.id()) {
                 kept.push(seal);
@@ -180,12 +180,12 @@ impl Keyring {
     ///
     /// # Errors
     /// [`OperationError`].
-    pub fn letter_with_root(
+    pub fn seal_root_for_receiver(
         &self,
         receiver: &[u8],
         bound: &[u8],
     ) -> Result<Vec<u8>, OperationError> {
-        seal_letter(receiver, bound, &self.root()?.encode())
+        seal_message(receiver, bound, &self.root()?.encode())
     }
 
     /// Generates the next root key, without putting it into effect.
@@ -204,11 +204,7 @@ impl Keyring {
         let mut roots = self.roots.read().unwrap_or_else(PoisonError::into_inner).clone();
         roots.truncate((epoch as usize).saturating_add(1));
         let domain = self.domain.read().unwrap_or_else(PoisonError::into_inner).clone();
-        Self {
-            roots: RwLock::new(roots),
-            domain: RwLock::new(domain),
-            succession: Mutex::default(),
-        }
+        Self { roots: RwLock::new(roots), domain: RwLock::new(domain), rotation: Mutex::default() }
     }
 
     /// Wraps `root` with each seal of `current` that is open on this node. Skips passphrases and
@@ -216,29 +212,29 @@ impl Keyring {
     ///
     /// # Errors
     /// [`CryptoError`].
-    pub fn under_open_seals(
+    pub fn wrap_with_open_seals(
         &self,
         root: &RootKey,
         cluster: ClusterId,
         current: &[SealedRoot],
     ) -> Result<Vec<SealedRoot>, CryptoError> {
-        let succession = self.succession();
-        let staying = succession.seals.iter().filter(|seal| !seal.kind().needs_people());
-        let staying = staying.filter(|seal| current.iter().any(|sealed| seal.made(sealed)));
+        let rotation = self.rotation();
+        let staying = rotation.seals.iter().filter(|seal| !seal.kind().is_manual());
+        let staying = staying.filter(|seal| current.iter().any(|sealed| seal.matches(sealed)));
         staying.map(|seal| seal.wrap(root, cluster)).collect()
     }
 
     /// Whether the seal that wrapped `sealed` is open on this node.
-    pub fn has_open(&self, sealed: &SealedRoot) -> bool {
-        self.succession().seals.iter().any(|seal| seal.made(sealed))
+    pub fn has_open_seal(&self, sealed: &SealedRoot) -> bool {
+        self.rotation().seals.iter().any(|seal| seal.matches(sealed))
     }
 
     /// Stores an announced root key, with its sealed forms, until it takes effect.
     pub fn expect_root(&self, root: Arc<RootKey>, sealed: Vec<SealedRoot>) {
-        let heirs = &mut self.succession().heirs;
-        heirs.push_back((root, sealed));
-        if heirs.len() > MAX_HEIRS {
-            heirs.pop_front();
+        let pending_roots = &mut self.rotation().pending_roots;
+        pending_roots.push_back((root, sealed));
+        if pending_roots.len() > MAX_PENDING_ROOTS {
+            pending_roots.pop_front();
         }
     }
 
@@ -251,12 +247,12 @@ impl Keyring {
         if seal::newest_epoch(sealed) <= self.root_epoch() {
             return Ok(());
         }
-        let mut succession = self.succession();
-        let told = |under: &[SealedRoot]| sealed.iter().any(|root| under.contains(root));
-        let root = match succession.heirs.iter().find(|(_, under)| told(under)) {
+        let mut rotation = self.rotation();
+        let is_announced = |under: &[SealedRoot]| sealed.iter().any(|root| under.contains(root));
+        let root = match rotation.pending_roots.iter().find(|(_, under)| is_announced(under)) {
             Some((root, _)) => Arc::clone(root),
             None => {
-                let opened = seal::unseal(&succession.seals, sealed, cluster);
+                let opened = seal::unseal(&rotation.seals, sealed, cluster);
                 Arc::new(opened.map_err(|_| OpenError)?)
             }
         };
@@ -268,7 +264,7 @@ impl Keyring {
         let new: Vec<_> = new.collect::<Result<_, _>>().map_err(|_| OpenError)?;
         self.roots.write().unwrap_or_else(PoisonError::into_inner).extend(new);
         let epoch = self.root_epoch();
-        succession.heirs.retain(|(heir, _)| heir.epoch() > epoch);
+        rotation.pending_roots.retain(|(pending, _)| pending.epoch() > epoch);
         Ok(())
     }
 
@@ -434,8 +430,8 @@ impl Keyring {
         (u32::try_from(roots.len() - 1).unwrap_or(u32::MAX), Arc::clone(newest))
     }
 
-    fn succession(&self) -> MutexGuard<'_, Succession> {
-        self.succession.lock().unwrap_or_else(PoisonError::into_inner)
+    fn rotation(&self) -> MutexGuard<'_, RootRotation> {
+        self.rotation.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn current_domain_key(&self) -> Option<Arc<DomainKey>> {

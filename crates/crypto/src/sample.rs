@@ -36,7 +36,7 @@ impl KeyMaterial {
     ///
     /// # Errors
     /// [`OperationError`] if the sample or the key material cannot be used at all.
-    pub fn opens(&self, sample: &[u8]) -> Result<bool, OperationError> {
+    pub fn matches_sample(&self, sample: &[u8]) -> Result<bool, OperationError> {
         let spec = spec::of(self.spec());
         let public = || PublicKey::parse(self.spec(), sample);
         Ok(match spec.uses {
@@ -81,8 +81,8 @@ mod tests {
         for spec in KeySpec::ALL.iter().copied().filter(|spec| spec::of(*spec).supported()) {
             let [own, other] = [(); 2].map(|()| KeyMaterial::generate(spec).unwrap());
             let sample = own.sample(&key, &id).unwrap();
-            assert!(own.opens(&sample).unwrap(), "{spec}");
-            assert!(!other.opens(&sample).unwrap(), "{spec}");
+            assert!(own.matches_sample(&sample).unwrap(), "{spec}");
+            assert!(!other.matches_sample(&sample).unwrap(), "{spec}");
         }
     }
 }

@@ -9,7 +9,7 @@ use cryptoki::error::Error;
 #[derive(Debug, thiserror::Error)]
 pub enum Pkcs11Error {
     /// The PIN file cannot be read.
-    #[error("PIN file {}: {cause}", unless_pin(path))]
+    #[error("PIN file {}: {cause}", redacted_path(path))]
     PinFile {
         /// The path of the PIN file.
         path: PathBuf,
@@ -101,7 +101,7 @@ pub enum Pkcs11Error {
 }
 
 /// Formats the path of the PIN file, unless the setting may hold the PIN itself by mistake.
-fn unless_pin(path: &Path) -> String {
+fn redacted_path(path: &Path) -> String {
     if path.is_absolute() || path.exists() {
         return path.display().to_string();
     }

@@ -16,35 +16,35 @@ use tokio::process::{Child, Command};
 use tokio::sync::{Mutex, Semaphore, oneshot};
 use tokio::time::timeout;
 
-use crate::protocol::{Failure, Opening, Request, Response, Token, line};
+use crate::protocol::{Failure, OpenSession, Request, Response, Token, line};
 
 /// The subcommand of this program that calls [`serve`](crate::serve).
 pub const WORKER_COMMAND: &str = "hsm-worker";
 const WORKERS: usize = 4;
 /// While a token fails, a worker is replaced at most once in this time.
-const PAUSE: Duration = Duration::from_secs(1);
+const MIN_RESTART_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Loading a module and logging in may take this multiple of the call timeout.
 const START_FACTOR: u32 = 4;
 
 /// The last failed start with one PIN. Locked during a start, so that a wrong PIN is tried once.
 #[derive(Clone, Default)]
-pub struct Logins(Arc<Mutex<Option<(Instant, Failure)>>>);
+pub struct LoginState(Arc<Mutex<Option<(Instant, Failure)>>>);
 
 /// A pool of sessions with one token. Sessions start on demand and end when the pool is dropped.
 pub struct Pool {
-    opening: Arc<Opening>,
+    opening: Arc<OpenSession>,
     limit: Duration,
-    logins: Logins,
-    places: Semaphore,
+    logins: LoginState,
+    permits: Semaphore,
     idle: Arc<Mutex<Vec<Worker>>>,
 }
 
 impl Pool {
     /// A request waits up to `limit` for a free session, and as long again for the token.
-    pub fn new(token: Token, pin: Option<String>, logins: Logins, limit: Duration) -> Self {
-        let opening = Arc::new(Opening { token, pin });
-        Self { opening, limit, logins, places: Semaphore::new(WORKERS), idle: Arc::default() }
+    pub fn new(token: Token, pin: Option<String>, logins: LoginState, limit: Duration) -> Self {
+        let opening = Arc::new(OpenSession { token, pin });
+        Self { opening, limit, logins, permits: Semaphore::new(WORKERS), idle: Arc::default() }
     }
 
     /// Whether the token has rejected the PIN. A rejected PIN is not tried again.
@@ -57,7 +57,8 @@ impl Pool {
     /// # Errors
     /// See [`Failure`].
     pub async fn call(&self, request: &Request) -> Result<Vec<u8>, Failure> {
-        let _place = timeout(self.limit, self.places.acquire()).await.or(Err(Failure::TimedOut))?;
+        let _permit =
+            timeout(self.limit, self.permits.acquire()).await.or(Err(Failure::TimedOut))?;
         let limit = match request {
             // These are the first calls with new settings.
             Request::Check | Request::CountsWrongPins | Request::Find { .. } => {
@@ -76,7 +77,9 @@ impl Pool {
         };
         // Modules report a dead session in many ways, so retry any error with a new session.
         let (kept, response) = match idle.zip(first) {
-            Some((worker, response)) if response.is_ok() || worker.started.elapsed() < PAUSE => {
+            Some((worker, response))
+                if response.is_ok() || worker.started.elapsed() < MIN_RESTART_INTERVAL =>
+            {
                 (Some(worker), response)
             }
             doubted => match self.start().await {
@@ -95,7 +98,7 @@ impl Pool {
     async fn start(&self) -> Result<Worker, Failure> {
         let mut failed = self.logins.0.clone().lock_owned().await;
         if let Some((at, failure)) = &*failed
-            && (*failure == Failure::WrongPin || at.elapsed() < PAUSE)
+            && (*failure == Failure::WrongPin || at.elapsed() < MIN_RESTART_INTERVAL)
         {
             return Err(failure.clone());
         }
@@ -130,7 +133,7 @@ struct Worker {
 }
 
 impl Worker {
-    async fn start(opening: &Opening) -> io::Result<Result<Self, Failure>> {
+    async fn start(opening: &OpenSession) -> io::Result<Result<Self, Failure>> {
         let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
         ours.set_nonblocking(true)?;
         // Use `/proc/self/exe`, because an upgrade may have replaced the program's file.

@@ -17,7 +17,7 @@ pub struct Token {
 
 /// The first line to a worker. Without a PIN, the worker does not log in.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Opening {
+pub(crate) struct OpenSession {
     pub(crate) token: Token,
     pub(crate) pin: Option<String>,
 }

@@ -29,7 +29,7 @@ use cryptoki::slot::Slot;
 use zeroize::Zeroizing;
 
 use crate::error::Pkcs11Error;
-use crate::token::{self, IV_LEN, KEY_LEN, TAG_LEN, decrypt, is_refusal, refuse_weak};
+use crate::token::{self, IV_LEN, KEY_LEN, TAG_LEN, decrypt, is_decryption_failure, refuse_weak};
 
 const VERSION: u8 = 1;
 
@@ -96,7 +96,7 @@ impl Pkcs11Key {
         self.with_session(Pkcs11::open_ro_session, |session| {
             let key = self.find_key(session)?.ok_or_else(|| self.no_key())?;
             let decrypted = decrypt(session, key, iv, encrypted, binding).map_err(|cause| {
-                if is_refusal(&cause) {
+                if is_decryption_failure(&cause) {
                     Pkcs11Error::Refused { key: self.key.clone(), cause }
                 } else {
                     cause.into()

@@ -152,7 +152,7 @@ pub(crate) fn encrypt(
         Ok(decrypted) if *decrypted == plaintext && iv != NO_IV => {
             Ok([&iv, &encrypted[..]].concat())
         }
-        Err(error) if !is_refusal(&error) => Err(error.into()),
+        Err(error) if !is_decryption_failure(&error) => Err(error.into()),
         _ => Err(Pkcs11Error::Unusable(token.to_owned())),
     }
 }
@@ -173,7 +173,7 @@ fn aes_gcm<'a>(iv: &'a mut [u8; IV_LEN], binding: &'a [u8]) -> Result<Mechanism<
 
 /// Whether an error means that the token cannot decrypt a ciphertext. SoftHSM and others report the
 /// general errors for a wrong tag.
-pub(crate) fn is_refusal(error: &Error) -> bool {
+pub(crate) fn is_decryption_failure(error: &Error) -> bool {
     use RvError::{EncryptedDataInvalid, EncryptedDataLenRange, FunctionFailed, GeneralError};
     matches!(
         error,

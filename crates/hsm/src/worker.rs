@@ -9,7 +9,7 @@ use cryptoki::object::{Attribute, AttributeType, ObjectHandle};
 use cryptoki::session::Session;
 
 use crate::error::Pkcs11Error;
-use crate::protocol::{Failure, Opening, Request, Response, line};
+use crate::protocol::{Failure, OpenSession, Request, Response, line};
 use crate::token;
 
 /// Answers requests on the socket that is standard input, until the node closes it. Standard output
@@ -39,7 +39,7 @@ struct Worker {
 }
 
 impl Worker {
-    fn open(Opening { token, pin }: Opening) -> Result<Self, Failure> {
+    fn open(OpenSession { token, pin }: OpenSession) -> Result<Self, Failure> {
         let library = token::load(&token.module)?;
         let (slot, found) = token::find_token(&library, &token.label)?;
         let session = library.open_rw_session(slot)?;

@@ -2,8 +2,8 @@
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
-pub mod absent;
 pub mod declared;
 pub mod iam;
 pub mod query_call;
 pub mod sts;
+pub mod unsupported;

@@ -12,10 +12,10 @@ use keystead_region::region::RegionServer;
 use keystead_state::View;
 
 /// Executes one action, from the parameters to the response body.
-pub type Handler = for<'a> fn(&'a QueryCall<'a>, &'a mut Record) -> BoxFuture<'a, Attempted>;
+pub type Handler = for<'a> fn(&'a QueryCall<'a>, &'a mut Record) -> BoxFuture<'a, AttemptResult>;
 
 /// The response body or the failure of one attempt to execute an action.
-pub type Attempted = Result<String, Failure<Fault>>;
+pub type AttemptResult = Result<String, Failure<Fault>>;
 
 /// An authenticated request for an action.
 pub struct QueryCall<'a> {
@@ -29,9 +29,10 @@ pub struct QueryCall<'a> {
 }
 
 /// A [`Handler`] for an action whose requests are unsigned.
-pub type OpenHandler = for<'a> fn(&'a OpenCall<'a>, &'a mut Record) -> BoxFuture<'a, Attempted>;
+pub type UnsignedHandler =
+    for<'a> fn(&'a UnsignedCall<'a>, &'a mut Record) -> BoxFuture<'a, AttemptResult>;
 
-pub struct OpenCall<'a> {
+pub struct UnsignedCall<'a> {
     pub region: &'a RegionServer,
     pub request: &'a WireRequest,
     pub id: &'a str,

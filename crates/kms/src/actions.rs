@@ -20,9 +20,9 @@ pub struct Action {
     /// Whether a request may name the key by an alias.
     pub takes_alias: bool,
     /// A description of the other resource on which a request needs this action, if any.
-    pub beside: Option<&'static str>,
+    pub other_resource: Option<&'static str>,
     /// The operation's [`Operation::add_shared_facts`].
-    pub relate: fn(&mut [Resource<'_>]),
+    pub add_shared_facts: fn(&mut [Resource<'_>]),
 }
 
 /// Looks up an action, ignoring case. Returns `None` if the action does not apply to keys.
@@ -43,17 +43,17 @@ struct Actions {
 
 impl Visit for Actions {
     fn visit<O: Operation>(&mut self) {
-        let input = naming_keys::<O::Input>();
+        let input = minimal_request::<O::Input>();
         // Operations that need more input to list their targets, like RetireGrant, target no key.
         let targets = O::targets(&input).unwrap_or_default();
         for target in targets.iter().filter(|target| target.is_key()) {
             let related = || targets.iter().filter(|other| other.action == target.action);
             let action = Action {
                 name: target.action,
-                facts: target.facts().kept(),
+                facts: target.facts().to_static(),
                 takes_alias: related().any(|other| other.takes_alias()),
-                beside: related().find_map(|other| other.beside_keys()),
-                relate: O::relate,
+                other_resource: related().find_map(|other| other.non_key_description()),
+                add_shared_facts: O::add_shared_facts,
             };
             self.by_name.insert(target.action.to_ascii_lowercase(), action);
         }
@@ -61,7 +61,7 @@ impl Visit for Actions {
 }
 
 /// Builds a request that sets only its key ids and its ciphertext, to placeholders.
-fn naming_keys<M: Message>() -> M {
+fn minimal_request<M: Message>() -> M {
     let names = |name: &str| name.ends_with("KeyId") || name == "CiphertextBlob";
     let mut bytes = Vec::new();
     for member in M::shape().members.iter().filter(|member| names(member.name)) {

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use keystead_access::authorisation_query;
 use keystead_access::caller::Caller;
-use keystead_access::conditions::{Circumstances, KeyFacts, Sent};
-use keystead_access::question;
+use keystead_access::conditions::{ConditionContext, KeyFacts, RequestSource};
 use keystead_access::request::WireRequest;
 use keystead_access::resource::{ResolvedTarget, Resource};
 use keystead_api::{Error, messages};
@@ -46,13 +46,13 @@ impl Call<'_> {
     }
 
     /// Returns a value that only this request and its retries share.
-    pub fn idempotency(&self) -> Result<[u8; 32], Error> {
-        self.request.idempotency(&self.caller.principal, self.operation)
+    pub fn idempotency_key(&self) -> Result<[u8; 32], Error> {
+        self.request.idempotency_key(&self.caller.principal, self.operation)
     }
 
     /// Returns the key that the target at index `at` resolved to.
     pub fn key(&self, at: usize) -> Result<&Arc<Key>, Error> {
-        match self.resources.get(at).map(|resource| &resource.found) {
+        match self.resources.get(at).map(|resource| &resource.resolved) {
             Some(ResolvedTarget::Key(key)) => Ok(key),
             _ => Err(messages::internal()),
         }
@@ -66,12 +66,12 @@ impl Call<'_> {
     /// Returns the caller's grants for an operation on the target at index `at`.
     pub fn own_grants(&self, at: usize, operation: GrantOperation) -> Vec<&Grant> {
         let Ok(key) = self.key(at) else { return Vec::new() };
-        question::grants_to(&self.view, key, &self.caller.principal, operation.as_str())
+        authorisation_query::grants_to(&self.view, key, &self.caller.principal, operation.as_str())
     }
 
     /// Returns the grant, and its key, that the target at index `at` resolved to.
     pub fn grant(&self, at: usize) -> Result<(&Arc<Grant>, &Arc<Key>), Error> {
-        match self.resources.get(at).map(|resource| &resource.found) {
+        match self.resources.get(at).map(|resource| &resource.resolved) {
             Some(ResolvedTarget::Grant { grant, key }) => Ok((grant, key)),
             _ => Err(messages::internal()),
         }
@@ -79,15 +79,15 @@ impl Call<'_> {
 
     /// Builds the input of the policy lockout check: the condition keys and the session policy with
     /// which the caller would send a future PutKeyPolicy.
-    pub fn next_policy(&self, key: &KeyFacts<'_>, owner: AccountId) -> proto::LockoutCheck {
-        let circumstances = Circumstances {
+    pub fn lockout_check(&self, key: &KeyFacts<'_>, owner: AccountId) -> proto::LockoutCheck {
+        let condition_context = ConditionContext {
             view: &self.view,
             region: self.region.name(),
             principal: Some(&self.caller.principal),
             session: self.caller.session.as_ref(),
-            sent: Sent::Request(self.request),
+            source: RequestSource::Request(self.request),
         };
-        let context = circumstances.next_policy(key, owner);
+        let context = condition_context.lockout_check_context(key, owner);
         let mut keys: Vec<_> = context
             .iter()
             .map(|(name, values, defaulted)| proto::ConditionKey {
@@ -114,7 +114,7 @@ impl Call<'_> {
 
     /// Returns the keys of all targets.
     pub fn keys(&self) -> impl Iterator<Item = &Arc<Key>> {
-        self.resources.iter().filter_map(|resource| match &resource.found {
+        self.resources.iter().filter_map(|resource| match &resource.resolved {
             ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. } => Some(key),
             _ => None,
         })
@@ -122,7 +122,7 @@ impl Call<'_> {
 
     /// Returns the account number and name of the alias at index `at`, for use in a command.
     pub fn alias(&self, at: usize) -> Result<(u64, String), Error> {
-        match self.resources.get(at).map(|resource| &resource.found) {
+        match self.resources.get(at).map(|resource| &resource.resolved) {
             Some(ResolvedTarget::Alias(name)) => Ok((self.account().number(), name.to_string())),
             _ => Err(messages::internal()),
         }
@@ -130,7 +130,7 @@ impl Call<'_> {
 
     /// Returns the ARN of the alias among the targets.
     pub fn alias_arn(&self) -> Option<AliasArn> {
-        self.resources.iter().find_map(|resource| match &resource.found {
+        self.resources.iter().find_map(|resource| match &resource.resolved {
             ResolvedTarget::Alias(name) => Some(AliasArn {
                 region: self.region.name().clone(),
                 account: self.account(),
@@ -155,18 +155,18 @@ impl Call<'_> {
     }
 
     /// Records a use of each key, if this is a cryptographic operation.
-    pub fn note_uses(&self) {
+    pub fn record_key_usage(&self) {
         let Ok(operation) = self.operation.parse::<CryptographicOperation>() else { return };
         let WireRequest { request_id, event_id, time, .. } = *self.request;
         // The replicated clock corrects a node clock that is behind.
         let at = time.max(self.view.clock());
         for key in self.keys().map(|key| key.id) {
-            self.region.uses.note(KeyUse { key, at, operation, request_id, event_id });
+            self.region.uses.record(KeyUse { key, at, operation, request_id, event_id });
         }
     }
 
     /// Records the log index at which a mutation took effect.
-    pub fn note_index(&self, index: u64) {
+    pub fn record_index(&self, index: u64) {
         self.index.fetch_max(index, Ordering::Relaxed);
     }
 

@@ -9,8 +9,8 @@ use std::time::Instant;
 use bytes::Bytes;
 use keystead_access::authorise::Authoriser;
 use keystead_access::caller::Caller;
-use keystead_access::conditions::{Circumstances, Sent};
-use keystead_access::pipeline::{self, Admitted, Failure, Way};
+use keystead_access::conditions::{ConditionContext, RequestSource};
+use keystead_access::pipeline::{self, Attempt, Failure, RequestHandler};
 use keystead_access::record::Record;
 use keystead_access::request::WireRequest;
 use keystead_access::resolve::Resolver;
@@ -28,7 +28,7 @@ use crate::operations::{Operation, StateRule, key_state};
 use crate::{managed_keys, publishing, recipient};
 
 /// A received KMS request, with the Region and audit trail that serve it.
-pub struct Handling {
+pub struct KmsRequest {
     pub region: Arc<RegionServer>,
     pub audit: Arc<AuditTrail>,
     pub request: WireRequest,
@@ -52,20 +52,20 @@ impl Reply {
     }
 }
 
-pub type Answering = Pin<Box<dyn Future<Output = Reply> + Send>>;
+pub type ReplyFuture = Pin<Box<dyn Future<Output = Reply> + Send>>;
 
 /// Handles a request for the operation `O`.
-pub fn handle<O: Operation>(handling: Handling) -> Answering {
+pub fn handle<O: Operation>(kms_request: KmsRequest) -> ReplyFuture {
     Box::pin(async move {
-        let way = Kms::<O> { handling: &handling, input: OnceLock::new() };
-        let Handling { region, audit, request, operation, .. } = &handling;
+        let handler = KmsHandler::<O> { kms_request: &kms_request, input: OnceLock::new() };
+        let KmsRequest { region, audit, request, operation, .. } = &kms_request;
         let begun = Instant::now();
         let mut record = request.record(operation, region.name());
         record.read_only(O::READ_ONLY);
-        let result = pipeline::run(&way, region, request, &mut record).await;
+        let result = pipeline::run(&handler, region, request, &mut record).await;
         let index = record.evaluated_at();
         let leader = region.node().leader().map(|(_, member)| member.name);
-        let result = pipeline::conclude(audit, request, begun, record, result).await;
+        let result = pipeline::audit_and_finish(audit, request, begun, record, result).await;
         Reply { result, index, leader, request_id: request.request_id }
     })
 }
@@ -76,62 +76,62 @@ pub fn handle<O: Operation>(handling: Handling) -> Answering {
 /// decode, validate ─ resolve ─ throttle ─ verify recipient ─ authorise ─ semantic checks
 ///   ─ key state, usage, algorithm ─ dry run? ─ execute ─ encode
 /// ```
-struct Kms<'a, O: Operation> {
-    handling: &'a Handling,
+struct KmsHandler<'a, O: Operation> {
+    kms_request: &'a KmsRequest,
     /// The decoded request. The first attempt decodes it, and retries reuse it.
     input: OnceLock<Result<O::Input, Error>>,
 }
 
-impl<O: Operation> Way for Kms<'_, O> {
-    type Answer = Bytes;
+impl<O: Operation> RequestHandler for KmsHandler<'_, O> {
+    type Response = Bytes;
     type Fault = Error;
 
     fn authenticate(&self, view: &View) -> Result<Option<Caller>, Error> {
-        let Handling { request, region, .. } = self.handling;
+        let KmsRequest { request, region, .. } = self.kms_request;
         authenticate::authenticate(request, region, view, "kms").map(Some)
     }
 
-    async fn carry_out(&self, admitted: Admitted, record: &mut Record) -> Result<Bytes, Failure> {
-        carry_out(self, admitted, record).await
+    async fn execute(&self, attempt: Attempt, record: &mut Record) -> Result<Bytes, Failure> {
+        execute(self, attempt, record).await
     }
 }
 
-async fn carry_out<O: Operation>(
-    way: &Kms<'_, O>,
-    Admitted { view, caller, is_first }: Admitted,
+async fn execute<O: Operation>(
+    handler: &KmsHandler<'_, O>,
+    Attempt { view, caller, is_first }: Attempt,
     record: &mut Record,
 ) -> Result<Bytes, Failure> {
-    let handling = way.handling;
+    let kms_request = handler.kms_request;
     let caller = caller.ok_or_else(messages::internal)?;
     let account = caller.principal.account();
-    let throttle = &handling.region.throttle;
+    let throttle = &kms_request.region.throttle;
     // Reject a caller that exceeds its quota before doing more work.
     let class = Class::by_name(O::NAME);
     if let Some(class) = class.filter(|_| is_first) {
         throttle.charge(account, class)?;
     }
-    let parse = || keystead_api::decode(handling.wire, &handling.request.body);
-    let input = way.input.get_or_init(parse).as_ref().map_err(Clone::clone)?;
-    record.parameters(O::record(input));
-    if caller.via().is_some() && !O::FOR_SERVICES {
+    let parse = || keystead_api::decode(kms_request.wire, &kms_request.request.body);
+    let input = handler.input.get_or_init(parse).as_ref().map_err(Clone::clone)?;
+    record.parameters(O::audit_parameters(input));
+    if caller.via().is_some() && !O::ALLOWED_VIA_SERVICE {
         let action = format!("kms:{}", O::NAME);
         return Err(messages::access_denied_through_service(&caller.principal, &action).into());
     }
-    if O::EMPTY_REPLY && is_done::<O>(handling, &caller.principal, &view)? {
-        return Ok(body::<O>(handling.wire, &O::Output::default()));
+    if O::EMPTY_REPLY && already_succeeded::<O>(kms_request, &caller.principal, &view)? {
+        return Ok(encode_response::<O>(kms_request.wire, &O::Output::default()));
     }
 
-    let region = &*handling.region;
-    let now = handling.request.now(&view);
+    let region = &*kms_request.region;
+    let now = kms_request.request.now(&view);
     let via_service = caller.via().is_some();
     let resolver = Resolver { view: &view, region, account, via_service, now };
     let mut resources = Vec::new();
     for target in O::targets(input)? {
         resources.push(resolver.resolve(target)?);
     }
-    O::relate(&mut resources);
+    O::add_shared_facts(&mut resources);
     if O::RECORDS_RESOURCES {
-        note_resources(record, &resources, region);
+        record_resources(record, &resources, region);
     }
     if is_first && class.is_none() {
         let keys = resources.iter().filter_map(|resource| Some(resource.key()?.spec));
@@ -144,18 +144,18 @@ async fn carry_out<O: Operation>(
         None => None,
     };
     if let Some(attested) = &recipient {
-        record.recipient(recipient::audited(attested));
+        record.recipient(recipient::audit_fields(attested));
         resources.iter_mut().for_each(|resource| resource.facts.set_claims(&attested.conditions));
     }
-    let circumstances = Circumstances {
+    let condition_context = ConditionContext {
         view: &view,
         region: region.name(),
         principal: Some(&caller.principal),
         session: caller.session.as_ref(),
-        sent: Sent::Request(&handling.request),
+        source: RequestSource::Request(&kms_request.request),
     };
     let unsafe_use = {
-        let authoriser = Authoriser::new(&caller.principal, circumstances);
+        let authoriser = Authoriser::new(&caller.principal, condition_context);
         publishing::authorise(O::PUBLISHING, region.security, &authoriser, &mut resources, record)?
     };
 
@@ -164,107 +164,115 @@ async fn carry_out<O: Operation>(
         index: AtomicU64::new(view.applied()),
         view,
         caller,
-        request: &handling.request,
+        request: &kms_request.request,
         operation: O::NAME,
         resources,
         recipient: recipient.as_ref(),
     };
-    make_unmade(&mut call, O::dry_run(input), record).await?;
-    let output = match again::<O>(&call, input)? {
+    create_missing_managed_keys(&mut call, O::dry_run(input), record).await?;
+    let output = match replay_response::<O>(&call, input)? {
         Some(output) => output,
-        None => perform::<O>(&call, input).await?,
+        None => check_and_execute::<O>(&call, input).await?,
     };
-    if let Some(text) = O::warning(&call) {
+    if let Some(text) = O::audit_warning(&call) {
         record.warning(&text);
     }
     if let Some(kind) = unsafe_use {
-        pipeline::note_unsafe_use(kind, record);
+        pipeline::record_unsafe_use(kind, record);
     }
-    record.response(O::record_response(&call, &output));
-    if let Some(arn) = O::created(&call, &output) {
+    record.response(O::audit_response(&call, &output));
+    if let Some(arn) = O::created_key_arn(&call, &output) {
         record.resource(arn.account, KmsArn::Key(arn));
     }
     record.index(call.index.load(Ordering::Relaxed));
-    Ok(body::<O>(handling.wire, &output))
+    Ok(encode_response::<O>(kms_request.wire, &output))
 }
 
 /// Creates the AWS managed keys that the caller may use and that do not exist yet.
-async fn make_unmade(
+async fn create_missing_managed_keys(
     call: &mut Call<'_>,
     dry_run: bool,
     record: &mut Record,
 ) -> Result<(), Failure> {
     for at in 0..call.resources.len() {
-        let ResolvedTarget::Unmade(unmade) = &call.resources[at].found else { continue };
+        let ResolvedTarget::PendingManagedKey(pending) = &call.resources[at].resolved else {
+            continue;
+        };
         let key = match dry_run {
-            true => unmade.key.clone(),
-            false => managed_keys::make(call, unmade).await?,
+            true => pending.key.clone(),
+            false => managed_keys::create(call, pending).await?,
         };
         let arn = call.key_arn(&key);
         record.resource(arn.account, KmsArn::Key(arn));
-        call.resources[at].found = ResolvedTarget::Key(key);
+        call.resources[at].resolved = ResolvedTarget::Key(key);
     }
     Ok(())
 }
 
 /// Checks and executes an authorised request.
-async fn perform<O: Operation>(call: &Call<'_>, input: &O::Input) -> Result<O::Output, Failure> {
+async fn check_and_execute<O: Operation>(
+    call: &Call<'_>,
+    input: &O::Input,
+) -> Result<O::Output, Failure> {
     O::check(call, input)?;
-    await_relatives::<O>(call).await?;
+    wait_for_related_keys::<O>(call).await?;
     check_keys::<O>(call)?;
     O::check_key_supports(call, input)?;
     let dry_run = O::dry_run(input);
-    if dry_run && !O::tried_by_dry_run(input) {
+    if dry_run && !O::executes_in_dry_run(input) {
         return Err(messages::dry_run().into());
     }
     let output = O::execute(call, input).await?;
     if dry_run {
         return Err(messages::dry_run().into());
     }
-    call.note_uses();
+    call.record_key_usage();
     Ok(output)
 }
 
 /// Returns the original response if this is a retry of a completed request. Executing it again
 /// could fail: for example, a key cannot be scheduled for deletion twice.
-fn again<O: Operation>(call: &Call<'_>, input: &O::Input) -> Result<Option<O::Output>, Error> {
-    if O::READ_ONLY || O::EMPTY_REPLY || !call.request.may_be_repeated() {
+fn replay_response<O: Operation>(
+    call: &Call<'_>,
+    input: &O::Input,
+) -> Result<Option<O::Output>, Error> {
+    if O::READ_ONLY || O::EMPTY_REPLY || !call.request.has_invocation_id() {
         return Ok(None);
     }
-    let first = call.view.first_result(&call.idempotency()?);
-    Ok(first.and_then(|first| O::again(call, input, &first)))
+    let first = call.view.first_result(&call.idempotency_key()?);
+    Ok(first.and_then(|first| O::replay_response(call, input, &first)))
 }
 
 /// Whether the same request succeeded before. A retry succeeds, too, even if the first attempt
 /// removed what the request needs: it retired the grant, or put a policy that denies the caller.
-fn is_done<O: Operation>(
-    handling: &Handling,
+fn already_succeeded<O: Operation>(
+    kms_request: &KmsRequest,
     principal: &Principal,
     view: &View,
 ) -> Result<bool, Error> {
-    let request = &handling.request;
-    Ok(request.may_be_repeated() && view.is_done(&request.idempotency(principal, O::NAME)?))
+    let request = &kms_request.request;
+    Ok(request.has_invocation_id() && view.is_done(&request.idempotency_key(principal, O::NAME)?))
 }
 
-fn body<O: Operation>(wire: Wire, output: &O::Output) -> Bytes {
+fn encode_response<O: Operation>(wire: Wire, output: &O::Output) -> Bytes {
     let empty = O::EMPTY_REPLY && wire == Wire::AwsJson;
     if empty { Bytes::new() } else { keystead_api::encode(wire, output) }
 }
 
 /// Waits until this Region has the latest changes of the related multi-Region keys, which it may
 /// lack after a restore from a backup. The wait is short, because their Regions may be lost.
-async fn await_relatives<O: Operation>(call: &Call<'_>) -> Result<(), Failure> {
+async fn wait_for_related_keys<O: Operation>(call: &Call<'_>) -> Result<(), Failure> {
     if O::STATES == StateRule::Any {
         return Ok(());
     }
     for key in call.keys().filter(|key| key.multi_region.is_some()) {
-        let peers = &call.region.peers_heard;
-        if peers.wait(&call.view, key).await {
+        let peers = &call.region.peer_tracker;
+        if peers.wait_for_peers(&call.view, key).await {
             return Err(Failure::Stale);
         }
-        let unsure = O::SHARED && !peers.know(&call.view, key);
+        let unsure = O::CHANGES_SHARED_PROPERTIES && !peers.peers_have_responded(&call.view, key);
         if unsure || peers.is_catching_up(&call.view, key) {
-            return Err(messages::relatives_unknown(call.key_arn(key)).into());
+            return Err(messages::related_keys_not_synced(call.key_arn(key)).into());
         }
     }
     Ok(())
@@ -282,10 +290,10 @@ fn check_keys<O: Operation>(call: &Call<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-fn note_resources(record: &mut Record, resources: &[Resource<'_>], region: &RegionServer) {
+fn record_resources(record: &mut Record, resources: &[Resource<'_>], region: &RegionServer) {
     record.clear_resources();
     for resource in resources {
-        match (&resource.found, &resource.asked) {
+        match (&resource.resolved, &resource.requested) {
             (ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. }, _) => {
                 let (region, account, id) = (region.name().clone(), key.account, key.id);
                 record.resource(account, KmsArn::Key(KeyArn { region, account, id }));

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use keystead_access::pending_managed_key::PendingManagedKey;
 use keystead_access::pipeline::Failure;
-use keystead_access::unmade::Unmade;
 use keystead_api::messages;
 use keystead_state::Key;
 use keystead_state::proto::{self, outcome};
@@ -15,11 +15,11 @@ use crate::propose;
 ///
 /// # Errors
 /// [`Failure::Stale`] if the call must be authorised again; otherwise the creation failed.
-pub async fn make(call: &Call<'_>, unmade: &Unmade) -> Result<Arc<Key>, Failure> {
-    let Unmade { key, command, .. } = unmade;
+pub async fn create(call: &Call<'_>, pending: &PendingManagedKey) -> Result<Arc<Key>, Failure> {
+    let PendingManagedKey { key, command, .. } = pending;
     let material = call.region.next_material(&call.view, key).await?;
     let command = proto::CreateManagedKey { material: Some(material), ..command.clone() };
-    let outcome::Result::KeyCreated(created) = propose::result(call, command).await? else {
+    let outcome::Result::KeyCreated(created) = propose::submit(call, command).await? else {
         return Err(messages::internal().into());
     };
     let id = created.key.as_ref().and_then(proto::KeyRef::key_id).ok_or_else(messages::internal)?;

@@ -13,27 +13,27 @@ use crate::call::Call;
 ///
 /// # Errors
 /// [`Failure::Stale`] if the call must be authorised again; otherwise the rejection as an error.
-pub async fn result(
+pub async fn submit(
     call: &Call<'_>,
     operation: impl Into<Operation>,
 ) -> Result<outcome::Result, Failure> {
-    match attempt(call, operation).await? {
+    match submit_raw(call, operation).await? {
         outcome::Result::Rejected(rejected) => Err(rejection(call, rejected.reason()).into()),
         result => Ok(result),
     }
 }
 
 /// Like [`submit`], but returns a rejection as an outcome, for the operation to convert.
-pub async fn attempt(
+pub async fn submit_raw(
     call: &Call<'_>,
     operation: impl Into<Operation>,
 ) -> Result<outcome::Result, Failure> {
     let author = Author { caller: &call.caller, view: &call.view };
-    let mut command = author.command(call.idempotency()?, operation);
+    let mut command = author.command(call.idempotency_key()?, operation);
     call.region.quotas.resources.put_into(&mut command);
     let _step = call.request.trace.step("commit");
     let applied = call.region.propose(command).await?;
-    call.note_index(applied.index);
+    call.record_index(applied.index);
     match applied.outcome.result {
         Some(outcome::Result::Stale(_)) => Err(Failure::Stale),
         Some(result) => Ok(result),
@@ -42,8 +42,8 @@ pub async fn attempt(
 }
 
 /// Like [`submit`], but discards the outcome.
-pub async fn done(call: &Call<'_>, operation: impl Into<Operation>) -> Result<(), Failure> {
-    result(call, operation).await.map(|_| ())
+pub async fn commit(call: &Call<'_>, operation: impl Into<Operation>) -> Result<(), Failure> {
+    submit(call, operation).await.map(|_| ())
 }
 
 /// Converts the state machine's reason for a rejection to an API error.
@@ -89,10 +89,10 @@ pub fn rejection(call: &Call<'_>, reason: proto::Reason) -> Error {
         Reason::TagLimit => messages::tags_too_many(),
         Reason::KeyDisabled => about_key(|arn| messages::disabled(arn)),
         Reason::RotationLimit => about_key(|arn| messages::rotation_limit(arn)),
-        Reason::RotationNear => about_key(|arn| messages::rotation_near(arn)),
+        Reason::RotationNear => about_key(|arn| messages::rotation_imminent(arn)),
         Reason::NoPendingMaterial => about_key(|arn| messages::no_pending_material(arn)),
         Reason::MaterialMismatch => messages::incorrect_key_material(),
-        Reason::MaterialExpired => messages::valid_to_not_taken(),
+        Reason::MaterialExpired => messages::valid_to_out_of_range(),
         Reason::ImportTokenExpired => Error::bare(ErrorCode::ExpiredImportTokenException),
         Reason::KeyNotImported => {
             about_key(|arn| messages::origin_not_valid(arn, Origin::AwsKms))
@@ -107,8 +107,8 @@ pub fn rejection(call: &Call<'_>, reason: proto::Reason) -> Error {
         Reason::RegionPeerNotFound => messages::region_not_connected(),
         Reason::KeyCreating => about_key(|arn| messages::creating(arn)),
         Reason::KeyUpdating => about_key(|arn| messages::updating(arn)),
-        Reason::MaterialSpreading => about_key(|arn| messages::material_spreading(arn)),
-        Reason::RelativesUnknown => about_key(|arn| messages::relatives_unknown(arn)),
+        Reason::MaterialSpreading => about_key(|arn| messages::material_not_replicated(arn)),
+        Reason::RelativesUnknown => about_key(|arn| messages::related_keys_not_synced(arn)),
         Reason::KeyStoreLimit => {
             limit_exceeded("An account", KEY_STORES_PER_ACCOUNT, "custom key stores")
         }

@@ -39,7 +39,7 @@ pub fn aliases(view: &View, account: AccountId) -> impl Iterator<Item = &Alias> 
 /// # Errors
 /// The node cannot confirm that its state is current.
 pub async fn key_set(region: &RegionServer, account: AccountId) -> Result<Value, Error> {
-    let _inside = region.throttle.enter()?;
+    let _in_flight = region.throttle.enter()?;
     let view = region.barrier(Instant::now() + DEADLINE).await?;
     let now = clock::now().max(view.clock());
     let counted = aliases(&view, account).take(MAX_ALIASES);

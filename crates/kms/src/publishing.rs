@@ -52,10 +52,10 @@ pub(crate) fn authorise(
 
 /// Returns the resource to check for `kms:PublishKey`, if this is an alias that publishes a key.
 fn permission_for<'a>(resource: &Resource<'a>) -> Option<Resource<'a>> {
-    let ResolvedTarget::Alias(name) = &resource.found else { return None };
+    let ResolvedTarget::Alias(name) = &resource.resolved else { return None };
     published::publishes(name).then(|| Resource {
         action: ACTION,
-        found: ResolvedTarget::Alias(name.clone()),
-        ..resource.unseen()
+        resolved: ResolvedTarget::Alias(name.clone()),
+        ..resource.as_not_found()
     })
 }

@@ -49,7 +49,7 @@ pub(crate) fn deliver(
 }
 
 /// Returns the fields that CloudTrail records for a recipient.
-pub(crate) fn audited(recipient: &Attested) -> BTreeMap<String, String> {
+pub(crate) fn audit_fields(recipient: &Attested) -> BTreeMap<String, String> {
     let pcrs = recipient.pcrs.iter().filter_map(|(index, value)| {
         let name = match (recipient.is_tpm, index) {
             (false, 0) => "EnclaveImageDigest".to_owned(),

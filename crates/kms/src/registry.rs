@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use keystead_api::Error;
 
-use crate::handle::{Answering, Handling, handle};
+use crate::handle::{KmsRequest, ReplyFuture, handle};
 use crate::operations::generate_data_key_pair_without_plaintext::GenerateDataKeyPairWithoutPlaintext;
 use crate::operations::{
     Operation, cancel_key_deletion, connect_custom_key_store, create_alias,
@@ -22,7 +22,7 @@ use crate::operations::{
 };
 
 /// Handles one operation, from the encoded request to the encoded response.
-type Handler = fn(Handling) -> Answering;
+type Handler = fn(KmsRequest) -> ReplyFuture;
 
 /// Maps operation names to their handlers.
 pub struct Registry {

@@ -10,7 +10,7 @@ use keystead_region::region::RegionServer;
 
 use crate::backup_owner::{Owner, Writer, file_names, head, remove, report_others};
 
-const LONGEST_TEST: Duration = Duration::from_secs(3600);
+const TEST_RESTORE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The backup directory, as one node sees it.
 pub(crate) struct BackupFolder {
@@ -20,13 +20,13 @@ pub(crate) struct BackupFolder {
 
 /// The ages of the cluster's newest backups; `None` where there is none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Ages {
+pub struct BackupAges {
     pub made: Option<Duration>,
     pub restored: Option<Duration>,
 }
 
 /// A file with the name of a backup.
-struct Found {
+struct BackupFile {
     name: String,
     path: PathBuf,
     age: Duration,
@@ -59,7 +59,7 @@ impl BackupFolder {
         let last_good = own.iter().position(|file| file.restored);
         for (at, file) in own.iter().enumerate().skip(self.schedule.keep.max(1)) {
             let in_test = !file.restored
-                && file.age < LONGEST_TEST
+                && file.age < TEST_RESTORE_TIMEOUT
                 && self.owner.is_of_other_node(&file.name);
             if Some(at) != last_good && file.path != made && !in_test {
                 remove(&file.path)?;
@@ -70,27 +70,27 @@ impl BackupFolder {
     }
 
     /// Returns the cluster's newest backup, or the newest that passed its test restore.
-    fn newest(&self, must_be_restored: bool) -> io::Result<Option<Found>> {
+    fn newest(&self, must_be_restored: bool) -> io::Result<Option<BackupFile>> {
         let mut found = self.newest_first()?.into_iter();
         Ok(found.find(|file| (file.restored || !must_be_restored) && self.is_own(file)))
     }
 
-    fn is_own(&self, file: &Found) -> bool {
+    fn is_own(&self, file: &BackupFile) -> bool {
         self.writer(file) == Writer::ThisCluster
     }
 
-    fn writer(&self, file: &Found) -> Writer {
+    fn writer(&self, file: &BackupFile) -> Writer {
         self.owner.writer(&file.name, &head(&file.path))
     }
 
-    fn newest_first(&self) -> io::Result<Vec<Found>> {
+    fn newest_first(&self) -> io::Result<Vec<BackupFile>> {
         let Schedule { folder, every, .. } = &self.schedule;
         let names = match file_names(folder) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             names => names?,
         };
         let (now, mut found) = (SystemTime::now(), Vec::new());
-        for name in names.into_iter().filter(|name| self.owner.is_name(name)) {
+        for name in names.into_iter().filter(|name| self.owner.is_backup_name(name)) {
             let path = folder.join(&name);
             // Check the samples before the backup, because a removal deletes the samples last.
             let restored = !path.with_extension(SAMPLES).exists();
@@ -100,7 +100,7 @@ impl BackupFolder {
             let age = now.duration_since(made).unwrap_or_else(|ahead| {
                 if ahead.duration() < *every { Duration::ZERO } else { Duration::MAX }
             });
-            found.push(Found { name, path, age, restored });
+            found.push(BackupFile { name, path, age, restored });
         }
         found.sort_by(|one, other| one.age.cmp(&other.age).then(other.name.cmp(&one.name)));
         Ok(found)
@@ -111,12 +111,12 @@ impl BackupFolder {
 ///
 /// # Errors
 /// The directory cannot be read.
-pub async fn ages(server: &RegionServer) -> io::Result<Ages> {
-    let Some(folder) = BackupFolder::of(server) else { return Ok(Ages::default()) };
+pub async fn ages(server: &RegionServer) -> io::Result<BackupAges> {
+    let Some(folder) = BackupFolder::of(server) else { return Ok(BackupAges::default()) };
     // The directory may be on a file server that hangs.
     let looking = tokio::task::spawn_blocking(move || {
         let age = |restored| folder.newest(restored).map(|file| file.map(|file| file.age));
-        Ok(Ages { made: age(false)?, restored: age(true)? })
+        Ok(BackupAges { made: age(false)?, restored: age(true)? })
     });
     looking.await.map_err(io::Error::other)?
 }

@@ -18,7 +18,7 @@ use keystead_types::{ClusterId, Incarnation, NodeId, Region, UnixMillis};
 use crate::backup::Backup;
 
 /// The number of bytes at the start of a backup that contain its header.
-pub(crate) const HEAD: u64 = 256 << 10;
+pub(crate) const HEAD_BYTES: u64 = 256 << 10;
 
 /// A node of a cluster, as the writer of backups.
 #[derive(Debug, Clone)]
@@ -65,7 +65,7 @@ impl Owner {
     }
 
     /// Whether this is the name of a scheduled backup of the Region, by any cluster.
-    pub fn is_name(&self, name: &str) -> bool {
+    pub fn is_backup_name(&self, name: &str) -> bool {
         self.parts(name).is_some()
     }
 
@@ -120,7 +120,7 @@ struct Ids {
 /// Reads the first [`HEAD_BYTES`] bytes of a file.
 pub(crate) fn head(path: &Path) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
-    File::open(path)?.take(HEAD).read_to_end(&mut head)?;
+    File::open(path)?.take(HEAD_BYTES).read_to_end(&mut head)?;
     Ok(head)
 }
 

@@ -15,7 +15,7 @@ use keystead_raft::{
 };
 use keystead_region::clock::{self, ServerClock};
 use keystead_region::error::RegionError;
-use keystead_region::region::{MaterialOf, RegionServer};
+use keystead_region::region::{KeyAttributes, RegionServer};
 use keystead_state::proto::{self, command};
 use keystead_types::{
     AccountId, AliasName, ClusterId, Incarnation, KeyId, KeyUsage, NodeId, Origin, Region,
@@ -26,7 +26,7 @@ use crate::diverged::DivergedStates;
 
 /// Where a Region keeps its data.
 #[derive(Debug, Clone)]
-pub enum Place {
+pub enum DataLocation {
     /// In a directory.
     Folder(PathBuf),
     /// In memory; lost when the process exits.
@@ -53,13 +53,13 @@ pub struct NewKey {
 /// The settings with which a node starts.
 pub struct Setup<'a> {
     pub region: &'a Region,
-    pub place: &'a Place,
+    pub place: &'a DataLocation,
     /// The disk space that must stay free.
     pub min_free: MinFree,
     /// The seals of the root key. Any one can unwrap it; a new root key is wrapped by all of them.
     pub seals: &'a [Seal],
     /// The root key wrapped by one of `seals`, if another member supplied it.
-    pub told: Option<SealedRoot>,
+    pub received_root: Option<SealedRoot>,
     /// The node's name and the address at which other members reach it.
     pub member: Member,
     /// The transport to other members.
@@ -70,16 +70,16 @@ pub struct Setup<'a> {
 
 impl<'a> Setup<'a> {
     /// Returns the settings for a node without other members.
-    pub fn alone(region: &'a Region, place: &'a Place, seals: &'a [Seal]) -> Self {
+    pub fn alone(region: &'a Region, place: &'a DataLocation, seals: &'a [Seal]) -> Self {
         let (member, transport) = (Member::default(), Arc::new(NoPeers));
         let (min_free, reads) = (MinFree::default(), Reads::default());
-        Self { region, place, min_free, seals, told: None, member, transport, reads }
+        Self { region, place, min_free, seals, received_root: None, member, transport, reads }
     }
 
     fn disk(&self) -> DiskGuard {
         match self.place {
-            Place::Folder(folder) => DiskGuard::of_folder(folder, self.min_free),
-            Place::Memory => DiskGuard::off(),
+            DataLocation::Folder(folder) => DiskGuard::of_folder(folder, self.min_free),
+            DataLocation::Memory => DiskGuard::off(),
         }
     }
 
@@ -133,11 +133,11 @@ pub fn ensure_key(server: &RegionServer, new: NewKey) -> BoxFuture<'_, Result<()
         }
         let (spec, usage) = (new.material.spec(), new.usage);
         let of =
-            MaterialOf { account: new.account, id: new.id, spec, usage, origin: Origin::AwsKms };
+            KeyAttributes { account: new.account, id: new.id, spec, usage, origin: Origin::AwsKms };
         let material = server.wrap_material(&view, &of, &new.material)?;
         let key = Some(new.id.into());
         server
-            .carry_out(command::Operation::CreateKey(proto::CreateKey {
+            .apply_system(command::Operation::CreateKey(proto::CreateKey {
                 key: key.clone(),
                 account: new.account.number(),
                 spec: spec.code().into(),
@@ -156,7 +156,7 @@ pub fn ensure_key(server: &RegionServer, new: NewKey) -> BoxFuture<'_, Result<()
         for name in new.aliases {
             let (account, name, target) = (new.account.number(), name.to_string(), key.clone());
             let alias = proto::CreateAlias { account, name, target };
-            server.carry_out(command::Operation::CreateAlias(alias)).await?;
+            server.apply_system(command::Operation::CreateAlias(alias)).await?;
         }
         Ok(())
     })
@@ -167,21 +167,21 @@ pub fn ensure_key(server: &RegionServer, new: NewKey) -> BoxFuture<'_, Result<()
 ///
 /// # Errors
 /// See [`RegionError`]. Another process may have the store open.
-pub fn read_format(place: &Place) -> Result<Option<Format>, RegionError> {
+pub fn read_format(place: &DataLocation) -> Result<Option<Format>, RegionError> {
     // Opening a store would create the directory.
-    if matches!(place, Place::Folder(folder) if !folder.join(DATABASE).exists()) {
+    if matches!(place, DataLocation::Folder(folder) if !folder.join(DATABASE).exists()) {
         return Ok(None);
     }
     Ok(Format::read(&*open_store(place)?)?)
 }
 
-fn open_store(place: &Place) -> Result<Arc<dyn Store>, RegionError> {
+fn open_store(place: &DataLocation) -> Result<Arc<dyn Store>, RegionError> {
     Ok(match place {
-        Place::Folder(folder) => {
+        DataLocation::Folder(folder) => {
             std::fs::create_dir_all(folder)?;
             Arc::new(RocksStore::open(&folder.join(DATABASE))?)
         }
-        Place::Memory => Arc::new(MemStore::new()),
+        DataLocation::Memory => Arc::new(MemStore::new()),
     })
 }
 
@@ -212,27 +212,27 @@ async fn start(
     format: Format,
 ) -> Result<RegionServer, RegionError> {
     let disk = setup.disk();
-    let Setup { region, place, seals, told, member, transport, reads, .. } = setup;
+    let Setup { region, place, seals, received_root, member, transport, reads, .. } = setup;
     if format.region != *region {
         let (found, wanted) = (format.region, region.clone());
         return Err(RegionError::OtherRegion { found, wanted });
     }
-    let roots: Vec<_> = format.sealed_roots.iter().cloned().chain(told).collect();
+    let roots: Vec<_> = format.sealed_roots.iter().cloned().chain(received_root).collect();
     let root = seal::unseal(seals, &roots, format.cluster_id)?;
     let keyring = Arc::new(Keyring::new(&root)?.with_seals(seals)?);
     let snapshots = match place {
-        Place::Folder(folder) => SnapshotStore::in_folder(&folder.join(SNAPSHOTS))?,
-        Place::Memory => SnapshotStore::in_memory(),
+        DataLocation::Folder(folder) => SnapshotStore::in_folder(&folder.join(SNAPSHOTS))?,
+        DataLocation::Memory => SnapshotStore::in_memory(),
     };
     let mut options = NodeOptions::alone(format, store, snapshots, keyring.clone());
     options.clock = Arc::new(ServerClock);
     (options.member, options.transport, options.reads) = (member, transport, reads);
     options.disk = disk;
-    if let Place::Folder(folder) = place {
+    if let DataLocation::Folder(folder) = place {
         options.archive = Some(Arc::new(DivergedStates::new(folder.clone(), keyring.clone())));
     }
     #[cfg(feature = "test-clock")]
-    pretend(&mut options);
+    apply_test_overrides(&mut options);
     let node = Node::start(options).await?;
     Ok(RegionServer::new(region.clone(), node, keyring))
 }
@@ -240,10 +240,10 @@ async fn start(
 /// Applies test settings from the environment: a lower cluster version imitates an older release,
 /// and frequent snapshots imitate a node that has run for a long time.
 #[cfg(feature = "test-clock")]
-fn pretend(options: &mut NodeOptions) {
+fn apply_test_overrides(options: &mut NodeOptions) {
     let wanted = |name: &str| std::env::var(name).ok()?.parse::<u64>().ok();
     if let Some(version) = wanted("KEYSTEAD_TEST_UNDERSTANDS") {
-        options.understands = u32::try_from(version).unwrap_or(u32::MAX);
+        options.max_cluster_version = u32::try_from(version).unwrap_or(u32::MAX);
     }
     if let Some(entries) = wanted("KEYSTEAD_TEST_SNAPSHOT_EVERY") {
         options.timings.snapshot_every = entries;
@@ -263,7 +263,7 @@ async fn initialise(server: &RegionServer, format: &Format) -> Result<(), Region
     let sealed_roots = format.sealed_roots.iter().cloned().map(Into::into);
     let UnixMillis(created_ms) = clock::now();
     server
-        .carry_out(command::Operation::Initialise(proto::Initialise {
+        .apply_system(command::Operation::Initialise(proto::Initialise {
             cluster_id: format.cluster_id.bytes().to_vec(),
             region: format.region.to_string(),
             sealed_roots: sealed_roots.collect(),
@@ -272,5 +272,5 @@ async fn initialise(server: &RegionServer, format: &Format) -> Result<(), Region
         .await?;
     // Start recording key usage before any key exists, so that no use is missed.
     let uses = command::Operation::RecordKeyUses(proto::RecordKeyUses::default());
-    server.carry_out(uses).await
+    server.apply_system(uses).await
 }

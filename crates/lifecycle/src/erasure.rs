@@ -16,7 +16,7 @@ use crate::backup_folder::BackupFolder;
 use crate::recovery::former_data;
 
 /// How often to check for material to erase.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to wait after a failure.
 const RETRY: Duration = Duration::from_secs(10);
 
@@ -26,12 +26,12 @@ enum Failure {
     #[error(transparent)]
     Node(#[from] EraseError),
     #[error("it is erased, but the region could not be told: {0}")]
-    Untold(keystead_api::Error),
+    NotRecorded(keystead_api::Error),
 }
 
 /// Erases the key material that is deleted from the state, forever.
 pub async fn run_erasures(server: &RegionServer) {
-    let mut interval = tokio::time::interval(LOOK);
+    let mut interval = tokio::time::interval(POLL_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let (mut forgotten, mut not_before) = (0, Instant::now());
     loop {
@@ -39,7 +39,7 @@ pub async fn run_erasures(server: &RegionServer) {
         let view = server.view();
         let latest = view.erasures().latest();
         if forgotten < latest {
-            server.forget_lost_material(&view);
+            server.evict_deleted_material(&view);
             forgotten = latest;
         }
         if not_before > Instant::now() || !must_erase(server, &view) {
@@ -58,8 +58,8 @@ pub async fn run_erasures(server: &RegionServer) {
 /// Whether the oldest pending erasure has waited for half of the allowed time. The node's own clock
 /// counts too, because the Region's clock stops without a leader.
 fn must_erase(server: &RegionServer, view: &View) -> bool {
-    let told = view.erasures().erased_through(server.node().id());
-    let oldest = view.erasures().after(told).next().map(|lost| lost.at);
+    let recorded = view.erasures().erased_through(server.node().id());
+    let oldest = view.erasures().after(recorded).next().map(|lost| lost.at);
     let now = clock::now().max(view.clock());
     let age = oldest.map(|at| Duration::from_millis(now.0.saturating_sub(at.0)));
     metrics::gauge!("keystead_erasure_pending_seconds", "region" => server.name().to_string())
@@ -82,10 +82,10 @@ async fn erase(server: &RegionServer, through: u64) -> Result<(), Failure> {
     let began = Instant::now();
     server.node().erase(through).await?;
     // A request with an older View may have cached the material again in the meantime.
-    server.forget_lost_material(&server.view());
+    server.evict_deleted_material(&server.view());
     let node_id = server.node().id().0;
-    let told = command::Operation::RecordErased(proto::RecordErased { node_id, through });
-    server.propose_system(told).await.map_err(Failure::Untold)?;
+    let recorded = command::Operation::RecordErased(proto::RecordErased { node_id, through });
+    server.propose_system(recorded).await.map_err(Failure::NotRecorded)?;
     let seconds = began.elapsed().as_secs_f64();
     tracing::info!(region = %server.name(), through, seconds, "erased deleted key material");
     Ok(())

@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_region::key_stores::{Fault, Occasion, RequestMetadata, label};
+use keystead_region::key_stores::{Fault, RequestMetadata, TrialReason, label};
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, Connection, command};
 use keystead_state::{Backend, KeyStore};
@@ -15,13 +15,13 @@ use tokio::time::sleep;
 
 const INTERVAL: Duration = Duration::from_millis(200);
 /// The delay after a failure to destroy a key.
-const AFTER_FAILURE: Duration = Duration::from_secs(20);
+const DESTROY_RETRY_DELAY: Duration = Duration::from_secs(20);
 /// The delay between retries of a command, and between scans for deleted keys.
 const PAUSE: Duration = Duration::from_secs(2);
 
-struct Task(JoinHandle<()>);
+struct AbortOnDrop(JoinHandle<()>);
 
-impl Drop for Task {
+impl Drop for AbortOnDrop {
     fn drop(&mut self) {
         self.0.abort();
     }
@@ -37,13 +37,13 @@ pub async fn run(server: Arc<RegionServer>) {
         server.key_stores.close_outdated(&view);
         let mut former = std::mem::take(&mut tasks);
         for store in view.key_stores().all().filter(|_| leads) {
-            let start = || Task(tokio::spawn(look_after(server.clone(), store.clone())));
+            let start = || AbortOnDrop(tokio::spawn(maintain_store(server.clone(), store.clone())));
             tasks.insert(store.revision, former.remove(&store.revision).unwrap_or_else(start));
         }
     }
 }
 
-async fn look_after(server: Arc<RegionServer>, store: Arc<KeyStore>) {
+async fn maintain_store(server: Arc<RegionServer>, store: Arc<KeyStore>) {
     let (connection, error_code) = match store.connection {
         Connection::Connecting => match connect(&server, &store).await {
             Ok(()) => (Connection::Connected, ""),
@@ -73,8 +73,10 @@ async fn connect(server: &RegionServer, store: &KeyStore) -> Result<(), Fault> {
         kms_request_id: id.to_string(),
         ..RequestMetadata::default()
     };
-    let link =
-        server.key_stores.trial(&server.view(), store, server.keyring(), Occasion::Connect).await?;
+    let link = server
+        .key_stores
+        .trial(&server.view(), store, server.keyring(), TrialReason::Connect)
+        .await?;
     link.check(cause).await
 }
 
@@ -97,7 +99,7 @@ async fn destroy_deleted_keys(server: &RegionServer, store: &KeyStore) {
             if destroy(server, store, &key).await.is_err() {
                 // A key that cannot be destroyed must not block the others.
                 pending.push_back(key);
-                sleep(AFTER_FAILURE).await;
+                sleep(DESTROY_RETRY_DELAY).await;
                 break;
             }
         }

@@ -1,9 +1,9 @@
 //! Recovers a cluster from the disk of one node, or from a backup.
 //!
 //! ```text
-//! disk of a node ─┐                              ┌─► new root-key seals, all sessions ended
-//!                 ├─► Remains ─► new incarnation ┤
-//! backup ─────────┘                              └─► the data folder of its one node
+//! disk of a node ─┐                                     ┌─► new root-key seals, all sessions ended
+//!                 ├─► RecoverySource ─► new incarnation ┤
+//! backup ─────────┘                                     └─► the data directory of its one node
 //! ```
 //!
 //! The recovered node gets a new id. Member certificates contain the incarnation, so nodes of
@@ -25,7 +25,7 @@ use keystead_raft::{Format, FormatError, Member, OpenError, RocksStore, Snapshot
 use keystead_region::clock;
 use keystead_region::error::RegionError;
 use keystead_state::proto::{self, Command, command, outcome};
-use keystead_state::{UnknownCommand, View, apply, least_version};
+use keystead_state::{UnknownCommand, View, apply, required_version};
 use keystead_types::{Incarnation, NodeId, Region, UnixMillis};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
@@ -69,10 +69,10 @@ pub enum RecoveryError {
 }
 
 /// The remaining state of a cluster, with the keyring that opens it.
-pub struct Remains {
+pub struct RecoverySource {
     view: View,
     /// The last log index that the node knew to be committed.
-    certain: u64,
+    committed_index: u64,
     term: u64,
     keyring: Arc<Keyring>,
     /// The known addresses of the other members.
@@ -81,7 +81,7 @@ pub struct Remains {
 
 /// The result of a recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Revived {
+pub struct Recovered {
     /// The id of the cluster's only node.
     pub node: NodeId,
     pub incarnation: Incarnation,
@@ -89,7 +89,7 @@ pub struct Revived {
     pub former: Option<PathBuf>,
 }
 
-impl Remains {
+impl RecoverySource {
     /// Reads the state from the data directory of a stopped node.
     ///
     /// # Errors
@@ -109,8 +109,9 @@ impl Remains {
         if !found.view.is_initialised() {
             return Err(RecoveryError::Empty);
         }
-        let (view, certain, term, others) = (found.view, found.applied, found.term, found.others);
-        Ok(Self { view, certain, term, keyring, others })
+        let (view, committed_index, term, others) =
+            (found.view, found.applied, found.term, found.others);
+        Ok(Self { view, committed_index, term, keyring, others })
     }
 
     /// Reads the state from a backup.
@@ -122,8 +123,8 @@ impl Remains {
         seals: &[Seal],
     ) -> Result<Self, RecoveryError> {
         let (about, view, keyring) = backup.read(seals)?;
-        let (certain, term) = (about.index, about.term);
-        Ok(Self { view, certain, term, keyring: Arc::new(keyring), others: Vec::new() })
+        let (committed_index, term) = (about.index, about.term);
+        Ok(Self { view, committed_index, term, keyring: Arc::new(keyring), others: Vec::new() })
     }
 
     pub fn view(&self) -> &View {
@@ -132,7 +133,7 @@ impl Remains {
 
     /// Returns the addresses, among `seeds` and those known from the disk, at which members of the
     /// cluster still serve. Two clusters that continue from one state would contradict each other.
-    pub fn living<'a>(&'a self, seeds: &'a [String]) -> BoxFuture<'a, Vec<&'a str>> {
+    pub fn live_members<'a>(&'a self, seeds: &'a [String]) -> BoxFuture<'a, Vec<&'a str>> {
         Box::pin(async move {
             let cluster = self.view.cluster_id().zip(self.view.authority());
             // A cluster without a CA has never had a second member.
@@ -149,8 +150,8 @@ impl Remains {
     }
 
     /// Returns the last log index that is known to be committed.
-    pub fn certain(&self) -> u64 {
-        self.certain
+    pub fn committed_index(&self) -> u64 {
+        self.committed_index
     }
 
     /// Formats a data directory for the node with which the cluster continues, and adds `seals` to
@@ -158,14 +159,14 @@ impl Remains {
     ///
     /// # Errors
     /// See [`RecoveryError`]. The directory is unchanged in that case.
-    pub fn revive(
+    pub fn recover_into(
         mut self,
         folder: &Path,
         member: Member,
         seals: &[Seal],
-    ) -> Result<Revived, RecoveryError> {
+    ) -> Result<Recovered, RecoveryError> {
         let incarnation = Incarnation(u64::from_be_bytes(random::bytes()?).max(1));
-        self.begin(incarnation, seals)?;
+        self.begin_incarnation(incarnation, seals)?;
         let Self { view, term, keyring, .. } = self;
         let initialised = "invariant: only an initialised state is left";
         let format = Format {
@@ -192,13 +193,17 @@ impl Remains {
             return Err(error);
         }
         let former = set_aside(folder, &aside)?;
-        Ok(Revived { node: format.node_id, incarnation, former })
+        Ok(Recovered { node: format.node_id, incarnation, former })
     }
 
     /// Applies the command that begins the new incarnation.
-    fn begin(&mut self, incarnation: Incarnation, seals: &[Seal]) -> Result<(), RecoveryError> {
+    fn begin_incarnation(
+        &mut self,
+        incarnation: Incarnation,
+        seals: &[Seal],
+    ) -> Result<(), RecoveryError> {
         let cluster = self.view.cluster_id().ok_or(RecoveryError::Empty)?;
-        let known = |seal: &&Seal| !self.view.sealed_roots().iter().any(|root| seal.made(root));
+        let known = |seal: &&Seal| !self.view.sealed_roots().iter().any(|root| seal.matches(root));
         let added = seals.iter().filter(known).map(|seal| self.keyring.seal_root(seal, cluster));
         let added = added.collect::<Result<Vec<SealedRoot>, _>>()?;
         let operation = command::Operation::BeginIncarnation(proto::BeginIncarnation {
@@ -210,7 +215,7 @@ impl Remains {
             principal: "system".into(),
             time_ms,
             authorised_at: u64::MAX,
-            version: least_version(&operation),
+            version: required_version(&operation),
             operation: Some(operation),
             ..Command::default()
         };

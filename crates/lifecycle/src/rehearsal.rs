@@ -19,8 +19,8 @@ use prost::Message;
 
 use crate::backup::proto::{Sample, Samples};
 use crate::backup::{Backup, BackupError};
-use crate::boot::{Place, Setup};
-use crate::recovery::{RecoveryError, Remains};
+use crate::boot::{DataLocation, Setup};
+use crate::recovery::{RecoveryError, RecoverySource};
 use crate::seals::AutomaticSeals;
 
 /// Why a test restore failed.
@@ -89,9 +89,9 @@ pub fn rehearse<'a>(
         let backup = Backup::open(File::open(backup)?)?;
         let region = backup.about().region.clone();
         let seals = seals.open_any(&backup.about().sealed_roots)?;
-        let remains = Remains::of_backup(backup, &seals)?;
-        remains.revive(scratch, Member::default(), &seals)?;
-        let place = Place::Folder(scratch.to_owned());
+        let remains = RecoverySource::of_backup(backup, &seals)?;
+        remains.recover_into(scratch, Member::default(), &seals)?;
+        let place = DataLocation::Folder(scratch.to_owned());
         let server = Setup::alone(&region, &place, &seals).open().await?;
         let opened = samples.iter().try_for_each(|sample| open(&server, sample));
         let stopped = server.node().shutdown().await;
@@ -111,7 +111,7 @@ fn open(server: &RegionServer, sample: &Sample) -> Result<(), RehearsalError> {
         let key = view.key(&id)?;
         let stored = key.materials.iter().find(|one| one.id == MaterialId::new(material))?;
         let material = server.material(&view, key, stored).ok()?;
-        material.opens(&sample.sample).ok()
+        material.matches_sample(&sample.sample).ok()
     };
     if used() == Some(true) { Ok(()) } else { Err(RehearsalError::Key(id)) }
 }

@@ -17,14 +17,14 @@ const PERIOD_MS: u64 = 30 * UnixMillis::DAY;
 /// The domain key also rotates after this many log entries. All but rewraps have only a few wraps.
 const MAX_ENTRIES: u64 = 1 << 28;
 /// Key materials rewrapped per second. The last key of a batch may add a few more.
-const REWRAP_AT_ONCE: usize = 200;
+const REWRAP_BATCH: usize = 200;
 /// Keys scanned per second. A scan must not delay requests.
-const LOOK_AT_ONCE: usize = 20_000;
+const SCAN_BATCH: usize = 20_000;
 /// The longest time until material wrapped under the previous domain key is applied.
-const ON_ITS_WAY_MS: u64 = 60_000;
+const MAX_IN_FLIGHT_MS: u64 = 60_000;
 
 /// The progress of rewrapping a Region's key material under its newest domain key.
-pub struct Rewrapping {
+pub struct RewrapProgress {
     pub epoch: u32,
     pub since: UnixMillis,
     pub materials: usize,
@@ -34,7 +34,7 @@ pub struct Rewrapping {
 
 /// The scan for material under older domain keys. It repeats until a full pass finds none.
 #[derive(Default)]
-pub struct Search {
+pub struct RewrapScan {
     /// The epoch of the newest domain key.
     epoch: u32,
     /// The last key scanned; `None` at the start of a pass.
@@ -71,7 +71,7 @@ fn next_domain_key(server: &RegionServer, current: u32) -> Result<command::Opera
 pub async fn rotate_domain_key(server: &RegionServer) -> Result<(), RegionError> {
     let view = server.view();
     let newest = view.domain_keys().last().ok_or(RegionError::NotInitialised)?;
-    match server.carry_out(next_domain_key(server, newest.epoch)?).await {
+    match server.apply_system(next_domain_key(server, newest.epoch)?).await {
         // A concurrent request has already rotated it.
         Err(RegionError::Rejected(Reason::DomainKeyExists)) => Ok(()),
         result => result,
@@ -82,18 +82,18 @@ pub async fn rotate_domain_key(server: &RegionServer) -> Result<(), RegionError>
 pub fn due_rewraps(
     server: &RegionServer,
     view: &View,
-    search: &mut Search,
+    search: &mut RewrapScan,
 ) -> Result<Option<command::Operation>, Error> {
     let Some(newest) = view.domain_keys().last() else { return Ok(None) };
     if search.epoch != newest.epoch {
-        *search = Search { epoch: newest.epoch, ..Search::default() };
+        *search = RewrapScan { epoch: newest.epoch, ..RewrapScan::default() };
     }
     if newest.epoch <= 1 || search.finished {
         return Ok(None);
     }
     server.load_domain_keys(view)?;
     if search.after.is_none() {
-        search.clean = newest.created.plus(ON_ITS_WAY_MS) <= view.clock();
+        search.clean = newest.created.plus(MAX_IN_FLIGHT_MS) <= view.clock();
     }
     let materials = rewrap_next(server, view, search);
     search.clean &= materials.is_empty();
@@ -106,7 +106,7 @@ pub fn due_rewraps(
 fn rewrap_next(
     server: &RegionServer,
     view: &View,
-    search: &mut Search,
+    search: &mut RewrapScan,
 ) -> Vec<proto::RewrappedMaterial> {
     let mut materials = Vec::new();
     for (looked, key) in (1..).zip(view.all_keys(search.after.take())) {
@@ -120,7 +120,7 @@ fn rewrap_next(
                 Err(_) => {}
             }
         }
-        if looked == LOOK_AT_ONCE || materials.len() >= REWRAP_AT_ONCE {
+        if looked == SCAN_BATCH || materials.len() >= REWRAP_BATCH {
             search.after = Some((key.account, key.id));
             break;
         }
@@ -145,7 +145,7 @@ fn rewrap(
 }
 
 /// Counts the key material that is not yet under the newest domain key.
-pub fn rewrapping(server: &RegionServer) -> Option<Rewrapping> {
+pub fn rewrapping(server: &RegionServer) -> Option<RewrapProgress> {
     let view = server.view();
     let newest = view.domain_keys().last()?;
     let (mut materials, mut left) = (0, 0);
@@ -153,7 +153,7 @@ pub fn rewrapping(server: &RegionServer) -> Option<Rewrapping> {
         materials += 1;
         left += usize::from(epoch(material) < newest.epoch);
     }
-    Some(Rewrapping { epoch: newest.epoch, since: newest.created, materials, left })
+    Some(RewrapProgress { epoch: newest.epoch, since: newest.created, materials, left })
 }
 
 /// Returns the key materials that are present, skipping deleted ones.

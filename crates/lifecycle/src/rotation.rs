@@ -8,7 +8,7 @@ use keystead_state::{Key, Outcome, View};
 use keystead_types::UnixMillis;
 
 /// The most keys that one command rotates.
-const ROTATE_AT_ONCE: usize = 100;
+const ROTATE_BATCH: usize = 100;
 
 /// Returns the command that rotates the keys that are due, if there are any.
 pub async fn due_rotations(
@@ -20,10 +20,12 @@ pub async fn due_rotations(
     // A Region that may have been rolled back must not change what related keys share.
     let is_sure = |key: &Key| {
         let shares = key.multi_region.is_some();
-        !shares || (server.peers_heard.know(view, key) && !view.may_have_lost_relatives())
+        !shares
+            || (server.peer_tracker.peers_have_responded(view, key)
+                && !view.may_have_lost_relatives())
     };
     let due = view.rotations_due(now).filter(|key| is_sure(key));
-    for key in due.take(ROTATE_AT_ONCE) {
+    for key in due.take(ROTATE_BATCH) {
         let material = Some(server.next_material(view, key).await?);
         rotations.push(proto::DueRotation { key: Some(key.id.into()), material });
     }

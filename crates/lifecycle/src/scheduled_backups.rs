@@ -7,31 +7,31 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use keystead_region::backups::{CopyPlace, CopyStatus, SAMPLES, Schedule};
+use keystead_region::backups::{CopyDestination, CopyStatus, SAMPLES, Schedule};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 
 use super::rehearsal::samples;
 use crate::backup;
-use crate::backup_folder::{Ages, BackupFolder, ages};
+use crate::backup_folder::{BackupAges, BackupFolder, ages};
 
 const DRAFT: &str = "part";
 /// How often to check whether a backup is due.
-const LOOK: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The longest delay after a failed backup.
 const RETRY: Duration = Duration::from_secs(600);
 /// How long to wait for the newest state.
-const BARRIER_TIME: Duration = Duration::from_secs(5);
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Makes the scheduled backups forever, if a schedule is configured.
 pub async fn run_backups(server: Arc<RegionServer>) {
     let Some(schedule) = &server.backups else { return };
-    let (patience, mut tried) = (RETRY.min(schedule.every), None::<Instant>);
+    let (retry_delay, mut tried) = (RETRY.min(schedule.every), None::<Instant>);
     loop {
         let made = ages(&server).await.unwrap_or_default().made;
         let due = made.is_none_or(|age| age >= schedule.every);
-        if due && tried.is_none_or(|tried| tried.elapsed() >= patience) {
+        if due && tried.is_none_or(|tried| tried.elapsed() >= retry_delay) {
             tried = Some(Instant::now());
             let failure = back_up(&server).await.err();
             if let Some(error) = &failure {
@@ -43,13 +43,13 @@ pub async fn run_backups(server: Arc<RegionServer>) {
             }
             server.backup_failure.store(failure.map(|error| Arc::new(error.to_string())));
         }
-        tell(&server, schedule).await;
-        tokio::time::sleep(LOOK).await;
+        update_metrics(&server, schedule).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 async fn back_up(server: &Arc<RegionServer>) -> io::Result<()> {
-    let view = server.barrier(Instant::now() + BARRIER_TIME).await.map_err(io::Error::other)?;
+    let view = server.barrier(Instant::now() + BARRIER_TIMEOUT).await.map_err(io::Error::other)?;
     let region = Arc::clone(server);
     let folder = BackupFolder::of(server);
     let folder = folder.ok_or_else(|| io::Error::other("the Region is not initialised"))?;
@@ -90,14 +90,14 @@ fn write_to(path: &Path, region: &RegionServer, view: &View) -> io::Result<()> {
     path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
 }
 
-async fn tell(server: &RegionServer, schedule: &Schedule) {
-    for CopyStatus { place, age, .. } in schedule.copies.iter().map(CopyPlace::status) {
+async fn update_metrics(server: &RegionServer, schedule: &Schedule) {
+    for CopyStatus { place, age, .. } in schedule.copies.iter().map(CopyDestination::status) {
         if let Some(age) = age {
             metrics::gauge!("keystead_backup_copied_age_seconds", "place" => place)
                 .set(age.as_secs_f64());
         }
     }
-    let Ok(Ages { made, restored }) = ages(server).await else { return };
+    let Ok(BackupAges { made, restored }) = ages(server).await else { return };
     if let Some(age) = made {
         metrics::gauge!("keystead_backup_age_seconds").set(age.as_secs_f64());
     }

@@ -136,7 +136,7 @@ impl Reservation {
     /// Sets the size and the waiting state. This cannot fail: the memory is already in use.
     pub(crate) fn set(&self, bytes: usize, is_waiting: bool) {
         let mut held = lock(&self.held);
-        self.enter(&mut held, &mut lock(&self.budget.ledger), bytes, is_waiting);
+        self.update_ledger(&mut held, &mut lock(&self.budget.ledger), bytes, is_waiting);
     }
 
     /// Like [`Self::set`], but for memory that is not yet in use, so it can fail.
@@ -149,11 +149,11 @@ impl Reservation {
                 .increment(1);
             return Err(Exhausted);
         }
-        self.enter(&mut held, &mut ledger, bytes, is_waiting);
+        self.update_ledger(&mut held, &mut ledger, bytes, is_waiting);
         Ok(())
     }
 
-    fn enter(&self, held: &mut Held, ledger: &mut Ledger, bytes: usize, is_waiting: bool) {
+    fn update_ledger(&self, held: &mut Held, ledger: &mut Ledger, bytes: usize, is_waiting: bool) {
         // An evicted reservation has left `waiters`, but its memory counts until it is dropped.
         if let Some(waiter) = held.rank.take().and_then(|rank| ledger.waiters.remove(&rank)) {
             ledger.waiting -= waiter.bytes;

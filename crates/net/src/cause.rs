@@ -3,7 +3,7 @@
 use std::error::Error;
 
 /// Returns the message of the innermost source of `error`, or `None` if it has no source.
-pub fn first_cause(error: &dyn Error) -> Option<String> {
+pub fn root_cause(error: &dyn Error) -> Option<String> {
     let mut cause = error.source()?;
     while let Some(deeper) = cause.source() {
         cause = deeper;

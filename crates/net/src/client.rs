@@ -14,7 +14,7 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 
-use crate::cause::first_cause;
+use crate::cause::root_cause;
 
 /// The idle timeout of pooled connections, shorter than that of load balancers and firewalls.
 const IDLE: Duration = Duration::from_secs(30);
@@ -83,5 +83,5 @@ fn classify(error: &legacy::Error) -> SendError {
             None => cause.source(),
         };
     }
-    SendError::Unreachable(first_cause(error).unwrap_or_else(|| error.to_string()))
+    SendError::Unreachable(root_cause(error).unwrap_or_else(|| error.to_string()))
 }

@@ -50,7 +50,7 @@ struct Authority {
 impl Authority {
     /// Returns whether this CA may certify `named`. `all` holds the workloads of all CAs: a CA may
     /// not certify a workload for which another CA has a more specific entry.
-    fn speaks_for<'w>(&self, named: &Certified, all: impl Iterator<Item = &'w Workload>) -> bool {
+    fn may_certify<'w>(&self, named: &Certified, all: impl Iterator<Item = &'w Workload>) -> bool {
         match named {
             Certified::Principal(principal) => self.accounts.contains(&principal.account()),
             Certified::Role(named) => self.accounts.contains(&named.role.account),
@@ -137,7 +137,7 @@ pub fn certified(certificate: &CertificateDer<'_>) -> Option<Certified> {
     let (_, extensions) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let certificate = webpki::EndEntityCert::try_from(certificate).ok()?;
     let uris = uris(&extensions)?;
-    if uris.iter().any(|uri| is_spiffe(uri)) && !is_workloads(&extensions, &uris) {
+    if uris.iter().any(|uri| is_spiffe(uri)) && !is_workload_certificate(&extensions, &uris) {
         return None;
     }
     let arns: Vec<&str> = uris.iter().copied().filter(|uri| uri.starts_with("arn:")).collect();
@@ -173,7 +173,7 @@ fn is_spiffe(uri: &str) -> bool {
 
 /// Returns whether a certificate with a SPIFFE id belongs to a workload, not to a CA. By X509-SVID,
 /// it has one URI (section 2) and cannot sign certificates or CRLs (sections 4.3 and 5.2).
-fn is_workloads(certificate: &X509Certificate<'_>, uris: &[&str]) -> bool {
+fn is_workload_certificate(certificate: &X509Certificate<'_>, uris: &[&str]) -> bool {
     let signs = match certificate.key_usage() {
         Ok(usage) => {
             usage.is_some_and(|usage| usage.value.key_cert_sign() || usage.value.crl_sign())
@@ -204,7 +204,7 @@ impl ClientCertVerifier for ClientAuthorities {
         let mut failure = refused;
         for authority in &self.authorities {
             let all = self.authorities.iter().flat_map(|authority| &authority.workloads);
-            if !authority.speaks_for(&named, all) {
+            if !authority.may_certify(&named, all) {
                 continue;
             }
             match authority.verifier.verify_client_cert(end_entity, intermediates, now) {

@@ -24,8 +24,8 @@ pub use tonic::body::Body;
 use crate::body::{self, Outgoing};
 use crate::budget::{self, Budget};
 use crate::metered::Metered;
-use crate::patient::{Patient, Progress};
 use crate::proxies::{Proxies, ProxyOptions};
+use crate::read_timeout::{Progress, ReadTimeout};
 use crate::tls::TlsIdentity;
 
 /// The maximum number of concurrent client connections.
@@ -52,9 +52,9 @@ const MAX_HTTP1_BUFFER: usize = 64 * 1024;
 const MAX_HTTP1_HEADERS: usize = 100;
 /// How long clients wait for an automatic seal to open before they get the "sealed" error, so that
 /// a node that is only starting rejects no requests.
-const OPENING_SEAL: Duration = Duration::from_secs(1);
+const UNSEAL_WAIT: Duration = Duration::from_secs(1);
 /// How long connections that got the "sealed" error may stay open after unsealing.
-const CLOSED_GRACE: Duration = Duration::from_millis(500);
+const SEALED_GRACE: Duration = Duration::from_millis(500);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(20);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -62,10 +62,7 @@ const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 #[derive(Debug, thiserror::Error)]
 pub enum ListenerError {
     #[error("cannot listen on {address}: {cause}")]
-    Bind {
-        address: SocketAddr,
-        cause: io::Error,
-    },
+    Bind { address: SocketAddr, cause: io::Error },
 }
 
 /// The response to plain HTTP on a TLS port.
@@ -75,13 +72,21 @@ const WITHOUT_TLS: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plai
 /// Handles the requests that a listener receives.
 pub trait Service: Send + Sync + 'static {
     /// The data about a connection that all its requests share.
-    type Caller: Clone + Send + 'static;
+    type ConnectionInfo: Clone + Send + 'static;
 
     /// Identifies the client of a new connection, from its address and its TLS session, if any.
-    fn caller(&self, peer: IpAddr, session: Option<&ServerConnection>) -> Self::Caller;
+    fn connection_info(
+        &self,
+        peer: IpAddr,
+        session: Option<&ServerConnection>,
+    ) -> Self::ConnectionInfo;
 
     /// Handles one request.
-    fn answer(self: Arc<Self>, request: Request<Incoming>, caller: Self::Caller) -> Answering;
+    fn answer(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+        caller: Self::ConnectionInfo,
+    ) -> ResponseFuture;
 }
 
 /// A response extension that closes the connection after the response, so that the client's next
@@ -89,17 +94,17 @@ pub trait Service: Send + Sync + 'static {
 #[derive(Debug, Clone, Copy)]
 pub struct CloseConnection;
 
-pub type Answering = BoxFuture<'static, Response<Body>>;
+pub type ResponseFuture = BoxFuture<'static, Response<Body>>;
 
 /// Handles the requests of one connection.
-type Answerer = Box<dyn Fn(Request<Incoming>) -> Answering + Send>;
+type ConnectionHandler = Box<dyn Fn(Request<Incoming>) -> ResponseFuture + Send>;
 
 /// A type-erased service. Generics would compile a copy of hyper for each service.
-type AnyService = Arc<dyn Fn(IpAddr, Option<&ServerConnection>) -> Answerer + Send + Sync>;
+type AnyService = Arc<dyn Fn(IpAddr, Option<&ServerConnection>) -> ConnectionHandler + Send + Sync>;
 
-fn any(service: Arc<impl Service>) -> AnyService {
+fn erase_type(service: Arc<impl Service>) -> AnyService {
     Arc::new(move |peer, session| {
-        let (service, caller) = (service.clone(), service.caller(peer, session));
+        let (service, caller) = (service.clone(), service.connection_info(peer, session));
         Box::new(move |request| service.clone().answer(request, caller.clone()))
     })
 }
@@ -146,7 +151,7 @@ impl Listener {
 
     /// Binds an address for callers that the TLS handshake authenticates, with a limit of
     /// `connections` at a time. They do not count against the memory budget of clients.
-    pub async fn bind_for(
+    pub async fn bind_trusted(
         address: SocketAddr,
         tls: Option<TlsIdentity>,
         connections: usize,
@@ -180,7 +185,7 @@ impl Listener {
     /// Serves until `stop` resolves, then waits up to `grace` for requests in flight.
     pub async fn serve(self, service: Arc<impl Service>, stop: BoxFuture<'_, ()>, grace: Duration) {
         let watching = self.tls.as_ref().map(|tls| tokio::spawn(tls.watch()));
-        let begun = self.accept_all(any(service), stop).await;
+        let begun = self.accept_all(erase_type(service), stop).await;
         drop(self.listener);
         if tokio::time::timeout(grace, begun.shutdown()).await.is_err() {
             tracing::warn!("some requests were aborted at the end of shutdown_grace");
@@ -192,20 +197,20 @@ impl Listener {
 
     /// Waits for `event`. If that takes longer than `UNSEAL_WAIT`, serves all requests with
     /// `meanwhile` until the event occurs.
-    pub async fn answered_until<T: Send>(
+    pub async fn serve_until<T: Send>(
         self,
         meanwhile: Arc<impl Service>,
         event: impl Future<Output = T> + Send,
     ) -> (Self, T) {
         tokio::pin!(event);
-        if let Ok(happened) = tokio::time::timeout(OPENING_SEAL, &mut event).await {
+        if let Ok(happened) = tokio::time::timeout(UNSEAL_WAIT, &mut event).await {
             return (self, happened);
         }
         let mut happened = None;
         let stop = async { happened = Some(event.await) };
-        let begun = self.accept_all(any(meanwhile), Box::pin(stop)).await;
+        let begun = self.accept_all(erase_type(meanwhile), Box::pin(stop)).await;
         // Close the connections: they would otherwise be served by `meanwhile` for ever.
-        if tokio::time::timeout(CLOSED_GRACE, begun.shutdown()).await.is_err() {
+        if tokio::time::timeout(SEALED_GRACE, begun.shutdown()).await.is_err() {
             tracing::debug!("somebody is still being told that the node is sealed");
         }
         (self, happened.expect("invariant: connections are taken until the event has happened"))
@@ -234,7 +239,10 @@ impl Listener {
                 let watcher = graceful.watcher();
                 tokio::spawn(async move {
                     let _slot = slot;
-                    let Some((stream, peer)) = opened(stream, peer, &proxies).await else { return };
+                    let Some((stream, peer)) = read_client_address(stream, peer, &proxies).await
+                    else {
+                        return;
+                    };
                     let close = Arc::new(Notify::new());
                     let progress = Arc::default();
                     let shared = Shared { peer, limits, progress, close: close.clone() };
@@ -271,7 +279,7 @@ async fn accept(
 }
 
 /// Returns the stream and the client's address, which a trusted proxy's header may supply.
-async fn opened(
+async fn read_client_address(
     mut stream: TcpStream,
     peer: SocketAddr,
     proxies: &Proxies,
@@ -309,8 +317,8 @@ async fn connection(
     match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake(stream, &acceptor)).await {
         Ok(Ok(None)) => {}
         Ok(Ok(Some(stream))) => {
-            let answerer = service(peer, Some(stream.get_ref().1));
-            http(stream, shared, answerer, watcher).await;
+            let handler = service(peer, Some(stream.get_ref().1));
+            http(stream, shared, handler, watcher).await;
         }
         Ok(Err(error)) => tracing::debug!(%error, %peer, "TLS handshake failed"),
         Err(_) => tracing::debug!(%peer, "TLS handshake took too long"),
@@ -330,19 +338,19 @@ async fn handshake(
     acceptor.accept(stream).await.map(Some)
 }
 
-async fn http<S>(stream: S, shared: Shared, answerer: Answerer, watcher: Watcher)
+async fn http<S>(stream: S, shared: Shared, handler: ConnectionHandler, watcher: Watcher)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let Shared { peer, limits, progress, close } = shared;
-    let stream = Patient::new(stream, OPENING_TIMEOUT, HEADER_TIMEOUT, progress.clone());
+    let stream = ReadTimeout::new(stream, OPENING_TIMEOUT, HEADER_TIMEOUT, progress.clone());
     let closing = Arc::new(Notify::new());
     let closed = closing.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
         let (version, closing) = (request.version(), closing.clone());
         let reservation = body::admit(&mut request, limits.budget.reservation(close.clone()));
         let begun = progress.clone().begin(version);
-        let answering = answerer(request);
+        let answering = handler(request);
         async move {
             let mut response = answering.await;
             drop(begun);

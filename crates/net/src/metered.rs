@@ -11,13 +11,13 @@ use tokio::net::TcpStream;
 use tokio::time::Sleep;
 
 use crate::budget::{Budget, Reservation};
-use crate::patient::Progress;
+use crate::read_timeout::Progress;
 
 /// The bytes that a connection reads before it yields to other tasks. HTTP/2 buffers these bytes
 /// until the tasks of its streams consume them.
 const STEP: usize = 12 << 10;
 /// Handshake and header bytes that are not charged. They may include one TLS record of the body.
-const FREE_HEAD: usize = 24 << 10;
+const FREE_HEADER_BYTES: usize = 24 << 10;
 /// How long reading pauses when the budget is used up.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -71,7 +71,7 @@ impl Metered {
             let head = bytes + if self.head.1 == begun { self.head.0 } else { 0 };
             self.head = (head, begun);
             // Buffers grow by doubling.
-            if head > FREE_HEAD && 2 * head > self.buffer.bytes() {
+            if head > FREE_HEADER_BYTES && 2 * head > self.buffer.bytes() {
                 self.buffer.set(2 * head, true);
             }
         }

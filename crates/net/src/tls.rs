@@ -112,7 +112,7 @@ impl TlsIdentity {
             loop {
                 ticks.tick().await;
                 let looked = tokio::task::spawn_blocking(move || {
-                    watcher.look();
+                    watcher.reload_if_changed();
                     watcher.files.report_expiry();
                     watcher
                 });
@@ -196,7 +196,7 @@ impl Watcher {
     /// Reloads the files if they changed or if the last load failed, because the two files are not
     /// replaced atomically. The stamp is taken first, so that the next check sees a change that
     /// happens during the load.
-    fn look(&mut self) {
+    fn reload_if_changed(&mut self) {
         let files = &self.files;
         let stamp = Stamp::of(&files.cert, &files.key);
         if stamp == self.seen && self.failure.is_none() {
@@ -267,32 +267,32 @@ fn key_text(path: &Path) -> Result<Zeroizing<Vec<u8>>, TlsError> {
 ///
 /// # Errors
 /// The file cannot be read.
-pub fn doubts(cert: &Path) -> Result<Vec<String>, TlsError> {
+pub fn certificate_warnings(cert: &Path) -> Result<Vec<String>, TlsError> {
     let text = tidy(&read(cert)?);
     let chain: Vec<_> = CertificateDer::pem_slice_iter(&text).filter_map(Result::ok).collect();
     let chain: Vec<_> =
         chain.iter().filter_map(|one| x509_parser::parse_x509_certificate(one).ok()).collect();
-    let mut doubts = Vec::new();
+    let mut warnings = Vec::new();
     if let Some((_, own)) = chain.first()
         && !own.validity().is_valid()
     {
         let (from, to) = (own.validity().not_before, own.validity().not_after);
-        doubts
+        warnings
             .push(format!("{}: the certificate is valid from {from} to {to} only", cert.display()));
     }
     if chain.first().is_some_and(|(_, own)| own.is_ca()) {
-        doubts.push(format!(
+        warnings.push(format!(
             "{}: this is the certificate of a CA; strict clients refuse it, so issue one for the node",
             cert.display()
         ));
     }
     if chain.windows(2).any(|pair| pair[0].1.issuer() != pair[1].1.subject()) {
-        doubts.push(format!(
+        warnings.push(format!(
             "{}: the certificates are not in order; the server's must be first, then that of its issuer",
             cert.display()
         ));
     }
-    Ok(doubts)
+    Ok(warnings)
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {

@@ -12,49 +12,28 @@ use crate::pem::problem;
 #[derive(Debug, Error)]
 pub enum TlsError {
     #[error("cannot read {path}: {cause}")]
-    Read {
-        path: PathBuf,
-        cause: io::Error,
-    },
+    Read { path: PathBuf, cause: io::Error },
     /// The certificate file is not PEM.
     #[error("{path} holds no readable PEM certificates: {}", problem(cause))]
-    Certificate {
-        path: PathBuf,
-        cause: pem::Error,
-    },
+    Certificate { path: PathBuf, cause: pem::Error },
     /// The certificate file contains no certificate.
     #[error("{path} holds no certificate: expected the server's first, then its issuers'")]
-    NoCertificate {
-        path: PathBuf,
-    },
+    NoCertificate { path: PathBuf },
     /// The key file is not PEM, or contains no private key.
     #[error("{path} holds no readable PEM private key: {}", problem(cause))]
-    Key {
-        path: PathBuf,
-        cause: pem::Error,
-    },
+    Key { path: PathBuf, cause: pem::Error },
     /// The key has an unsupported type, or does not match the certificate.
     #[error("the key in {key} cannot be used with the certificate in {cert}: {cause}")]
-    Mismatch {
-        cert: PathBuf,
-        key: PathBuf,
-        cause: rustls::Error,
-    },
+    Mismatch { cert: PathBuf, key: PathBuf, cause: rustls::Error },
     /// A CA file cannot be used.
     #[error("{path} holds no usable authority: {cause}")]
-    Authority {
-        path: PathBuf,
-        cause: String,
-    },
+    Authority { path: PathBuf, cause: String },
     /// The same CA is configured for operators and for clients.
     #[error(
         "{operators} and {callers} contain the same CA, which would make every caller an operator; \
         use a separate CA for operators"
     )]
-    SharedAuthority {
-        operators: PathBuf,
-        callers: PathBuf,
-    },
+    SharedAuthority { operators: PathBuf, callers: PathBuf },
     /// rustls rejects the configuration.
     #[error("cannot set TLS up: {0}")]
     Config(rustls::Error),

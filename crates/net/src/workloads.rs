@@ -7,7 +7,7 @@ use keystead_types::IamArn;
 
 const SCHEME: &str = "spiffe://";
 /// The suffix of a pattern that matches all ids below a path.
-const BELOW: &str = "/*";
+const WILDCARD_SUFFIX: &str = "/*";
 /// The maximum lengths of a SPIFFE id and of its trust domain, in bytes.
 const MAX_ID: usize = 2048;
 const MAX_TRUST_DOMAIN: usize = 255;
@@ -61,7 +61,7 @@ impl FromStr for SpiffeId {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Workload {
     id: SpiffeId,
-    below: bool,
+    is_wildcard: bool,
     role: IamArn,
 }
 
@@ -72,11 +72,11 @@ impl Workload {
     /// `id`, without that suffix, is not a SPIFFE id.
     pub fn new(id: &str, role: IamArn) -> Result<Self, InvalidSpiffeId> {
         let invalid = || InvalidSpiffeId(id.to_owned());
-        let (plain, below) = match id.strip_suffix(BELOW) {
+        let (plain, is_wildcard) = match id.strip_suffix(WILDCARD_SUFFIX) {
             Some(above) => (above, true),
             None => (id, false),
         };
-        Ok(Self { id: plain.parse().map_err(|_| invalid())?, below, role })
+        Ok(Self { id: plain.parse().map_err(|_| invalid())?, is_wildcard, role })
     }
 
     pub fn trust_domain(&self) -> &str {
@@ -89,8 +89,8 @@ impl Workload {
 
     fn has(&self, id: &SpiffeId) -> bool {
         match id.0.strip_prefix(&self.id.0) {
-            Some("") => !self.below,
-            Some(rest) => self.below && rest.starts_with('/'),
+            Some("") => !self.is_wildcard,
+            Some(rest) => self.is_wildcard && rest.starts_with('/'),
             None => false,
         }
     }
@@ -102,7 +102,7 @@ pub fn role_of<'w>(
     id: &SpiffeId,
 ) -> Option<&'w IamArn> {
     let having = workloads.into_iter().filter(|workload| workload.has(id));
-    having.max_by_key(|workload| (!workload.below, workload.id.0.len())).map(Workload::role)
+    having.max_by_key(|workload| (!workload.is_wildcard, workload.id.0.len())).map(Workload::role)
 }
 
 #[cfg(test)]

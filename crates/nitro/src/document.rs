@@ -54,7 +54,7 @@ impl<'a> Document<'a> {
 
     fn read_payload(&mut self, payload: &'a [u8]) -> Result<(), Error> {
         let (mut cbor, mut names) = (Decoder::new(payload), BTreeSet::new());
-        each(cbor.map()?, &mut cbor, |cbor| {
+        read_items(cbor.map()?, &mut cbor, |cbor| {
             let name = cbor.str()?;
             ensure(names.insert(name.trim_start_matches("nitrotpm_")), "a field comes twice")?;
             self.read_field(name, cbor)
@@ -74,12 +74,12 @@ impl<'a> Document<'a> {
             "digest" => ensure(cbor.str()? == "SHA384", "digest must be SHA384")?,
             "certificate" => self.certificate = cbor.bytes()?,
             "public_key" if cbor.datatype()? != Type::Null => self.public_key = cbor.bytes()?,
-            "cabundle" => each(cbor.array()?, cbor, |cbor| {
+            "cabundle" => read_items(cbor.array()?, cbor, |cbor| {
                 cbor.bytes().map(|certificate| self.cabundle.push(certificate))
             })?,
             "pcrs" | "nitrotpm_pcrs" => {
                 self.is_tpm = name != "pcrs";
-                each(cbor.map()?, cbor, |cbor| {
+                read_items(cbor.map()?, cbor, |cbor| {
                     let (index, value) = (cbor.u8()?, cbor.bytes()?);
                     ensure(index < PCRS, "a PCR has an index above 31")?;
                     ensure(matches!(value.len(), 32 | 48 | 64), "a PCR is no digest")?;
@@ -93,7 +93,7 @@ impl<'a> Document<'a> {
 }
 
 /// Reads the items of an array or map. Nitro writes both definite and indefinite lengths.
-fn each<'a>(
+fn read_items<'a>(
     length: Option<u64>,
     cbor: &mut Decoder<'a>,
     mut read: impl FnMut(&mut Decoder<'a>) -> Result<(), Error>,

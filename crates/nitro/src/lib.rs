@@ -16,9 +16,9 @@ use rustls_pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use webpki::{EndEntityCert, KeyUsage};
 
 /// The maximum difference between a document's timestamp and the verifier's clock.
-const FRESH_MS: u64 = 5 * 60 * 1000;
+const MAX_TIMESTAMP_SKEW_MS: u64 = 5 * 60 * 1000;
 /// The length of a P-384 coordinate in bytes.
-const COORDINATE: usize = 48;
+const COORDINATE_LEN: usize = 48;
 
 /// The trusted root CAs for attestation documents.
 #[derive(Debug)]
@@ -75,7 +75,7 @@ impl Roots {
         if !p384(&signer).is_some_and(signed) {
             return Err(Rejection::Signature);
         }
-        if document.timestamp.abs_diff(now.0) > FRESH_MS {
+        if document.timestamp.abs_diff(now.0) > MAX_TIMESTAMP_SKEW_MS {
             return Err(Rejection::Stale);
         }
         Ok(Attested {
@@ -111,7 +111,7 @@ impl Roots {
 
 fn p384(der: &[u8]) -> Option<JwsKey> {
     PublicKey::parse(KeySpec::EccNistP384, der).ok()?;
-    let (x, y) = der.last_chunk::<{ 2 * COORDINATE }>()?.split_at(COORDINATE);
+    let (x, y) = der.last_chunk::<{ 2 * COORDINATE_LEN }>()?.split_at(COORDINATE_LEN);
     JwsKey::ec("P-384", x, y)
 }
 

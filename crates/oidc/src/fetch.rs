@@ -89,7 +89,7 @@ fn discovered(issuer: &Uri, keys: &str) -> Result<Uri, FetchError> {
 }
 
 /// Whether a URL has the same scheme, host and port as the issuer.
-pub(super) fn is_at(url: &Uri, issuer: &Issuer) -> bool {
+pub(super) fn is_same_origin(url: &Uri, issuer: &Issuer) -> bool {
     let own = issuer.url().parse::<Uri>().ok();
     own.is_some_and(|own| own.scheme() == url.scheme() && own.authority() == url.authority())
 }

@@ -20,22 +20,22 @@ use zeroize::Zeroizing;
 
 use super::fetch::{self, MAX_DOCUMENT};
 use super::jwks::KeySet;
+use super::jwks_store::JwksStore;
 use super::jwt::Token;
-use super::kept::KeyStore;
 
 /// How often keys are refreshed.
 const INTERVAL: Duration = Duration::from_secs(300);
 /// How often to retry an issuer whose keys were never fetched, unless a request needs them.
 const RETRY: Duration = Duration::from_secs(60);
 /// The minimum time between fetches that a missing key triggers.
-const PAUSE: Duration = Duration::from_secs(3);
+const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(3);
 /// The most unknown key ids per issuer that requests may wait for between periodic refreshes.
 const MAX_MISSED: usize = 100;
 /// How long a request waits for a missing key.
-const PATIENCE: Duration = Duration::from_secs(8);
+const KEY_WAIT_TIMEOUT: Duration = Duration::from_secs(8);
 /// How often to check for due fetches and changed files.
 const TICK: Duration = Duration::from_secs(1);
-const AT_ONCE: usize = 64;
+const MAX_CONCURRENT_FETCHES: usize = 64;
 
 /// An issuer whose key source the operator has configured.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,23 +91,23 @@ pub enum IssuerConfigError {
 
 /// The key sets of all issuers that are configured or registered in the state.
 pub struct Issuers {
-    configured: BTreeMap<Issuer, Origin>,
+    configured: BTreeMap<Issuer, FetchConfig>,
     /// The TLS settings for issuers that are not configured. Loading the system's CAs takes 10 ms.
     system: OnceLock<Option<Arc<ClientConfig>>>,
     known: Mutex<BTreeMap<Issuer, IssuerState>>,
     wanted: Notify,
     /// Changes whenever a fetch ends.
-    over: watch::Sender<()>,
+    fetch_finished: watch::Sender<()>,
 }
 
 #[derive(Clone)]
-struct Origin {
-    place: Place,
+struct FetchConfig {
+    location: KeyLocation,
     tls: Arc<ClientConfig>,
     token: Option<PathBuf>,
 }
 
-impl Origin {
+impl FetchConfig {
     /// Reads the bearer token to send, if one is configured.
     async fn token(&self) -> Result<Option<Zeroizing<String>>, String> {
         let Some(path) = &self.token else { return Ok(None) };
@@ -118,7 +118,7 @@ impl Origin {
 }
 
 #[derive(Clone)]
-enum Place {
+enum KeyLocation {
     Discovery,
     Url(Uri),
     File(PathBuf),
@@ -134,7 +134,7 @@ struct IssuerState {
     wanted: bool,
     /// Key ids that a fetch failed to find since the last periodic refresh.
     missed: BTreeSet<String>,
-    under_way: bool,
+    in_flight: bool,
     /// The last attempt failed.
     failing: bool,
     /// The modification time and size of the key file when it was read.
@@ -149,7 +149,7 @@ impl Default for Issuers {
             system: OnceLock::new(),
             known: Mutex::default(),
             wanted: Notify::new(),
-            over: watch::Sender::new(()),
+            fetch_finished: watch::Sender::new(()),
         }
     }
 }
@@ -161,7 +161,7 @@ impl Issuers {
     /// See [`IssuerConfigError`].
     pub fn new(configured: &[IssuerConfig]) -> Result<Self, IssuerConfigError> {
         let system = Arc::new(roots::trusting(roots::of_system())?);
-        let origin = |config: &IssuerConfig| {
+        let fetch_config = |config: &IssuerConfig| {
             let tls = match &config.ca_file {
                 None => system.clone(),
                 Some(path) => {
@@ -171,18 +171,19 @@ impl Issuers {
                     Arc::new(roots::trusting(roots.ok_or_else(failed)?)?)
                 }
             };
-            let place = match &config.keys {
-                KeySource::Discovery => Place::Discovery,
-                KeySource::File(path) => Place::File(path.clone()),
-                KeySource::Url(url) => Place::Url(
+            let location = match &config.keys {
+                KeySource::Discovery => KeyLocation::Discovery,
+                KeySource::File(path) => KeyLocation::File(path.clone()),
+                KeySource::Url(url) => KeyLocation::Url(
                     fetch::key_url(url)
                         .map_err(|_| IssuerConfigError::Url(config.issuer.clone(), url.clone()))?,
                 ),
             };
             let token = config.token_file.clone();
-            Ok((config.issuer.clone(), Origin { place, tls, token }))
+            Ok((config.issuer.clone(), FetchConfig { location, tls, token }))
         };
-        let configured = configured.iter().map(origin).collect::<Result<_, IssuerConfigError>>()?;
+        let configured =
+            configured.iter().map(fetch_config).collect::<Result<_, IssuerConfigError>>()?;
         Ok(Self { configured, system: Some(system).into(), ..Self::default() })
     }
 
@@ -193,19 +194,19 @@ impl Issuers {
 
     /// Waits until the signing key of a token is available, if its issuer is known and may have
     /// added the key since the last fetch. Does not verify the token.
-    pub async fn expect(&self, token: &str) {
+    pub async fn wait_for_key(&self, token: &str) {
         let Ok(token) = Token::read(token) else { return };
         let (issuer, key, begun) = (token.issuer(), token.key_id(), Instant::now());
-        let mut over = self.over.subscribe();
+        let mut fetch_finished = self.fetch_finished.subscribe();
         let coming = async {
-            while !self.has(issuer, key) && self.want(issuer, key, begun) {
-                if over.changed().await.is_err() {
+            while !self.has(issuer, key) && self.request_fetch(issuer, key, begun) {
+                if fetch_finished.changed().await.is_err() {
                     break;
                 }
             }
         };
         // A request whose key does not arrive gets an error that names it.
-        let _ = tokio::time::timeout(PATIENCE, coming).await;
+        let _ = tokio::time::timeout(KEY_WAIT_TIMEOUT, coming).await;
     }
 
     fn has(&self, issuer: &Issuer, key: Option<&str>) -> bool {
@@ -215,14 +216,14 @@ impl Issuers {
     /// Requests a fetch for a request that lacks a key of a known issuer. Returns whether to wait:
     /// not if a fetch began after `since`, if this key was already missed, or if too many keys
     /// were.
-    fn want(&self, issuer: &Issuer, key: Option<&str>, since: Instant) -> bool {
+    fn request_fetch(&self, issuer: &Issuer, key: Option<&str>, since: Instant) -> bool {
         let mut known = self.lock();
         let Some(known) = known.get_mut(issuer) else { return false };
         let key = key.unwrap_or_default();
         if known.missed.contains(key) || known.missed.len() >= MAX_MISSED {
             return false;
         }
-        if !known.under_way {
+        if !known.in_flight {
             if known.tried.is_some_and(|tried| tried >= since) {
                 known.missed.insert(key.to_owned());
                 return false;
@@ -234,15 +235,15 @@ impl Issuers {
     }
 
     /// Whether the issuer's newest keys may be missing from the cache.
-    pub fn is_behind(&self, issuer: &Issuer) -> bool {
+    pub fn may_be_stale(&self, issuer: &Issuer) -> bool {
         self.lock()
             .get(issuer)
-            .is_some_and(|known| known.failing || known.under_way || known.wanted)
+            .is_some_and(|known| known.failing || known.in_flight || known.wanted)
     }
 
     /// Returns up to `most` issuers that are due for a fetch, and marks them as in flight. Forgets
     /// issuers that are neither configured nor registered any more.
-    fn due(&self, view: &View, most: usize, store: &dyn KeyStore) -> Vec<(Issuer, Origin)> {
+    fn due(&self, view: &View, most: usize, store: &dyn JwksStore) -> Vec<(Issuer, FetchConfig)> {
         let registered = view.oidc_providers().map(|provider| provider.issuer.clone());
         let all: BTreeSet<Issuer> = registered.chain(self.configured.keys().cloned()).collect();
         let mut known = self.lock();
@@ -256,13 +257,15 @@ impl Issuers {
         let mut due = Vec::new();
         for issuer in all {
             let entry = known.entry(issuer.clone()).or_default();
-            let origin = self.configured.get(&issuer).cloned().or_else(|| {
+            let fetch_config = self.configured.get(&issuer).cloned().or_else(|| {
                 let system = || roots::trusting(roots::of_system()).ok().map(Arc::new);
                 let tls = self.system.get_or_init(system).clone()?;
-                Some(Origin { place: Place::Discovery, tls, token: None })
+                Some(FetchConfig { location: KeyLocation::Discovery, tls, token: None })
             });
-            if let Some(origin) = origin.filter(|origin| entry.is_due(origin)) {
-                due.push((entry.tried, issuer, origin));
+            if let Some(fetch_config) =
+                fetch_config.filter(|fetch_config| entry.is_due(fetch_config))
+            {
+                due.push((entry.tried, issuer, fetch_config));
             }
         }
         // Longest wait first, so that issuers that do not respond cannot starve the others.
@@ -274,18 +277,23 @@ impl Issuers {
             if !entry.wanted {
                 entry.missed.clear();
             }
-            (entry.wanted, entry.under_way) = (false, true);
+            (entry.wanted, entry.in_flight) = (false, true);
         }
-        due.into_iter().map(|(_, issuer, origin)| (issuer, origin)).collect()
+        due.into_iter().map(|(_, issuer, fetch_config)| (issuer, fetch_config)).collect()
     }
 
     /// Records the result of a fetch. A failure keeps the previous keys. Only the first of
     /// consecutive failures is logged.
-    fn done(&self, issuer: &Issuer, region: &Region, came: Result<Option<FetchedKeys>, String>) {
+    fn record_result(
+        &self,
+        issuer: &Issuer,
+        region: &Region,
+        result: Result<Option<FetchedKeys>, String>,
+    ) {
         let mut known = self.lock();
         let Some(known) = known.get_mut(issuer) else { return };
-        known.under_way = false;
-        match came {
+        known.in_flight = false;
+        match result {
             Ok(None) => {}
             Ok(Some(FetchedKeys { keys, stamp })) => {
                 if known.failing || known.keys.is_none() {
@@ -314,16 +322,16 @@ impl Issuers {
 }
 
 impl IssuerState {
-    fn is_due(&self, origin: &Origin) -> bool {
+    fn is_due(&self, fetch_config: &FetchConfig) -> bool {
         let since = self.tried.map(|tried| tried.elapsed());
-        let pause = match (&origin.place, &self.keys) {
+        let pause = match (&fetch_config.location, &self.keys) {
             // Checking whether a file has changed is cheap.
-            (Place::File(_), _) => TICK / 2,
-            _ if self.wanted => PAUSE,
+            (KeyLocation::File(_), _) => TICK / 2,
+            _ if self.wanted => MIN_FETCH_INTERVAL,
             (_, None) => RETRY,
             (_, Some(_)) => INTERVAL,
         };
-        !self.under_way && since.is_none_or(|since| since >= pause)
+        !self.in_flight && since.is_none_or(|since| since >= pause)
     }
 }
 
@@ -339,32 +347,32 @@ impl Issuers {
         &self,
         region: &Region,
         view: impl Fn() -> Arc<View> + Send,
-        store: &dyn KeyStore,
+        store: &dyn JwksStore,
     ) {
         let mut interval = tokio::time::interval(TICK);
         interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let mut under_way = FuturesUnordered::new();
+        let mut in_flight = FuturesUnordered::new();
         loop {
             tokio::select! {
                 _ = interval.tick() => {}
                 () = self.wanted.notified() => {}
-                Some(()) = under_way.next() => {}
+                Some(()) = in_flight.next() => {}
             }
-            let room = AT_ONCE.saturating_sub(under_way.len());
-            for (issuer, origin) in self.due(&view(), room, store) {
-                under_way.push(async move {
-                    self.remember(&issuer, &origin, store);
-                    let came = self.get(&issuer, &origin, store).await;
-                    self.done(&issuer, region, came);
-                    self.over.send_replace(());
+            let room = MAX_CONCURRENT_FETCHES.saturating_sub(in_flight.len());
+            for (issuer, fetch_config) in self.due(&view(), room, store) {
+                in_flight.push(async move {
+                    self.load_stored_keys(&issuer, &fetch_config, store);
+                    let result = self.get(&issuer, &fetch_config, store).await;
+                    self.record_result(&issuer, region, result);
+                    self.fetch_finished.send_replace(());
                 });
             }
         }
     }
 
     /// Loads an issuer's keys from the store, if none are cached.
-    fn remember(&self, issuer: &Issuer, origin: &Origin, store: &dyn KeyStore) {
-        if matches!(origin.place, Place::File(_)) || self.keys(issuer).is_some() {
+    fn load_stored_keys(&self, issuer: &Issuer, fetch_config: &FetchConfig, store: &dyn JwksStore) {
+        if matches!(fetch_config.location, KeyLocation::File(_)) || self.keys(issuer).is_some() {
             return;
         }
         let kept = store.read(issuer).and_then(|document| KeySet::read(&document));
@@ -377,29 +385,29 @@ impl Issuers {
     async fn get(
         &self,
         issuer: &Issuer,
-        origin: &Origin,
-        store: &dyn KeyStore,
+        fetch_config: &FetchConfig,
+        store: &dyn JwksStore,
     ) -> Result<Option<FetchedKeys>, String> {
-        let (document, stamp) = match &origin.place {
-            Place::File(path) => match self.read(issuer, path).await? {
+        let (document, stamp) = match &fetch_config.location {
+            KeyLocation::File(path) => match self.read(issuer, path).await? {
                 Some((document, stamp)) => (document, Some(stamp)),
                 None => return Ok(None),
             },
-            Place::Url(url) => {
-                let token = origin.token().await?;
+            KeyLocation::Url(url) => {
+                let token = fetch_config.token().await?;
                 (
-                    fetch::get(url, &origin.tls, token.as_ref().map(|token| token.as_str()))
+                    fetch::get(url, &fetch_config.tls, token.as_ref().map(|token| token.as_str()))
                         .await
                         .map_err(chain)?,
                     None,
                 )
             }
-            Place::Discovery => {
-                let token = origin.token().await?;
-                let (tls, token) = (&origin.tls, token.as_ref().map(|token| token.as_str()));
+            KeyLocation::Discovery => {
+                let token = fetch_config.token().await?;
+                let (tls, token) = (&fetch_config.tls, token.as_ref().map(|token| token.as_str()));
                 let url = fetch::discover(issuer, tls, token).await.map_err(chain)?;
                 // Send the token only to the issuer, whichever server its document names.
-                let token = token.filter(|_| fetch::is_at(&url, issuer));
+                let token = token.filter(|_| fetch::is_same_origin(&url, issuer));
                 (fetch::get(&url, tls, token).await.map_err(chain)?, None)
             }
         };

@@ -25,7 +25,7 @@ const MAX_TRIED: usize = 4;
 
 /// Why a token is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum TokenError {
     #[error(
         "The ID Token provided is not a valid JWT. (You may see this error if you sent an Access Token)"
     )]
@@ -80,26 +80,26 @@ impl<'a> Token<'a> {
     ///
     /// # Errors
     /// The token is malformed.
-    pub fn read(text: &'a str) -> Result<Self, Refused> {
+    pub fn read(text: &'a str) -> Result<Self, TokenError> {
         if text.len() > MAX_TOKEN {
-            return Err(Refused::Malformed);
+            return Err(TokenError::Malformed);
         }
-        let (signed, signature) = text.rsplit_once('.').ok_or(Refused::Malformed)?;
-        let (header, payload) = signed.split_once('.').ok_or(Refused::Malformed)?;
-        let decode = |part: &str| URL_SAFE_NO_PAD.decode(part).map_err(|_| Refused::Malformed);
-        let object = |part| Json::object(&decode(part)?).ok_or(Refused::Malformed);
+        let (signed, signature) = text.rsplit_once('.').ok_or(TokenError::Malformed)?;
+        let (header, payload) = signed.split_once('.').ok_or(TokenError::Malformed)?;
+        let decode = |part: &str| URL_SAFE_NO_PAD.decode(part).map_err(|_| TokenError::Malformed);
+        let object = |part| Json::object(&decode(part)?).ok_or(TokenError::Malformed);
         let (header, claims) = (object(header)?, object(payload)?);
-        let name = header.get("alg").and_then(Json::text).ok_or(Refused::Algorithm)?;
-        let algorithm = JwsAlgorithm::from_name(name).ok_or(Refused::Algorithm)?;
+        let name = header.get("alg").and_then(Json::text).ok_or(TokenError::Algorithm)?;
+        let algorithm = JwsAlgorithm::from_name(name).ok_or(TokenError::Algorithm)?;
         if header.contains_key("crit") {
-            return Err(Refused::Critical);
+            return Err(TokenError::Critical);
         }
         let key_id = match header.get("kid") {
             None => None,
-            Some(id) => Some(id.text().ok_or(Refused::Malformed)?.to_owned()),
+            Some(id) => Some(id.text().ok_or(TokenError::Malformed)?.to_owned()),
         };
-        let issuer = claims.get("iss").ok_or(Refused::Missing("iss"))?.text();
-        let issuer = issuer.and_then(|url| Issuer::from_url(url).ok()).ok_or(Refused::Issuer)?;
+        let issuer = claims.get("iss").ok_or(TokenError::Missing("iss"))?.text();
+        let issuer = issuer.and_then(|url| Issuer::from_url(url).ok()).ok_or(TokenError::Issuer)?;
         let (signed, signature) = (signed.as_bytes(), decode(signature)?);
         Ok(Self { algorithm, key_id, signed, signature, issuer, claims })
     }
@@ -124,7 +124,7 @@ impl<'a> Token<'a> {
         keys: &KeySet,
         node: UnixMillis,
         latest: UnixMillis,
-    ) -> Result<Claims, Refused> {
+    ) -> Result<Claims, TokenError> {
         let id = self.key_id.as_deref();
         let mut tried = keys.candidates(self.algorithm, id).take(MAX_TRIED);
         let mut known = id.is_some_and(|id| keys.has(id));
@@ -133,37 +133,37 @@ impl<'a> Token<'a> {
             key.verifies(self.algorithm, self.signed, &self.signature)
         });
         if !genuine {
-            return Err(if known { Refused::Signature } else { Refused::UnknownKey });
+            return Err(if known { TokenError::Signature } else { TokenError::UnknownKey });
         }
         self.check_times(node, latest)?;
         let Self { issuer, claims: all, .. } = self;
         let text = |name: &'static str| match all.get(name) {
             None => Ok(None),
-            Some(value) => value.text().map(Some).ok_or(Refused::Malformed),
+            Some(value) => value.text().map(Some).ok_or(TokenError::Malformed),
         };
-        let subject = text("sub")?.ok_or(Refused::Missing("sub"))?.to_owned();
-        let audiences = all.get("aud").ok_or(Refused::Missing("aud"))?;
-        let audiences = audiences.texts().ok_or(Refused::Malformed)?;
+        let subject = text("sub")?.ok_or(TokenError::Missing("sub"))?.to_owned();
+        let audiences = all.get("aud").ok_or(TokenError::Missing("aud"))?;
+        let audiences = audiences.texts().ok_or(TokenError::Malformed)?;
         let audiences: Vec<String> = audiences.into_iter().map(str::to_owned).collect();
         let authorised_party = text("azp")?.map(str::to_owned);
         if !(1..=MAX_SUBJECT).contains(&subject.len()) || audiences.is_empty() {
-            return Err(Refused::Malformed);
+            return Err(TokenError::Malformed);
         }
         Ok(Claims { issuer, subject, audiences, authorised_party, all })
     }
 
-    fn check_times(&self, node: UnixMillis, latest: UnixMillis) -> Result<(), Refused> {
+    fn check_times(&self, node: UnixMillis, latest: UnixMillis) -> Result<(), TokenError> {
         let time = |name: &'static str| match self.claims.get(name) {
             None => Ok(None),
             Some(Json::Number(seconds)) => Ok(Some(*seconds)),
-            Some(_) => Err(Refused::Malformed),
+            Some(_) => Err(TokenError::Malformed),
         };
-        if time("exp")?.ok_or(Refused::Missing("exp"))? <= seconds(latest) {
-            return Err(Refused::Expired);
+        if time("exp")?.ok_or(TokenError::Missing("exp"))? <= seconds(latest) {
+            return Err(TokenError::Expired);
         }
         for name in ["nbf", "iat"] {
             if time(name)?.is_some_and(|from| from > seconds(node) + LEEWAY) {
-                return Err(Refused::TooEarly);
+                return Err(TokenError::TooEarly);
             }
         }
         Ok(())
@@ -221,17 +221,17 @@ impl Claims {
         list
     }
 
-    fn roles(&self) -> Result<Option<Vec<String>>, Refused> {
+    fn roles(&self) -> Result<Option<Vec<String>>, TokenError> {
         const ROLES: &str = "https://aws.amazon.com/roles";
         let Some(value) = self.all.get(ROLES) else { return Ok(None) };
-        let roles = value.texts().ok_or(Refused::Claim(ROLES))?;
+        let roles = value.texts().ok_or(TokenError::Claim(ROLES))?;
         Ok(Some(roles.into_iter().map(str::to_owned).collect()))
     }
 
     /// Reads the session duration, which may be a number or a numeric string.
-    fn seconds(&self) -> Result<Option<i32>, Refused> {
+    fn seconds(&self) -> Result<Option<i32>, TokenError> {
         const DURATION: &str = "https://aws.amazon.com/session_duration";
-        let refused = || Refused::Claim(DURATION);
+        let refused = || TokenError::Claim(DURATION);
         let text = match self.all.get(DURATION) {
             None => return Ok(None),
             Some(Json::Number(seconds)) => seconds.to_string(),
@@ -242,34 +242,34 @@ impl Claims {
     }
 
     /// Reads the session claims that AWS defines. Rejects values of the wrong type.
-    pub fn session(&self) -> Result<SessionClaims, Refused> {
+    pub fn session(&self) -> Result<SessionClaims, TokenError> {
         let mut session =
             SessionClaims { roles: self.roles()?, seconds: self.seconds()?, ..Default::default() };
         if let Some(value) = self.all.get("https://aws.amazon.com/source_identity") {
-            session.source_identity = Some(value.text().ok_or(Refused::Malformed)?.to_owned());
+            session.source_identity = Some(value.text().ok_or(TokenError::Malformed)?.to_owned());
         }
         let names = ["https://aws.amazon.com/role_session_name", "role_session_name"];
         if let Some(value) = names.iter().find_map(|name| self.all.get(*name)) {
-            session.session_name = Some(value.text().ok_or(Refused::Malformed)?.to_owned());
+            session.session_name = Some(value.text().ok_or(TokenError::Malformed)?.to_owned());
         }
         let tags = match self.all.get("https://aws.amazon.com/tags") {
             None => return Ok(session),
             Some(Json::Object(tags)) => tags,
-            Some(_) => return Err(Refused::Malformed),
+            Some(_) => return Err(TokenError::Malformed),
         };
         if let Some(keys) = tags.get("transitive_tag_keys") {
-            let keys = keys.texts().ok_or(Refused::Malformed)?;
+            let keys = keys.texts().ok_or(TokenError::Malformed)?;
             session.transitive = keys.into_iter().map(str::to_owned).collect();
         }
         let principal = match tags.get("principal_tags") {
             None => return Ok(session),
             Some(Json::Object(principal)) => principal,
-            Some(_) => return Err(Refused::Malformed),
+            Some(_) => return Err(TokenError::Malformed),
         };
         for (key, value) in principal {
             // A tag has one value, which is written as a list.
-            let values = value.texts().ok_or(Refused::Malformed)?;
-            let [value] = values[..] else { return Err(Refused::Malformed) };
+            let values = value.texts().ok_or(TokenError::Malformed)?;
+            let [value] = values[..] else { return Err(TokenError::Malformed) };
             session.tags.push((key.clone(), value.to_owned()));
         }
         Ok(session)

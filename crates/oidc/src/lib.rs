@@ -6,13 +6,13 @@ mod fetch;
 mod issuers;
 mod json;
 mod jwks;
+mod jwks_store;
 mod jwt;
-mod kept;
 
 pub use fetch::secure_url;
 pub use issuers::{IssuerConfig, IssuerConfigError, Issuers, KeySource};
-pub use jwt::{Claims, Refused, Token};
-pub use kept::KeyStore;
+pub use jwks_store::JwksStore;
+pub use jwt::{Claims, Token, TokenError};
 
 #[cfg(test)]
 mod tests;

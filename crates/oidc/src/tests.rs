@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::json::Json;
 use super::jwks::KeySet;
-use super::jwt::{Claims, Refused, Token};
+use super::jwt::{Claims, Token, TokenError};
 
 const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
 const NOW_SECONDS: u64 = 1_800_000_000;
@@ -70,7 +70,7 @@ fn set(keys: &[Value]) -> KeySet {
     KeySet::read(json!({ "keys": keys }).to_string().as_bytes()).unwrap()
 }
 
-fn judged(token: &str, keys: &KeySet) -> Result<Claims, Refused> {
+fn verify_token(token: &str, keys: &KeySet) -> Result<Claims, TokenError> {
     Token::read(token)?.verify(keys, NOW, NOW)
 }
 
@@ -84,7 +84,7 @@ fn a_token_is_taken_as_it_was_made_and_with_no_bit_changed() {
     let signer = Signer::new("a");
     let keys = set(&[signer.jwk()]);
     let token = signer.token(&header(&signer), &claims());
-    let taken = judged(&token, &keys).unwrap();
+    let taken = verify_token(&token, &keys).unwrap();
     assert_eq!((taken.subject.as_str(), &taken.audiences[..]), ("alice", &["us".to_owned()][..]));
     for at in 0..token.len() {
         for bit in 0..8 {
@@ -92,13 +92,13 @@ fn a_token_is_taken_as_it_was_made_and_with_no_bit_changed() {
             bytes[at] ^= 1 << bit;
             // Invalid UTF-8 cannot be a request parameter.
             let Ok(changed) = String::from_utf8(bytes) else { continue };
-            assert!(judged(&changed, &keys).is_err(), "bit {bit} of byte {at}");
+            assert!(verify_token(&changed, &keys).is_err(), "bit {bit} of byte {at}");
         }
-        assert!(judged(&token[..at], &keys).is_err(), "cut off at {at}");
+        assert!(verify_token(&token[..at], &keys).is_err(), "cut off at {at}");
     }
     for more in ["=", ".", ".e30", " ", "\n", "A"] {
-        assert!(judged(&format!("{token}{more}"), &keys).is_err(), "{more:?}");
-        assert!(judged(&format!("{more}{token}"), &keys).is_err(), "{more:?}");
+        assert!(verify_token(&format!("{token}{more}"), &keys).is_err(), "{more:?}");
+        assert!(verify_token(&format!("{more}{token}"), &keys).is_err(), "{more:?}");
     }
 }
 
@@ -107,38 +107,39 @@ fn the_algorithm_is_one_of_the_key() {
     let (signer, other) = (Signer::new("a"), Signer::new("b"));
     let keys = set(&[signer.jwk(), other.jwk()]);
     for (name, refused) in [
-        (json!("none"), Refused::Algorithm),
-        (json!("None"), Refused::Algorithm),
-        (json!("HS256"), Refused::Algorithm),
-        (json!("es256"), Refused::Algorithm),
-        (json!(256), Refused::Algorithm),
-        (json!("RS256"), Refused::Signature),
-        (json!("ES384"), Refused::Signature),
+        (json!("none"), TokenError::Algorithm),
+        (json!("None"), TokenError::Algorithm),
+        (json!("HS256"), TokenError::Algorithm),
+        (json!("es256"), TokenError::Algorithm),
+        (json!(256), TokenError::Algorithm),
+        (json!("RS256"), TokenError::Signature),
+        (json!("ES384"), TokenError::Signature),
     ] {
         let token = signer.token(&with(header(&signer), "alg", name), &claims());
-        assert_eq!(judged(&token, &keys).unwrap_err(), refused);
+        assert_eq!(verify_token(&token, &keys).unwrap_err(), refused);
     }
     let swapped = signer.token(&header(&other), &claims());
-    assert_eq!(judged(&swapped, &keys).unwrap_err(), Refused::Signature);
+    assert_eq!(verify_token(&swapped, &keys).unwrap_err(), TokenError::Signature);
     let unknown = signer.token(&with(header(&signer), "kid", json!("c")), &claims());
-    assert_eq!(judged(&unknown, &keys).unwrap_err(), Refused::UnknownKey);
+    assert_eq!(verify_token(&unknown, &keys).unwrap_err(), TokenError::UnknownKey);
     let unnamed = signer.token(&json!({"alg": "ES256"}), &claims());
-    assert!(judged(&unnamed, &keys).is_ok());
+    assert!(verify_token(&unnamed, &keys).is_ok());
     let critical = with(header(&signer), "crit", json!(["exp"]));
     let token = signer.token(&critical, &claims());
-    assert_eq!(judged(&token, &keys).unwrap_err(), Refused::Critical);
+    assert_eq!(verify_token(&token, &keys).unwrap_err(), TokenError::Critical);
     // A key embedded in the token is ignored.
     let brought = with(json!({"alg": "ES256"}), "jwk", signer.jwk());
     let token = signer.token(&brought, &claims());
-    assert_eq!(judged(&token, &set(&[other.jwk()])).unwrap_err(), Refused::Signature);
+    assert_eq!(verify_token(&token, &set(&[other.jwk()])).unwrap_err(), TokenError::Signature);
 }
 
 #[test]
 fn what_a_key_is_for_counts() {
     let signer = Signer::new("a");
     let token = signer.token(&header(&signer), &claims());
-    let judged_by =
-        |name: &str, member: Value| judged(&token, &set(&[with(signer.jwk(), name, member)])).err();
+    let judged_by = |name: &str, member: Value| {
+        verify_token(&token, &set(&[with(signer.jwk(), name, member)])).err()
+    };
     assert_eq!(judged_by("use", json!("sig")), None);
     assert_eq!(judged_by("alg", json!("ES256")), None);
     assert_eq!(judged_by("key_ops", json!(["verify"])), None);
@@ -153,7 +154,7 @@ fn what_a_key_is_for_counts() {
         ("y", json!(URL_SAFE_NO_PAD.encode([1; 32]))),
         ("kid", json!(7)),
     ] {
-        assert_eq!(judged_by(name, member), Some(Refused::UnknownKey), "{name}");
+        assert_eq!(judged_by(name, member), Some(TokenError::UnknownKey), "{name}");
     }
     let many = vec![signer.jwk(); 101];
     assert!(KeySet::read(json!({ "keys": many }).to_string().as_bytes()).is_none());
@@ -167,33 +168,33 @@ fn claims_must_be_there_and_be_of_their_kinds() {
     let signer = Signer::new("a");
     let keys = set(&[signer.jwk()]);
     let judged_with = |name: &str, member: Value| {
-        judged(&signer.token(&header(&signer), &with(claims(), name, member)), &keys).err()
+        verify_token(&signer.token(&header(&signer), &with(claims(), name, member)), &keys).err()
     };
     for name in ["exp", "sub", "aud", "iss"] {
         let mut claims = claims();
         claims.as_object_mut().unwrap().remove(name);
-        let refused = judged(&signer.token(&header(&signer), &claims), &keys).unwrap_err();
-        assert_eq!(refused, Refused::Missing(name));
+        let refused = verify_token(&signer.token(&header(&signer), &claims), &keys).unwrap_err();
+        assert_eq!(refused, TokenError::Missing(name));
     }
     let seconds = NOW_SECONDS;
     for (name, member, refused) in [
-        ("exp", json!(seconds), Some(Refused::Expired)),
+        ("exp", json!(seconds), Some(TokenError::Expired)),
         ("exp", json!(seconds + 1), None),
         ("exp", json!(1_800_000_000.5), None),
-        ("exp", json!("soon"), Some(Refused::Malformed)),
+        ("exp", json!("soon"), Some(TokenError::Malformed)),
         ("nbf", json!(seconds + 60), None),
-        ("nbf", json!(seconds + 61), Some(Refused::TooEarly)),
-        ("iat", json!(seconds + 61), Some(Refused::TooEarly)),
-        ("nbf", Value::Null, Some(Refused::Malformed)),
-        ("sub", json!(""), Some(Refused::Malformed)),
+        ("nbf", json!(seconds + 61), Some(TokenError::TooEarly)),
+        ("iat", json!(seconds + 61), Some(TokenError::TooEarly)),
+        ("nbf", Value::Null, Some(TokenError::Malformed)),
+        ("sub", json!(""), Some(TokenError::Malformed)),
         ("sub", json!("x".repeat(255)), None),
-        ("sub", json!("x".repeat(256)), Some(Refused::Malformed)),
-        ("sub", json!(7), Some(Refused::Malformed)),
-        ("aud", json!([]), Some(Refused::Malformed)),
-        ("aud", json!(["us", 7]), Some(Refused::Malformed)),
-        ("azp", json!(7), Some(Refused::Malformed)),
-        ("iss", json!("http://idp.example.com"), Some(Refused::Issuer)),
-        ("iss", json!(7), Some(Refused::Issuer)),
+        ("sub", json!("x".repeat(256)), Some(TokenError::Malformed)),
+        ("sub", json!(7), Some(TokenError::Malformed)),
+        ("aud", json!([]), Some(TokenError::Malformed)),
+        ("aud", json!(["us", 7]), Some(TokenError::Malformed)),
+        ("azp", json!(7), Some(TokenError::Malformed)),
+        ("iss", json!("http://idp.example.com"), Some(TokenError::Issuer)),
+        ("iss", json!(7), Some(TokenError::Issuer)),
     ] {
         assert_eq!(judged_with(name, member.clone()), refused, "{name} = {member}");
     }
@@ -201,9 +202,9 @@ fn claims_must_be_there_and_be_of_their_kinds() {
     let token = signer.token(&header(&signer), &claims());
     let later = UnixMillis(NOW.0 + 60_000);
     let refused = Token::read(&token).unwrap().verify(&keys, NOW, later).unwrap_err();
-    assert_eq!(refused, Refused::Expired);
+    assert_eq!(refused, TokenError::Expired);
     let long = signer.token(&header(&signer), &with(claims(), "x", json!("x".repeat(20_000))));
-    assert_eq!(judged(&long, &keys).unwrap_err(), Refused::Malformed);
+    assert_eq!(verify_token(&long, &keys).unwrap_err(), TokenError::Malformed);
 }
 
 #[test]
@@ -211,7 +212,7 @@ fn conditions_know_no_claim_by_the_name_of_another() {
     let signer = Signer::new("a");
     let keys = set(&[signer.jwk()]);
     let conditions = |claims: &Value| {
-        let claims = judged(&signer.token(&header(&signer), claims), &keys).unwrap();
+        let claims = verify_token(&signer.token(&header(&signer), claims), &keys).unwrap();
         claims.conditions("us")
     };
     let key = |name: &str, value: &str| (format!("idp.example.com:{name}"), value.to_owned());

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
-use keystead_net::cause::first_cause;
+use keystead_net::cause::root_cause;
 use keystead_raft::peer::{PeerIdentity, member_name};
 use keystead_state::RegionPeer;
 use keystead_types::Region;
@@ -22,8 +22,8 @@ use super::wire::Signed;
 use super::wire::region_peers_client::RegionPeersClient;
 use super::{ExchangeError, RegionTransport};
 
-const CONNECT_TIME: Duration = Duration::from_secs(2);
-const CALL_TIME: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 
 /// Connects to one endpoint of each peer at a time, and moves to the next after a failure.
@@ -59,7 +59,7 @@ impl GrpcRegionTransport {
     }
 
     /// Moves to the peer's next endpoint after a failure.
-    fn leave(&self, peer: &RegionPeer) {
+    fn switch_endpoint(&self, peer: &RegionPeer) {
         let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(old) = links.remove(&peer.region) else { return };
         if let Ok(link) = self.link(peer, old.at.wrapping_add(1)) {
@@ -77,11 +77,14 @@ impl GrpcRegionTransport {
         // The scheme is `http` because the connector adds TLS itself.
         let endpoint = endpoint
             .map_err(|error| failed(&error))?
-            .connect_timeout(CONNECT_TIME)
-            .timeout(CALL_TIME)
+            .connect_timeout(CONNECT_TIMEOUT)
+            .timeout(CALL_TIMEOUT)
             .http2_keep_alive_interval(KEEP_ALIVE)
             .keep_alive_timeout(KEEP_ALIVE);
-        let config = self.identity.client_of(&peer.authority).map_err(|error| failed(&error))?;
+        let config = self
+            .identity
+            .cross_region_client_config(&peer.authority)
+            .map_err(|error| failed(&error))?;
         let connector = TlsConnector::from(config);
         let name = ServerName::try_from(member_name(peer.cluster));
         let name = name.map_err(|error| failed(&error))?;
@@ -95,21 +98,21 @@ impl GrpcRegionTransport {
         Ok(Link { peer: peer.clone(), at, client })
     }
 
-    fn answered(
+    fn handle_response(
         &self,
         peer: &RegionPeer,
         answer: Result<Response<Signed>, Status>,
     ) -> Result<Signed, ExchangeError> {
         answer.map(Response::into_inner).map_err(|status| {
-            self.leave(peer);
-            ExchangeError::Peer(said(&status))
+            self.switch_endpoint(peer);
+            ExchangeError::Peer(describe_status(&status))
         })
     }
 }
 
 /// Returns the message of a failed call, with its root cause.
-fn said(status: &Status) -> String {
-    let cause = first_cause(status).map(|cause| format!(": {cause}"));
+fn describe_status(status: &Status) -> String {
+    let cause = root_cause(status).map(|cause| format!(": {cause}"));
     format!("{}{}", status.message(), cause.unwrap_or_default())
 }
 
@@ -127,18 +130,18 @@ async fn connect(
 impl RegionTransport for GrpcRegionTransport {
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError> {
         let answer = self.client(peer)?.greet(greeting).await;
-        self.answered(peer, answer)
+        self.handle_response(peer, answer)
     }
 
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError> {
         let answer = self.client(peer)?.deliver(delivery).await;
-        self.answered(peer, answer)
+        self.handle_response(peer, answer)
     }
 
     async fn ask(&self, peer: &RegionPeer, question: Signed) -> Result<Signed, ExchangeError> {
         match self.client(peer)?.ask(question).await {
             Err(status) if status.code() == Code::Unimplemented => Err(ExchangeError::TooOld),
-            answer => self.answered(peer, answer),
+            answer => self.handle_response(peer, answer),
         }
     }
 }

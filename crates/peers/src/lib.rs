@@ -7,10 +7,10 @@
 #![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 mod grpc;
-mod letter;
 mod listener;
 mod question;
 mod receive;
+mod sealed_message;
 mod send;
 mod session;
 mod statement;
@@ -34,7 +34,7 @@ use keystead_types::{ClusterId, Region};
 use session::Sessions;
 
 pub use grpc::GrpcRegionTransport;
-pub use keystead_region::ask_peers::ReplicaStanding;
+pub use keystead_region::peer_queries::ReplicaDetails;
 pub use listener::{RegionListener, RegionListenerError};
 pub use send::lag;
 pub use transport::{LocalRegionTransport, RegionTransport};
@@ -56,7 +56,7 @@ pub enum ExchangeError {
     #[error("this region has no identity yet")]
     NoIdentity,
     #[error("the other region is not connected with this one")]
-    Stranger,
+    UnknownPeer,
     /// A statement is not from the peer to this Region, or does not answer the request.
     #[error("a statement of the peer does not hold")]
     Statement,
@@ -144,7 +144,7 @@ pub fn add_peer(
         };
         let stream = keystead_crypto::random::bytes::<16>()?.to_vec();
         let add = proto::AddRegionPeer { peer: Some(record), stream };
-        server.carry_out(command::Operation::AddRegionPeer(add)).await
+        server.apply_system(command::Operation::AddRegionPeer(add)).await
     })
 }
 
@@ -164,7 +164,7 @@ impl Exchange {
         let exchange =
             Arc::new(Self { region, audit, transport, identity, sessions: Sessions::default() });
         let asked = Arc::downgrade(&exchange);
-        exchange.region.ask_peers_by(asked);
+        exchange.region.set_peer_queries(asked);
         exchange
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use http::Request;
 use hyper::body::Incoming;
-use keystead_net::listener::{Answering, Listener, ListenerError, Service};
+use keystead_net::listener::{Listener, ListenerError, ResponseFuture, Service};
 use keystead_net::tls::TlsIdentity;
 use keystead_raft::peer::{IdentityError, PeerIdentity, is_member};
 use keystead_region::region::RegionServer;
@@ -29,7 +29,7 @@ use super::{Exchange, ExchangeError};
 
 /// The limit on concurrent connections. Each node of each peer uses one.
 const MAX_CONNECTIONS: usize = 256;
-const CALL_TIME: Duration = Duration::from_secs(10);
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long calls in progress may continue when the node stops.
 const GRACE: Duration = Duration::from_secs(2);
 /// The size limit of a gRPC message: a sealed message and its envelope.
@@ -63,12 +63,12 @@ impl RegionListener {
         identity: &PeerIdentity,
     ) -> BoxFuture<'_, Result<Self, RegionListenerError>> {
         Box::pin(async move {
-            let connected = Connected {
+            let connected = PeerCertVerifier {
                 region: Arc::downgrade(exchange.region()),
                 algorithms: aws_lc_rs::default_provider().signature_verification_algorithms,
             };
-            let tls = TlsIdentity::fixed(identity.server_of(Arc::new(connected))?);
-            let listener = Listener::bind_for(address, Some(tls), MAX_CONNECTIONS).await?;
+            let tls = TlsIdentity::fixed(identity.cross_region_server_config(Arc::new(connected))?);
+            let listener = Listener::bind_trusted(address, Some(tls), MAX_CONNECTIONS).await?;
             Ok(Self { listener, exchange })
         })
     }
@@ -81,11 +81,11 @@ impl RegionListener {
     /// Answers the nodes of peers until `stop` resolves.
     pub fn serve(self, stop: BoxFuture<'_, ()>) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            let calls = Calls { exchange: Arc::clone(&self.exchange) };
+            let calls = RpcHandlers { exchange: Arc::clone(&self.exchange) };
             let calls = RegionPeersServer::new(calls)
                 .max_decoding_message_size(MAX_MESSAGE)
                 .max_encoding_message_size(MAX_MESSAGE);
-            let nodes = Nodes { region: Arc::clone(self.exchange.region()), calls };
+            let nodes = PeerService { region: Arc::clone(self.exchange.region()), calls };
             self.listener.serve(Arc::new(nodes), stop, GRACE).await;
         })
     }
@@ -101,12 +101,12 @@ fn peer_of(region: &RegionServer, chain: &[CertificateDer<'_>]) -> Option<Region
 
 /// Accepts the certificates of nodes whose Region is a peer at the time of the handshake.
 #[derive(Debug)]
-struct Connected {
+struct PeerCertVerifier {
     region: Weak<RegionServer>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ClientCertVerifier for Connected {
+impl ClientCertVerifier for PeerCertVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -149,25 +149,33 @@ impl ClientCertVerifier for Connected {
 }
 
 /// The service that answers the nodes of peers.
-struct Nodes {
+struct PeerService {
     region: Arc<RegionServer>,
-    calls: RegionPeersServer<Calls>,
+    calls: RegionPeersServer<RpcHandlers>,
 }
 
-impl Service for Nodes {
+impl Service for PeerService {
     /// The caller's Region. The handshake rejects `None`, and so would every call.
-    type Caller = Option<Region>;
+    type ConnectionInfo = Option<Region>;
 
-    fn caller(&self, _: IpAddr, session: Option<&ServerConnection>) -> Self::Caller {
+    fn connection_info(
+        &self,
+        _: IpAddr,
+        session: Option<&ServerConnection>,
+    ) -> Self::ConnectionInfo {
         peer_of(&self.region, session?.peer_certificates()?)
     }
 
-    fn answer(self: Arc<Self>, mut request: Request<Incoming>, caller: Self::Caller) -> Answering {
+    fn answer(
+        self: Arc<Self>,
+        mut request: Request<Incoming>,
+        caller: Self::ConnectionInfo,
+    ) -> ResponseFuture {
         Box::pin(async move {
             if let Some(region) = caller {
                 request.extensions_mut().insert(region);
             }
-            match tokio::time::timeout(CALL_TIME, self.calls.clone().oneshot(request)).await {
+            match tokio::time::timeout(CALL_TIMEOUT, self.calls.clone().oneshot(request)).await {
                 Ok(answer) => answer.unwrap_or_else(|never| match never {}),
                 Err(_) => Status::deadline_exceeded("The call took too long.").into_http(),
             }
@@ -175,27 +183,27 @@ impl Service for Nodes {
     }
 }
 
-struct Calls {
+struct RpcHandlers {
     exchange: Arc<Exchange>,
 }
 
-impl Calls {
+impl RpcHandlers {
     /// Rejects a statement whose sender is not the Region that made the connection.
-    fn refuse_stranger(&self, request: &tonic::Request<Signed>) -> Result<(), Status> {
+    fn check_sender(&self, request: &tonic::Request<Signed>) -> Result<(), Status> {
         let caller = request.extensions().get::<Region>();
         let view = self.exchange.region().view();
         let peer = caller.and_then(|region| view.region_peer(region));
         match peer {
             Some(peer) if peer.cluster.bytes()[..] == request.get_ref().from[..] => Ok(()),
-            _ => Err(refused(&ExchangeError::Stranger)),
+            _ => Err(to_status(&ExchangeError::UnknownPeer)),
         }
     }
 }
 
-fn refused(error: &ExchangeError) -> Status {
+fn to_status(error: &ExchangeError) -> Status {
     let text = error.to_string();
     match error {
-        ExchangeError::Stranger | ExchangeError::Statement | ExchangeError::Letter => {
+        ExchangeError::UnknownPeer | ExchangeError::Statement | ExchangeError::Letter => {
             Status::permission_denied(text)
         }
         ExchangeError::Session => Status::aborted(text),
@@ -205,31 +213,31 @@ fn refused(error: &ExchangeError) -> Status {
 }
 
 #[async_trait::async_trait]
-impl RegionPeers for Calls {
+impl RegionPeers for RpcHandlers {
     async fn greet(
         &self,
         request: tonic::Request<Signed>,
     ) -> Result<tonic::Response<Signed>, Status> {
-        self.refuse_stranger(&request)?;
+        self.check_sender(&request)?;
         let welcome = self.exchange.welcome(request.get_ref()).await;
-        welcome.map(tonic::Response::new).map_err(|error| refused(&error))
+        welcome.map(tonic::Response::new).map_err(|error| to_status(&error))
     }
 
     async fn deliver(
         &self,
         request: tonic::Request<Signed>,
     ) -> Result<tonic::Response<Signed>, Status> {
-        self.refuse_stranger(&request)?;
-        let receipt = self.exchange.take_delivery(request.get_ref()).await;
-        receipt.map(tonic::Response::new).map_err(|error| refused(&error))
+        self.check_sender(&request)?;
+        let receipt = self.exchange.receive_delivery(request.get_ref()).await;
+        receipt.map(tonic::Response::new).map_err(|error| to_status(&error))
     }
 
     async fn ask(
         &self,
         request: tonic::Request<Signed>,
     ) -> Result<tonic::Response<Signed>, Status> {
-        self.refuse_stranger(&request)?;
+        self.check_sender(&request)?;
         let answer = self.exchange.answer_question(request.get_ref()).await;
-        answer.map(tonic::Response::new).map_err(|error| refused(&error))
+        answer.map(tonic::Response::new).map_err(|error| to_status(&error))
     }
 }

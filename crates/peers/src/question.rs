@@ -3,22 +3,22 @@
 use keystead_state::proto::Reason;
 use std::time::{Duration, Instant};
 
-use keystead_crypto::region::{Receiver, seal_letter};
-use keystead_region::ask_peers::AskPeers;
+use keystead_crypto::region::{Receiver, seal_message};
 use keystead_region::naming;
+use keystead_region::peer_queries::PeerQueries;
 use keystead_state::{RegionPeer, View};
 use keystead_types::{AliasName, KeyId, KeyState};
 use prost::Message;
 
 use super::ExchangeError;
-use super::receive::FRESH;
+use super::receive::BARRIER_TIMEOUT;
 use super::wire::{self, Answer, Inquiry, Question, Signed};
-use crate::{Exchange, ReplicaStanding};
+use crate::{Exchange, ReplicaDetails};
 
 /// The timeout for a query, across all nodes of the peer.
-const PATIENCE: Duration = Duration::from_secs(6);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(6);
 /// The most nodes of a peer that are tried, one after the other.
-const NODES: usize = 3;
+const MAX_NODES_TRIED: usize = 3;
 
 impl Exchange {
     /// Asks a peer about its replica of a key.
@@ -30,9 +30,9 @@ impl Exchange {
         view: &View,
         peer: &RegionPeer,
         key: KeyId,
-    ) -> Result<ReplicaStanding, ExchangeError> {
+    ) -> Result<ReplicaDetails, ExchangeError> {
         let asking = async {
-            let mut left = peer.endpoints.len().clamp(1, NODES);
+            let mut left = peer.endpoints.len().clamp(1, MAX_NODES_TRIED);
             loop {
                 left -= 1;
                 match self.ask_once(view, peer, key).await {
@@ -43,7 +43,7 @@ impl Exchange {
             }
         };
         let silent = || ExchangeError::Peer("no answer in time".into());
-        tokio::time::timeout(PATIENCE, asking).await.map_err(|_| silent())?
+        tokio::time::timeout(QUERY_TIMEOUT, asking).await.map_err(|_| silent())?
     }
 
     async fn ask_once(
@@ -51,13 +51,13 @@ impl Exchange {
         view: &View,
         peer: &RegionPeer,
         key: KeyId,
-    ) -> Result<ReplicaStanding, ExchangeError> {
+    ) -> Result<ReplicaDetails, ExchangeError> {
         let transport = self.transport()?;
         let (welcome, bound) = self.greet(transport, view, peer).await?;
         let receiver = Receiver::generate().map_err(|_| ExchangeError::Crypto)?;
         let inquiry =
             Inquiry { key_id: key.bytes().to_vec(), receiver: receiver.public().to_vec() };
-        let letter = seal_letter(&welcome.receiver, &bound, &inquiry.encode_to_vec())
+        let letter = seal_message(&welcome.receiver, &bound, &inquiry.encode_to_vec())
             .map_err(|_| ExchangeError::Crypto)?;
         let between = Some(self.between(view, peer)?);
         let question = Question { between, session: welcome.session, letter };
@@ -69,7 +69,7 @@ impl Exchange {
         let standing =
             wire::ReplicaStanding::decode(&**letter).map_err(|_| ExchangeError::Letter)?;
         let state = u16::try_from(standing.state).ok().and_then(KeyState::from_code);
-        Ok(ReplicaStanding {
+        Ok(ReplicaDetails {
             state: state.ok_or(ExchangeError::Letter)?,
             policy: standing.policy,
             tags: standing.tags.into_iter().collect(),
@@ -82,7 +82,7 @@ impl Exchange {
     /// # Errors
     /// See [`ExchangeError`].
     pub async fn answer_question(&self, signed: &Signed) -> Result<Signed, ExchangeError> {
-        let view = self.region.barrier(Instant::now() + FRESH).await?;
+        let view = self.region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
         let (peer, question) = self.read_statement::<Question>(&view, signed)?;
         let session = self.sessions.take(&question.session, &peer.region);
         let session = session.ok_or(ExchangeError::Session)?;
@@ -97,24 +97,24 @@ impl Exchange {
         let key = key.ok_or(ExchangeError::Rejected(Reason::ReplicaNotFound))?;
         let standing = wire::ReplicaStanding {
             state: key.as_of(self.region.node().time()).state.code().into(),
-            policy: naming::shown(&view, &key.policy),
+            policy: naming::policy_with_current_names(&view, &key.policy),
             tags: key.tags.clone().into_iter().collect(),
             aliases: view.aliases_to(id).map(AliasName::to_string).collect(),
         };
-        let letter = seal_letter(&inquiry.receiver, &signed.statement, &standing.encode_to_vec());
+        let letter = seal_message(&inquiry.receiver, &signed.statement, &standing.encode_to_vec());
         let letter = letter.map_err(|_| ExchangeError::Letter)?;
         self.sign(&view, &Answer { between: Some(self.between(&view, &peer)?), letter })
     }
 }
 
 #[async_trait::async_trait]
-impl AskPeers for Exchange {
-    async fn ask_about(
+impl PeerQueries for Exchange {
+    async fn describe_replica(
         &self,
         view: &View,
         peer: &RegionPeer,
         key: KeyId,
-    ) -> Result<Option<ReplicaStanding>, String> {
+    ) -> Result<Option<ReplicaDetails>, String> {
         match self.ask(view, peer, key).await {
             Ok(standing) => Ok(Some(standing)),
             Err(ExchangeError::TooOld) => Ok(None),
@@ -122,16 +122,16 @@ impl AskPeers for Exchange {
         }
     }
 
-    async fn answers(&self, view: &View, peer: &RegionPeer) -> bool {
+    async fn is_reachable(&self, view: &View, peer: &RegionPeer) -> bool {
         let greeting = async {
             let Ok(transport) = self.transport() else { return false };
-            for _ in 0..peer.endpoints.len().clamp(1, NODES) {
+            for _ in 0..peer.endpoints.len().clamp(1, MAX_NODES_TRIED) {
                 if self.greet(transport, view, peer).await.is_ok() {
                     return true;
                 }
             }
             false
         };
-        tokio::time::timeout(PATIENCE, greeting).await.unwrap_or_default()
+        tokio::time::timeout(QUERY_TIMEOUT, greeting).await.unwrap_or_default()
     }
 }

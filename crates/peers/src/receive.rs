@@ -16,7 +16,7 @@ use super::wire::{Delivery, Greeting, Receipt, Signed, Telling, Welcome};
 use crate::Exchange;
 
 /// How long to wait for a fresh View.
-pub(super) const FRESH: Duration = Duration::from_secs(5);
+pub(super) const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Exchange {
     /// Answers a greeting with the public keys for one sealed message.
@@ -24,7 +24,7 @@ impl Exchange {
     /// # Errors
     /// See [`ExchangeError`].
     pub async fn welcome(&self, signed: &Signed) -> Result<Signed, ExchangeError> {
-        let view = self.region.barrier(Instant::now() + FRESH).await?;
+        let view = self.region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
         let (peer, greeting) = self.read_statement::<Greeting>(&view, signed)?;
         let receiver = Receiver::generate().map_err(|_| ExchangeError::Crypto)?;
         let session = random::bytes::<16>().map_err(|_| ExchangeError::Crypto)?;
@@ -33,7 +33,7 @@ impl Exchange {
             nonce: greeting.nonce,
             session: session.to_vec(),
             receiver: receiver.public().to_vec(),
-            cursors: Some(view.stream_cursors(&peer.region).ok_or(ExchangeError::Stranger)?),
+            cursors: Some(view.stream_cursors(&peer.region).ok_or(ExchangeError::UnknownPeer)?),
         };
         let signed = self.sign(&view, &welcome)?;
         let waiting = Session::new(peer.region.clone(), receiver, signed.statement.clone());
@@ -45,8 +45,8 @@ impl Exchange {
     ///
     /// # Errors
     /// See [`ExchangeError`].
-    pub async fn take_delivery(&self, signed: &Signed) -> Result<Signed, ExchangeError> {
-        let view = self.region.barrier(Instant::now() + FRESH).await?;
+    pub async fn receive_delivery(&self, signed: &Signed) -> Result<Signed, ExchangeError> {
+        let view = self.region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
         let (peer, delivery) = self.read_statement::<Delivery>(&view, signed)?;
         let session = self.sessions.take(&delivery.session, &peer.region);
         let session = session.ok_or(ExchangeError::Session)?;
@@ -91,7 +91,7 @@ impl Exchange {
         ] {
             let ids = keys.iter().filter_map(proto::KeyRef::key_id);
             for key in ids.filter_map(|id| view.key(&id)) {
-                let event = KeyEvent::by_relative(self.region.name(), key, operation);
+                let event = KeyEvent::by_related_key(self.region.name(), key, operation);
                 write(audit, key, event);
             }
         }

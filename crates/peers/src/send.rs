@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use keystead_crypto::random;
-use keystead_crypto::region::seal_letter;
+use keystead_crypto::region::seal_message;
 use keystead_region::metrics;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command, outcome};
@@ -14,7 +14,7 @@ use keystead_types::Region;
 use prost::Message;
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::receive::FRESH;
+use super::receive::BARRIER_TIMEOUT;
 use super::wire::{Delivery, Greeting, Receipt, Signed, Telling, Welcome};
 use super::{ExchangeError, RegionTransport};
 use crate::Exchange;
@@ -24,26 +24,26 @@ const HEARTBEAT: Duration = Duration::from_secs(2);
 /// How often the other nodes greet a peer, so that each can report whether it is reachable.
 const FOLLOWER_HEARTBEAT: Duration = Duration::from_secs(10);
 /// How often the outbox is checked.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The delay after a failure. It is short in tests, which cause many failures.
-const AGAIN: Duration = Duration::from_millis(if cfg!(test) { 20 } else { 500 });
-const PATIENCE: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_millis(if cfg!(test) { 20 } else { 500 });
+const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The limits of one delivery, in messages and in bytes.
-const MESSAGES_AT_ONCE: usize = 200;
-const BYTES_AT_ONCE: usize = 512 * 1024;
+const MAX_BATCH_MESSAGES: usize = 200;
+const MAX_BATCH_BYTES: usize = 512 * 1024;
 
 impl Exchange {
     /// Runs one sender task for each peer, forever.
     pub async fn run(self: Arc<Self>) {
         // Dropping the set aborts the tasks.
         let mut tasks = JoinSet::new();
-        let mut tellers: BTreeMap<Region, AbortHandle> = BTreeMap::new();
+        let mut senders: BTreeMap<Region, AbortHandle> = BTreeMap::new();
         loop {
             let view = self.region.view();
-            tellers.retain(|region, teller| {
-                let stays = view.region_peer(region).is_some() && !teller.is_finished();
+            senders.retain(|region, sender| {
+                let stays = view.region_peer(region).is_some() && !sender.is_finished();
                 if !stays {
-                    teller.abort();
+                    sender.abort();
                     // Otherwise the alerts about a lost peer would continue after its removal.
                     metrics::region_lag(region, 0, 0);
                     metrics::region_unreachable(region, 0);
@@ -53,19 +53,19 @@ impl Exchange {
             for peer in view.region_peers() {
                 let (entries, age_ms) = lag(&self.region, &view, &peer.region);
                 metrics::region_lag(&peer.region, entries, age_ms);
-                let silent_ms = self.region.peers_heard.silent_for(&peer.region);
+                let silent_ms = self.region.peer_tracker.unreachable_for_ms(&peer.region);
                 metrics::region_unreachable(&peer.region, silent_ms);
-                tellers.entry(peer.region.clone()).or_insert_with(|| {
-                    tasks.spawn(Arc::clone(&self).tell_peer(peer.region.clone()))
+                senders.entry(peer.region.clone()).or_insert_with(|| {
+                    tasks.spawn(Arc::clone(&self).send_to_peer(peer.region.clone()))
                 });
             }
             while tasks.try_join_next().is_some() {}
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
     /// Sends the outbox to one peer, until that peer is removed.
-    async fn tell_peer(self: Arc<Self>, region: Region) {
+    async fn send_to_peer(self: Arc<Self>, region: Region) {
         let mut greeted: Option<Instant> = None;
         loop {
             let view = self.region.view();
@@ -76,24 +76,24 @@ impl Exchange {
             let waits = leads && view.outbox(&region).next().is_some();
             let idle = !waits && greeted.is_some_and(|greeted| greeted.elapsed() < pause);
             if idle {
-                tokio::time::sleep(LOOK).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
                 continue;
             }
-            match tokio::time::timeout(PATIENCE, self.exchange(&peer)).await {
+            match tokio::time::timeout(EXCHANGE_TIMEOUT, self.exchange(&peer)).await {
                 Ok(Ok(())) => {
                     greeted = Some(Instant::now());
                     continue;
                 }
-                Ok(Err(error)) => self.note_failure(&region, &error.to_string()),
-                Err(_) => self.note_failure(&region, "no answer in time"),
+                Ok(Err(error)) => self.record_failure(&region, &error.to_string()),
+                Err(_) => self.record_failure(&region, "no answer in time"),
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
-    fn note_failure(&self, peer: &Region, error: &str) {
+    fn record_failure(&self, peer: &Region, error: &str) {
         metrics::region_failure(peer);
-        if self.region.peers_heard.note_failure(peer, error) {
+        if self.region.peer_tracker.record_failure(peer, error) {
             let region = self.region.name();
             tracing::warn!(%region, %peer, error, "cannot reach a peer Region");
         }
@@ -104,18 +104,20 @@ impl Exchange {
         let (transport, view) = (self.transport()?, self.region.view());
         let (welcome, bound) = self.greet(transport, &view, peer).await?;
         let cursors = welcome.cursors.as_ref().ok_or(ExchangeError::Statement)?;
-        let view = self.region.barrier(Instant::now() + FRESH).await?;
+        let view = self.region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
         let out_of_step = self.resynchronise(&view, &peer.region, cursors).await?;
-        if let Some(since) = self.region.peers_heard.note_heard(&peer.region, &self.region.view()) {
+        if let Some(since) =
+            self.region.peer_tracker.record_success(&peer.region, &self.region.view())
+        {
             tracing::info!(region = %self.region.name(), peer = %peer.region, %since,
                 "reached a peer Region again");
         }
         if out_of_step || !self.region.node().leads() {
             return Ok(());
         }
-        let Some(telling) = self.telling(&view, &peer.region)? else { return Ok(()) };
+        let Some(telling) = self.next_batch(&view, &peer.region)? else { return Ok(()) };
         let (stream, count) = (telling.stream.clone(), telling.messages.len());
-        let letter = seal_letter(&welcome.receiver, &bound, &telling.encode_to_vec())
+        let letter = seal_message(&welcome.receiver, &bound, &telling.encode_to_vec())
             .map_err(|_| ExchangeError::Crypto)?;
         let between = Some(self.between(&view, peer)?);
         let delivery = Delivery { between, session: welcome.session.clone(), letter };
@@ -127,7 +129,7 @@ impl Exchange {
         metrics::region_messages(&peer.region, count);
         let (region, through) = (peer.region.to_string(), receipt.through);
         let confirm = proto::ConfirmMessages { region, stream, through };
-        self.propose_taken(command::Operation::ConfirmMessages(confirm)).await
+        self.propose_checked(command::Operation::ConfirmMessages(confirm)).await
     }
 
     pub(super) fn transport(&self) -> Result<&dyn RegionTransport, ExchangeError> {
@@ -173,7 +175,7 @@ impl Exchange {
         region: &Region,
         peer: &StreamCursors,
     ) -> Result<bool, ExchangeError> {
-        if !view.is_out_of_step(region, peer) {
+        if !view.needs_resync(region, peer) {
             return Ok(false);
         }
         let random = || random::bytes::<16>().map_err(|_| ExchangeError::Crypto);
@@ -184,7 +186,7 @@ impl Exchange {
             peer: Some(peer.clone()),
             wanted: wanted.clone(),
         };
-        self.propose_taken(command::Operation::Resynchronise(command)).await?;
+        self.propose_checked(command::Operation::Resynchronise(command)).await?;
         let asks = self.region.view().region_stream(region).is_some_and(|stream| {
             stream.wanted.as_ref().is_some_and(|asked| asked[..] == wanted[..])
         });
@@ -196,15 +198,15 @@ impl Exchange {
     }
 
     /// Returns the next batch of messages for a peer, if there are any.
-    fn telling(&self, view: &View, peer: &Region) -> Result<Option<Telling>, ExchangeError> {
+    fn next_batch(&self, view: &View, peer: &Region) -> Result<Option<Telling>, ExchangeError> {
         let Some(stream) = view.region_stream(peer) else { return Ok(None) };
         let (mut messages, mut first, mut bytes) = (Vec::new(), 0, 0);
-        for (sequence, message) in view.outbox(peer).take(MESSAGES_AT_ONCE) {
+        for (sequence, message) in view.outbox(peer).take(MAX_BATCH_MESSAGES) {
             let message = self.open_message(view, message)?;
             bytes += message.encoded_len();
             if messages.is_empty() {
                 first = sequence;
-            } else if bytes > BYTES_AT_ONCE {
+            } else if bytes > MAX_BATCH_BYTES {
                 break;
             }
             messages.push(message);
@@ -213,7 +215,7 @@ impl Exchange {
         Ok((!messages.is_empty()).then_some(Telling { stream, first, messages }))
     }
 
-    async fn propose_taken(&self, operation: command::Operation) -> Result<(), ExchangeError> {
+    async fn propose_checked(&self, operation: command::Operation) -> Result<(), ExchangeError> {
         match self.region.propose_system(operation).await?.outcome.result {
             Some(outcome::Result::Rejected(rejected)) => {
                 Err(ExchangeError::Rejected(rejected.reason()))

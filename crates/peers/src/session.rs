@@ -8,9 +8,9 @@ use keystead_crypto::region::Receiver;
 use keystead_types::Region;
 
 /// How long a session waits for its delivery.
-const VALID: Duration = Duration::from_secs(60);
+const SESSION_LIFETIME: Duration = Duration::from_secs(60);
 /// The most open sessions. The oldest is evicted first.
-const MAX: usize = 256;
+const MAX_SESSIONS: usize = 256;
 
 /// A session that waits for its delivery.
 pub(super) struct Session {
@@ -33,8 +33,8 @@ pub(super) struct Sessions(Mutex<BTreeMap<[u8; 16], Session>>);
 impl Sessions {
     pub(super) fn add(&self, id: [u8; 16], session: Session) {
         let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        sessions.retain(|_, session| session.since.elapsed() < VALID);
-        if sessions.len() >= MAX {
+        sessions.retain(|_, session| session.since.elapsed() < SESSION_LIFETIME);
+        if sessions.len() >= MAX_SESSIONS {
             let oldest = sessions.iter().min_by_key(|(_, session)| session.since);
             if let Some(oldest) = oldest.map(|(id, _)| *id) {
                 sessions.remove(&oldest);
@@ -50,6 +50,6 @@ impl Sessions {
         if sessions.get(&id).is_none_or(|session| session.peer != *peer) {
             return None;
         }
-        sessions.remove(&id).filter(|session| session.since.elapsed() < VALID)
+        sessions.remove(&id).filter(|session| session.since.elapsed() < SESSION_LIFETIME)
     }
 }

@@ -63,7 +63,7 @@ impl Exchange {
         signed: &Signed,
     ) -> Result<(Arc<RegionPeer>, S), ExchangeError> {
         let is_from = |peer: &&Arc<RegionPeer>| peer.cluster.bytes()[..] == signed.from[..];
-        let peer = view.region_peers().find(is_from).ok_or(ExchangeError::Stranger)?;
+        let peer = view.region_peers().find(is_from).ok_or(ExchangeError::UnknownPeer)?;
         let keys = RegionKeys::parse(&peer.identity).map_err(|_| ExchangeError::Crypto)?;
         keys.verify(S::LABEL, &signed.statement, &signed.signature)
             .map_err(|_| ExchangeError::Statement)?;

@@ -80,7 +80,7 @@ impl RegionTransport for LocalRegionTransport {
     }
 
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError> {
-        self.find(peer)?.take_delivery(&delivery).await
+        self.find(peer)?.receive_delivery(&delivery).await
     }
 
     async fn ask(&self, peer: &RegionPeer, question: Signed) -> Result<Signed, ExchangeError> {

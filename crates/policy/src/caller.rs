@@ -2,7 +2,7 @@
 
 use keystead_types::{AccountId, PARTITION, Principal};
 
-use crate::error::{At, PolicyError, Reason};
+use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
 
 /// The kinds of callers.
@@ -138,7 +138,7 @@ fn role_arn(account: AccountId, name: &str) -> String {
 
 /// How closely a policy names a caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Named {
+pub(crate) enum PrincipalMatch {
     /// By its account, whose own policies must also allow the request.
     ByAccount,
     /// By `*`, or by its role.
@@ -204,31 +204,35 @@ impl NamedPrincipal {
     }
 
     /// Returns how closely this principal matches a caller, or `None` if it does not match.
-    pub(crate) fn names(&self, caller: &Caller) -> Option<Named> {
+    pub(crate) fn names(&self, caller: &Caller) -> Option<PrincipalMatch> {
         match self {
             // `*` is not enough for a caller without an account: services must be named.
-            Self::Everybody if caller.account.is_none() => Some(Named::ByAccount),
-            Self::Everybody => Some(Named::Directly),
+            Self::Everybody if caller.account.is_none() => Some(PrincipalMatch::ByAccount),
+            Self::Everybody => Some(PrincipalMatch::Directly),
             Self::Account(account) => {
                 let whole = caller.is_root();
-                let named = if whole { Named::Directly } else { Named::ByAccount };
+                let named =
+                    if whole { PrincipalMatch::Directly } else { PrincipalMatch::ByAccount };
                 (caller.account == Some(*account)).then_some(named)
             }
             Self::Arn(arn) if *arn == caller.name => Some(match caller.kind {
-                Kind::Role => Named::Directly,
-                _ => Named::Itself,
+                Kind::Role => PrincipalMatch::Directly,
+                _ => PrincipalMatch::Itself,
             }),
-            Self::Arn(arn) => (caller.role_arn() == Some(arn)).then_some(Named::Directly),
+            Self::Arn(arn) => (caller.role_arn() == Some(arn)).then_some(PrincipalMatch::Directly),
             Self::UniqueId(id) => {
-                let named = if caller.kind == Kind::User { Named::Itself } else { Named::Directly };
+                let named = if caller.kind == Kind::User {
+                    PrincipalMatch::Itself
+                } else {
+                    PrincipalMatch::Directly
+                };
                 (caller.unique_id.as_ref() == Some(id)).then_some(named)
             }
-            Self::Service(name) => {
-                (caller.kind == Kind::Service && *name == caller.name).then_some(Named::Directly)
-            }
+            Self::Service(name) => (caller.kind == Kind::Service && *name == caller.name)
+                .then_some(PrincipalMatch::Directly),
             Self::Federated(name) => {
                 let same = *name == caller.name;
-                (caller.kind == Kind::FederatedProvider && same).then_some(Named::Directly)
+                (caller.kind == Kind::FederatedProvider && same).then_some(PrincipalMatch::Directly)
             }
             Self::CanonicalUser(_) => None,
         }
@@ -267,7 +271,11 @@ pub(crate) struct Principals {
 }
 
 impl Principals {
-    pub(crate) fn parse(json: &Json, at: &At<'_>, negated: bool) -> Result<Self, PolicyError> {
+    pub(crate) fn parse(
+        json: &Json,
+        at: &JsonPath<'_>,
+        negated: bool,
+    ) -> Result<Self, PolicyError> {
         if let Json::Text(text) = json {
             if text == "*" {
                 return Ok(Self { negated, named: vec![NamedPrincipal::Everybody] });
@@ -289,12 +297,12 @@ impl Principals {
     }
 
     /// Whether the element is a `Principal` that contains `*`.
-    pub(crate) fn are_all(&self) -> bool {
+    pub(crate) fn is_wildcard(&self) -> bool {
         !self.negated && self.named.contains(&NamedPrincipal::Everybody)
     }
 
     /// Returns how closely the element matches a caller, or `None` if it does not match.
-    pub(crate) fn names(&self, caller: &Caller) -> Option<Named> {
+    pub(crate) fn names(&self, caller: &Caller) -> Option<PrincipalMatch> {
         let listed = self.named.iter().filter_map(|named| named.names(caller)).max();
         if !self.negated {
             return listed;
@@ -316,14 +324,14 @@ impl Principals {
         };
         let itself = || {
             let exact = match caller.kind {
-                Kind::Session { .. } | Kind::User | Kind::FederatedUser => Named::Itself,
-                _ => Named::Directly,
+                Kind::Session { .. } | Kind::User | Kind::FederatedUser => PrincipalMatch::Itself,
+                _ => PrincipalMatch::Directly,
             };
             listed >= Some(exact)
         };
         let exempt =
             any(&|named| *named == NamedPrincipal::Everybody) || (account() && role() && itself());
-        (!exempt).then_some(Named::Directly)
+        (!exempt).then_some(PrincipalMatch::Directly)
     }
 }
 

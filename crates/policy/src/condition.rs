@@ -6,7 +6,7 @@ use keystead_types::Network;
 
 use crate::context::Context;
 use crate::cost::{Cost, LOOKUP};
-use crate::error::{At, PolicyError, Reason};
+use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
 use crate::keys;
 use crate::pattern::{Pattern, Syntax};
@@ -118,7 +118,7 @@ impl Condition {
     /// Reads a whole `Condition` element.
     pub(crate) fn parse_all(
         json: &Json,
-        at: &At<'_>,
+        at: &JsonPath<'_>,
         language: Language,
     ) -> Result<Vec<Self>, PolicyError> {
         let mut conditions = Vec::new();
@@ -137,7 +137,7 @@ impl Condition {
         operator: &str,
         key: &str,
         values: &Json,
-        at: &At<'_>,
+        at: &JsonPath<'_>,
         language: Language,
     ) -> Result<Self, PolicyError> {
         let unknown = || at.error(Reason::text("a condition operator", operator));
@@ -177,7 +177,7 @@ impl Condition {
             }
             Test::Match { negated, values } => (*negated, values),
         };
-        if rules == Rules::Version8 && values.is_void(negated, context) {
+        if rules == Rules::Version8 && values.is_unresolved(negated, context) {
             return false;
         }
         let Some(entry) = entry else { return self.holds_without_key(negated) };
@@ -225,11 +225,11 @@ impl Condition {
     }
 
     /// Whether the condition may hold in this context, but never does under [`Rules::Version8`].
-    pub(crate) fn is_corrected(&self, known: &Context) -> bool {
+    pub(crate) fn has_changed_meaning(&self, known: &Context) -> bool {
         match &self.test {
             Test::Null(_) => false,
             Test::Match { negated, values } => {
-                (*negated || self.if_exists) && values.is_void(*negated, known)
+                (*negated || self.if_exists) && values.is_unresolved(*negated, known)
             }
         }
     }
@@ -250,7 +250,7 @@ impl Values {
     fn parse(
         family: Family,
         json: &Json,
-        at: &At<'_>,
+        at: &JsonPath<'_>,
         language: Language,
     ) -> Result<Self, PolicyError> {
         let syntax = |wildcards| Syntax { wildcards, variables: language.variables };
@@ -286,7 +286,7 @@ impl Values {
 
     /// Whether [`Rules::Version8`] fail the condition because of unresolved variables: in every
     /// value or, for a negated operator, in any value.
-    fn is_void(&self, negated: bool, context: &Context) -> bool {
+    fn is_unresolved(&self, negated: bool, context: &Context) -> bool {
         let (mut any, mut missing) = (false, false);
         let mut see = |known| if known { any = true } else { missing = true };
         match self {
@@ -342,7 +342,7 @@ impl Values {
 
 fn each<T>(
     json: &Json,
-    at: &At<'_>,
+    at: &JsonPath<'_>,
     read: impl Fn(&str) -> Result<T, Reason>,
 ) -> Result<Vec<T>, PolicyError> {
     json.one_or_many(at, |json, at| {
@@ -363,7 +363,7 @@ fn typed<T>(
     move |text| read(text).ok_or_else(|| Reason::text(what, text))
 }
 
-fn boolean(json: &Json, at: &At<'_>) -> Result<bool, PolicyError> {
+fn boolean(json: &Json, at: &JsonPath<'_>) -> Result<bool, PolicyError> {
     match json {
         Json::Bool(value) => Ok(*value),
         Json::Text(text) => {

@@ -3,24 +3,24 @@
 //! Every statement is evaluated for every request, so an explanation is the same evaluation with an
 //! observer.
 
-use crate::caller::{Named, Principals};
+use crate::caller::{PrincipalMatch, Principals};
 use crate::condition::Condition;
 use crate::document::{Document, Effect, Statement};
 use crate::kind::Kind;
-use crate::question::{
-    Attached, By, Grant, Miss, Missing, Policies, Query, Source, StatementRef, Step, Verdict,
+use crate::query::{
+    Attached, By, Grant, Mismatch, Missing, Policies, Query, Source, StatementRef, Step, Verdict,
 };
 use crate::rules::{Rules, is_for_owner_only};
 
 /// Decides whether the policies allow a request.
 pub fn decide<'a>(query: &Query<'_>, policies: &Policies<'a>) -> Verdict<'a> {
-    judge(query, policies, |_| {})
+    evaluate(query, policies, |_| {})
 }
 
 /// Decides like [`decide`], and also returns the result of each statement and grant.
 pub fn explain<'a>(query: &Query<'_>, policies: &Policies<'a>) -> (Verdict<'a>, Vec<Step<'a>>) {
     let mut steps = Vec::new();
-    let verdict = judge(query, policies, |step| steps.push(step));
+    let verdict = evaluate(query, policies, |step| steps.push(step));
     (verdict, steps)
 }
 
@@ -36,7 +36,7 @@ pub fn can_put_key_policy(query: &Query<'_>, policies: &Policies<'_>) -> bool {
 
 /// The statements of one source, or the grants, that match a request.
 #[derive(Default, Clone, Copy)]
-struct Found<'a> {
+struct Matches<'a> {
     deny: Option<StatementRef<'a>>,
     /// The first allow for each level of [`PrincipalMatch`].
     by_account: Option<By<'a>>,
@@ -44,28 +44,28 @@ struct Found<'a> {
     itself: Option<By<'a>>,
 }
 
-impl<'a> Found<'a> {
-    fn allow(&mut self, named: Named, by: By<'a>) {
+impl<'a> Matches<'a> {
+    fn allow(&mut self, named: PrincipalMatch, by: By<'a>) {
         let slot = match named {
-            Named::ByAccount => &mut self.by_account,
-            Named::Directly => &mut self.directly,
-            Named::Itself => &mut self.itself,
+            PrincipalMatch::ByAccount => &mut self.by_account,
+            PrincipalMatch::Directly => &mut self.directly,
+            PrincipalMatch::Itself => &mut self.itself,
         };
         slot.get_or_insert(by);
     }
 }
 
 /// The evaluation of one request.
-struct Run<'q, 'w, W> {
+struct Evaluation<'q, 'w, W> {
     query: &'q Query<'q>,
     action: String,
     watch: &'w mut W,
 }
 
 /// Returns the permissions boundary or session policy that blocks the request, if any.
-pub(crate) fn limit(query: &Query<'_>, policies: &Policies<'_>) -> Option<Missing> {
+pub(crate) fn blocking_limit(query: &Query<'_>, policies: &Policies<'_>) -> Option<Missing> {
     let mut unwatched = |_: Step<'_>| {};
-    let mut run = Run::new(query, &mut unwatched);
+    let mut run = Evaluation::new(query, &mut unwatched);
     let boundary = run.scan(Source::Boundary, policies.boundary.as_slice());
     let session = run.scan(Source::Session, policies.session);
     let limits = Limits::of(policies, boundary, session);
@@ -73,12 +73,12 @@ pub(crate) fn limit(query: &Query<'_>, policies: &Policies<'_>) -> Option<Missin
     (!boundary).then_some(Missing::Boundary).or((!session).then_some(Missing::Session))
 }
 
-fn judge<'a>(
+fn evaluate<'a>(
     query: &Query<'_>,
     policies: &Policies<'a>,
     mut watch: impl FnMut(Step<'a>),
 ) -> Verdict<'a> {
-    let mut run = Run::new(query, &mut watch);
+    let mut run = Evaluation::new(query, &mut watch);
     let identity = run.scan(Source::Identity, policies.identity);
     let boundary = run.scan(Source::Boundary, policies.boundary.as_slice());
     let session = run.scan(Source::Session, policies.session);
@@ -101,8 +101,8 @@ fn judge<'a>(
     }
     let limits = Limits::of(policies, boundary, session);
     let own = if query.caller.is_root() { Some(By::Root) } else { identity.directly };
-    let ways = ways(query, kind.map(|kind| (kind, key)), grants, own);
-    match settle(&ways, own, limits) {
+    let allow_paths = allow_paths(query, kind.map(|kind| (kind, key)), grants, own);
+    match first_allowed(&allow_paths, own, limits) {
         Verdict::ImplicitDeny(Missing::Key) if kind == Some(Kind::Trust) => {
             Verdict::ImplicitDeny(Missing::Trust)
         }
@@ -118,7 +118,7 @@ struct Limits {
 }
 
 impl Limits {
-    fn of(policies: &Policies<'_>, boundary: Found<'_>, session: Found<'_>) -> Self {
+    fn of(policies: &Policies<'_>, boundary: Matches<'_>, session: Matches<'_>) -> Self {
         Self {
             boundary: policies.boundary.is_none() || boundary.directly.is_some(),
             session: policies.session.is_empty() || session.directly.is_some(),
@@ -127,71 +127,79 @@ impl Limits {
 }
 
 /// One way in which a request can be allowed: the allow, and its further requirements.
-struct Way<'a> {
+struct AllowPath<'a> {
     by: Option<By<'a>>,
-    needs_own: bool,
+    needs_identity_policy: bool,
     limited: bool,
 }
 
-fn ways<'a>(
+fn allow_paths<'a>(
     query: &Query<'_>,
-    key: Option<(Kind, Found<'a>)>,
-    grants: Found<'a>,
+    key: Option<(Kind, Matches<'a>)>,
+    grants: Matches<'a>,
     own: Option<By<'a>>,
-) -> Vec<Way<'a>> {
+) -> Vec<AllowPath<'a>> {
     let at_home = query.caller.account() == Some(query.owner);
     let Some((kind, key)) = key else {
         // Without a key policy, only the policies of the owning account can allow.
         let by = own.filter(|_| at_home);
-        return vec![Way { by, needs_own: false, limited: true }];
+        return vec![AllowPath { by, needs_identity_policy: false, limited: true }];
     };
     // A caller without an account has no identity policies that could allow anything.
     let of_no_account =
         query.caller.is_service() || (kind == Kind::Trust && query.caller.is_provider());
     let foreign = !at_home && !of_no_account;
     vec![
-        Way { by: key.itself, needs_own: foreign, limited: foreign },
-        Way { by: key.directly, needs_own: foreign, limited: true },
-        Way { by: key.by_account, needs_own: true, limited: true },
-        Way { by: grants.itself.or(grants.directly), needs_own: false, limited: true },
-        Way { by: grants.by_account, needs_own: true, limited: true },
+        AllowPath { by: key.itself, needs_identity_policy: foreign, limited: foreign },
+        AllowPath { by: key.directly, needs_identity_policy: foreign, limited: true },
+        AllowPath { by: key.by_account, needs_identity_policy: true, limited: true },
+        AllowPath {
+            by: grants.itself.or(grants.directly),
+            needs_identity_policy: false,
+            limited: true,
+        },
+        AllowPath { by: grants.by_account, needs_identity_policy: true, limited: true },
     ]
 }
 
 /// Returns the first path that allows the request, or what the last candidate lacked.
-fn settle<'a>(ways: &[Way<'a>], own: Option<By<'a>>, limits: Limits) -> Verdict<'a> {
+fn first_allowed<'a>(
+    allow_paths: &[AllowPath<'a>],
+    own: Option<By<'a>>,
+    limits: Limits,
+) -> Verdict<'a> {
     let mut missing = Missing::Key;
-    if let [Way { needs_own: false, by: None, .. }] = ways {
+    if let [AllowPath { needs_identity_policy: false, by: None, .. }] = allow_paths {
         missing = Missing::Identity;
     }
-    for way in ways {
-        let Some(by) = way.by else { continue };
-        if way.needs_own && own.is_none() {
+    for path in allow_paths {
+        let Some(by) = path.by else { continue };
+        if path.needs_identity_policy && own.is_none() {
             missing = Missing::Identity;
-        } else if way.limited && !limits.boundary {
+        } else if path.limited && !limits.boundary {
             missing = Missing::Boundary;
-        } else if way.limited && !limits.session {
+        } else if path.limited && !limits.session {
             missing = Missing::Session;
         } else {
-            return Verdict::Allow { by, and: own.filter(|_| way.needs_own) };
+            return Verdict::Allow { by, and: own.filter(|_| path.needs_identity_policy) };
         }
     }
     Verdict::ImplicitDeny(missing)
 }
 
-impl<'q, 'w, W> Run<'q, 'w, W> {
+impl<'q, 'w, W> Evaluation<'q, 'w, W> {
     fn new(query: &'q Query<'q>, watch: &'w mut W) -> Self {
         let action = query.action.to_ascii_lowercase();
         Self { query, action, watch }
     }
 }
 
-impl<W> Run<'_, '_, W> {
-    fn scan<'a>(&mut self, source: Source, documents: &[Attached<'a>]) -> Found<'a>
+impl<W> Evaluation<'_, '_, W> {
+    fn scan<'a>(&mut self, source: Source, documents: &[Attached<'a>]) -> Matches<'a>
     where
         W: FnMut(Step<'a>),
     {
-        let mut found = Found::default();
+        let mut found = Matches::default();
         for Attached { name, document } in documents {
             for (index, statement) in document.statements.iter().enumerate() {
                 let sid = statement.sid.as_deref();
@@ -212,11 +220,11 @@ impl<W> Run<'_, '_, W> {
         found
     }
 
-    fn grants<'a>(&mut self, grants: &[Grant<'a>]) -> Found<'a>
+    fn grants<'a>(&mut self, grants: &[Grant<'a>]) -> Matches<'a>
     where
         W: FnMut(Step<'a>),
     {
-        let mut found = Found::default();
+        let mut found = Matches::default();
         for grant in grants {
             let by = By::Grant(grant.id);
             let covers = grant.covers(self.query);
@@ -229,29 +237,31 @@ impl<W> Run<'_, '_, W> {
     }
 
     /// Checks whether a statement applies, with the cheapest tests first.
-    fn applies<'a>(&self, statement: &'a Statement) -> Result<Named, Miss<'a>> {
+    fn applies<'a>(&self, statement: &'a Statement) -> Result<PrincipalMatch, Mismatch<'a>> {
         let context = self.query.context;
         let inert = statement.actions.is_none() || statement.resources.is_none();
         if inert {
-            return Err(Miss::Inert);
+            return Err(Mismatch::Inert);
         }
         let rules = self.query.rules;
         let actions = statement.actions.as_ref();
-        if !actions.is_none_or(|actions| actions.apply(&self.action, context, rules)) {
-            return Err(Miss::Action);
+        if !actions.is_none_or(|actions| actions.applies_to(&self.action, context, rules)) {
+            return Err(Mismatch::Action);
         }
         // An identity policy applies to the caller to which it is attached.
         let named = match &statement.principals {
-            None => Named::Directly,
-            Some(principals) => principals.names(self.query.caller).ok_or(Miss::Principal)?,
+            None => PrincipalMatch::Directly,
+            Some(principals) => principals.names(self.query.caller).ok_or(Mismatch::Principal)?,
         };
         let (resources, resource) = (statement.resources.as_ref(), self.query.resource);
-        if !resources.is_none_or(|resources| resources.apply(resource, context, rules)) {
-            return Err(Miss::Resource);
+        if !resources.is_none_or(|resources| resources.applies_to(resource, context, rules)) {
+            return Err(Mismatch::Resource);
         }
         match statement.conditions.iter().find(|condition| !condition.holds(context, rules)) {
-            None => Ok(statement.closeness(named, rules)),
-            Some(failed) => Err(Miss::Condition { operator: &failed.operator, key: &failed.key }),
+            None => Ok(statement.effective_match(named, rules)),
+            Some(failed) => {
+                Err(Mismatch::Condition { operator: &failed.operator, key: &failed.key })
+            }
         }
     }
 }
@@ -259,11 +269,15 @@ impl<W> Run<'_, '_, W> {
 impl Statement {
     /// Refines how closely the statement names the caller. A caller that a condition admits by ARN
     /// counts as named itself, although `Principal` is `*`.
-    fn closeness(&self, named: Named, rules: Rules) -> Named {
-        let everybody = self.principals.as_ref().is_some_and(Principals::are_all);
+    fn effective_match(&self, named: PrincipalMatch, rules: Rules) -> PrincipalMatch {
+        let everybody = self.principals.as_ref().is_some_and(Principals::is_wildcard);
         let by_condition = || self.conditions.iter().any(Condition::names_principals);
-        if rules == Rules::Current && named == Named::Directly && everybody && by_condition() {
-            Named::Itself
+        if rules == Rules::Current
+            && named == PrincipalMatch::Directly
+            && everybody
+            && by_condition()
+        {
+            PrincipalMatch::Itself
         } else {
             named
         }

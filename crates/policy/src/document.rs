@@ -3,7 +3,7 @@
 use crate::caller::{NamedPrincipal, Principals};
 use crate::condition::Condition;
 use crate::elements::{Patterns, action, choose, resource};
-use crate::error::{At, PolicyError, Reason};
+use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
 use crate::kind::Kind;
 use crate::pattern::Pattern;
@@ -71,9 +71,9 @@ impl Document {
     /// # Errors
     /// As [`Document::parse`].
     pub fn parse_by(rules: Rules, kind: Kind, text: &str) -> Result<Self, PolicyError> {
-        check_text(kind, text).map_err(|reason| At::Top.error(reason))?;
+        check_text(kind, text).map_err(|reason| JsonPath::Top.error(reason))?;
         let json = Json::parse(text)?;
-        let top = At::Top;
+        let top = JsonPath::Top;
         let (mut version, mut statements) = (None, None);
         for (name, value) in json.object(&top)? {
             let at = top.field(name);
@@ -98,14 +98,14 @@ impl Document {
         let at = top.field("Statement");
         let statements = statements.ok_or_else(|| at.error(Reason::Missing))?;
         let language = Language { rules, kind, variables };
-        let read = |json: &Json, at: &At<'_>| Statement::parse(language, json, at);
+        let read = |json: &Json, at: &JsonPath<'_>| Statement::parse(language, json, at);
         let document = Self { kind, statements: statements.one_or_many(&at, read)? };
         document.check_sids(&at)?;
         Ok(document)
     }
 
     /// Rejects duplicate statement ids, which only key policies may have.
-    fn check_sids(&self, at: &At<'_>) -> Result<(), PolicyError> {
+    fn check_sids(&self, at: &JsonPath<'_>) -> Result<(), PolicyError> {
         if self.kind == Kind::Key {
             return Ok(());
         }
@@ -209,7 +209,7 @@ struct Elements<'a> {
 }
 
 impl<'a> Elements<'a> {
-    fn parse(json: &'a Json, at: &At<'_>) -> Result<Self, PolicyError> {
+    fn parse(json: &'a Json, at: &JsonPath<'_>) -> Result<Self, PolicyError> {
         let mut elements = Self::default();
         for (name, value) in json.object(at)? {
             let element = match name.as_str() {
@@ -231,7 +231,7 @@ impl<'a> Elements<'a> {
 }
 
 impl Statement {
-    fn parse(language: Language, json: &Json, at: &At<'_>) -> Result<Self, PolicyError> {
+    fn parse(language: Language, json: &Json, at: &JsonPath<'_>) -> Result<Self, PolicyError> {
         let Language { rules, kind, variables } = language;
         let elements = Elements::parse(json, at)?;
         let effect = at.field("Effect");
@@ -262,7 +262,7 @@ impl Statement {
     }
 }
 
-fn sid(kind: Kind, json: Option<&Json>, at: &At<'_>) -> Result<Option<String>, PolicyError> {
+fn sid(kind: Kind, json: Option<&Json>, at: &JsonPath<'_>) -> Result<Option<String>, PolicyError> {
     let at = at.field("Sid");
     let Some(json) = json else { return Ok(None) };
     let text = json.text(&at)?;
@@ -277,7 +277,7 @@ fn principals(
     kind: Kind,
     effect: Effect,
     pair: [Option<&Json>; 2],
-    at: &At<'_>,
+    at: &JsonPath<'_>,
 ) -> Result<Option<Principals>, PolicyError> {
     let chosen = choose(pair, at, ["Principal", "NotPrincipal"], kind != Kind::Identity)?;
     let Some((json, name, negated)) = chosen else { return Ok(None) };

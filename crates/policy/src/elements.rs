@@ -1,7 +1,7 @@
 //! The action and resource elements of a statement.
 
 use crate::context::Context;
-use crate::error::{At, PolicyError, Reason};
+use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
 use crate::pattern::{Pattern, Syntax};
 use crate::rules::Rules;
@@ -18,7 +18,7 @@ pub(crate) type Chosen<'a> = Option<(&'a Json, &'static str, bool)>;
 
 pub(crate) fn choose<'a>(
     pair: [Option<&'a Json>; 2],
-    at: &At<'_>,
+    at: &JsonPath<'_>,
     [plain, negated]: [&'static str; 2],
     needed: bool,
 ) -> Result<Chosen<'a>, PolicyError> {
@@ -39,7 +39,7 @@ impl Patterns {
 
     pub(crate) fn parse(
         chosen: Chosen<'_>,
-        at: &At<'_>,
+        at: &JsonPath<'_>,
         read: impl Fn(&str) -> Result<Pattern, Reason>,
     ) -> Result<Option<Self>, PolicyError> {
         let Some((json, name, negated)) = chosen else { return Ok(None) };
@@ -51,7 +51,7 @@ impl Patterns {
 
     /// Whether the element covers `text`. A pattern with an unresolved variable matches nothing, so
     /// `Resource` then covers nothing and `NotResource` covers everything.
-    pub(crate) fn apply(&self, text: &str, context: &Context, rules: Rules) -> bool {
+    pub(crate) fn applies_to(&self, text: &str, context: &Context, rules: Rules) -> bool {
         let mut patterns = self.patterns.iter();
         if !self.negated {
             return patterns.any(|pattern| pattern.matches(text, context));

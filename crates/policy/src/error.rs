@@ -66,13 +66,13 @@ impl Reason {
 
 /// A position in a document. It is formatted only when there is an error.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum At<'a> {
+pub(crate) enum JsonPath<'a> {
     Top,
-    Field(&'a At<'a>, &'a str),
-    Item(&'a At<'a>, usize),
+    Field(&'a JsonPath<'a>, &'a str),
+    Item(&'a JsonPath<'a>, usize),
 }
 
-impl<'a> At<'a> {
+impl<'a> JsonPath<'a> {
     pub(crate) fn field(&'a self, name: &'a str) -> Self {
         Self::Field(self, name)
     }
@@ -90,7 +90,7 @@ impl<'a> At<'a> {
     }
 }
 
-impl fmt::Display for At<'_> {
+impl fmt::Display for JsonPath<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Top => f.write_str("policy"),

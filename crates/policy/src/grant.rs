@@ -1,28 +1,28 @@
 //! Grants, which allow one principal to use one key independently of policies.
 
-use crate::caller::Named;
+use crate::caller::PrincipalMatch;
 use crate::document::Effect;
-use crate::question::{By, Grant, Miss, Query, Step};
+use crate::query::{By, Grant, Mismatch, Query, Step};
 
 /// Operations that have no encryption context of their own.
 const CONTEXT_FREE: [&str; 2] = ["DescribeKey", "RetireGrant"];
 
 impl<'a> Grant<'a> {
-    pub(crate) fn covers(&self, query: &Query<'_>) -> Result<Named, Miss<'a>> {
-        let named = self.grantee.names(query.caller).ok_or(Miss::Principal)?;
+    pub(crate) fn covers(&self, query: &Query<'_>) -> Result<PrincipalMatch, Mismatch<'a>> {
+        let named = self.grantee.names(query.caller).ok_or(Mismatch::Principal)?;
         let (service, operation) = query.action.split_once(':').unwrap_or(("", query.action));
         let granted = self.operations.contains(&operation);
         if service != "kms" || !granted {
-            return Err(Miss::Action);
+            return Err(Mismatch::Action);
         }
         let context_free = CONTEXT_FREE.contains(&operation);
         if !context_free && !self.context_fits(query.encryption_context) {
-            return Err(Miss::EncryptionContext);
+            return Err(Mismatch::EncryptionContext);
         }
         let source = self.source_arn.is_none_or(|arn| {
             query.context.values("aws:SourceArn") == [arn] || operation == "RetireGrant"
         });
-        if source { Ok(named) } else { Err(Miss::SourceArn) }
+        if source { Ok(named) } else { Err(Mismatch::SourceArn) }
     }
 
     /// Returns the explanation step that says whether this grant covers a request.

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 
-use crate::error::{At, PolicyError, Reason};
+use crate::error::{JsonPath, PolicyError, Reason};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Json {
@@ -20,10 +20,11 @@ pub(crate) enum Json {
 
 impl Json {
     pub(crate) fn parse(text: &str) -> Result<Self, PolicyError> {
-        serde_json::from_str(text).map_err(|error| At::Top.error(Reason::Json(error.to_string())))
+        serde_json::from_str(text)
+            .map_err(|error| JsonPath::Top.error(Reason::Json(error.to_string())))
     }
 
-    pub(crate) fn text(&self, at: &At<'_>) -> Result<&str, PolicyError> {
+    pub(crate) fn text(&self, at: &JsonPath<'_>) -> Result<&str, PolicyError> {
         match self {
             Self::Text(text) => Ok(text),
             _ => at.refuse(Reason::Type("a string")),
@@ -31,7 +32,7 @@ impl Json {
     }
 
     /// Returns an object's elements, and rejects duplicates.
-    pub(crate) fn object(&self, at: &At<'_>) -> Result<&[(String, Self)], PolicyError> {
+    pub(crate) fn object(&self, at: &JsonPath<'_>) -> Result<&[(String, Self)], PolicyError> {
         let Self::Object(fields) = self else {
             return at.refuse(Reason::Type("an object"));
         };
@@ -46,8 +47,8 @@ impl Json {
     /// Reads a single value or each item of a list, passing its position to `read`.
     pub(crate) fn one_or_many<T>(
         &self,
-        at: &At<'_>,
-        read: impl Fn(&Self, &At<'_>) -> Result<T, PolicyError>,
+        at: &JsonPath<'_>,
+        read: impl Fn(&Self, &JsonPath<'_>) -> Result<T, PolicyError>,
     ) -> Result<Vec<T>, PolicyError> {
         match self {
             Self::List(items) if items.is_empty() => at.refuse(Reason::Empty),

@@ -152,11 +152,11 @@ const LATER_CONDITION_KEYS: &[ConditionKey] = &[
 
 /// Looks up a known KMS, STS or global condition key.
 pub fn condition_key(name: &str) -> Option<&'static ConditionKey> {
-    CONDITION_KEYS.iter().chain(LATER_CONDITION_KEYS).find(|key| key.is_called(name))
+    CONDITION_KEYS.iter().chain(LATER_CONDITION_KEYS).find(|key| key.matches_name(name))
 }
 
 impl ConditionKey {
-    fn is_called(&self, name: &str) -> bool {
+    fn matches_name(&self, name: &str) -> bool {
         let Self { name: known, .. } = self;
         let family = known.ends_with([':', '/']);
         let start = name.get(..known.len());
@@ -183,7 +183,7 @@ pub(crate) fn check(language: Language, name: &str) -> Result<(), Reason> {
     let ours = services.iter().any(|ours| service.eq_ignore_ascii_case(ours));
     let known = || match rules {
         Rules::Current => condition_key(name).is_some(),
-        Rules::Version8 => CONDITION_KEYS.iter().any(|key| key.is_called(name)),
+        Rules::Version8 => CONDITION_KEYS.iter().any(|key| key.matches_name(name)),
     };
     if well_formed && (!ours || known()) { Ok(()) } else { Err(bad()) }
 }

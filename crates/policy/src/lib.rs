@@ -6,11 +6,12 @@
 #![forbid(unsafe_code)]
 
 mod caller;
+mod changed_semantics;
 mod condition;
 mod context;
-mod corrected;
 mod cost;
 mod decide;
+mod describe;
 mod document;
 mod elements;
 mod error;
@@ -18,14 +19,13 @@ mod grant;
 mod json;
 mod keys;
 mod kind;
-mod open;
 mod pattern;
-mod question;
+mod public_access;
+mod query;
 mod rename;
 mod retire;
 mod rules;
 mod steps;
-mod told;
 mod trust;
 mod value;
 
@@ -39,8 +39,8 @@ pub use elements::matches_action;
 pub use error::{PolicyError, Reason};
 pub use keys::{ConditionKey, KeyType, condition_key};
 pub use kind::Kind;
-pub use question::{
-    Attached, By, Grant, Miss, Missing, Policies, Query, Source, StatementRef, Step, Verdict,
+pub use query::{
+    Attached, By, Grant, Mismatch, Missing, Policies, Query, Source, StatementRef, Step, Verdict,
 };
 pub use rename::rename_principals;
 pub use retire::may_retire;

@@ -4,7 +4,7 @@
 /// all other strings are preserved. Text that is not a policy is returned unchanged.
 pub fn rename_principals(text: &str, rename: impl Fn(&str) -> Option<String>) -> String {
     let mut scan = Scan { rest: text, out: String::with_capacity(text.len()), rename };
-    match scan.value(Place::Top) {
+    match scan.value(JsonPosition::Top) {
         Some(()) => scan.out + scan.rest,
         None => text.to_owned(),
     }
@@ -12,7 +12,7 @@ pub fn rename_principals(text: &str, rename: impl Fn(&str) -> Option<String>) ->
 
 /// The position of a JSON value within a policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum JsonPosition {
     Top,
     /// One statement, or the list of them.
     Statement,
@@ -23,7 +23,7 @@ enum Place {
     Other,
 }
 
-impl Place {
+impl JsonPosition {
     fn field(self, name: &str) -> Self {
         match (self, name) {
             (Self::Top, "Statement") => Self::Statement,
@@ -46,7 +46,7 @@ struct Scan<'a, R> {
 }
 
 impl<'a, R: Fn(&str) -> Option<String>> Scan<'a, R> {
-    fn value(&mut self, place: Place) -> Option<()> {
+    fn value(&mut self, place: JsonPosition) -> Option<()> {
         match self.peek()? {
             '{' => self.members('}', |scan| {
                 let name = scan.string()?;
@@ -57,7 +57,7 @@ impl<'a, R: Fn(&str) -> Option<String>> Scan<'a, R> {
             '[' => self.members(']', |scan| scan.value(place.item())),
             '"' => {
                 let (raw, text) = self.string()?;
-                match (self.rename)(&text).filter(|_| place == Place::Named) {
+                match (self.rename)(&text).filter(|_| place == JsonPosition::Named) {
                     Some(name) => self.out.push_str(&serde_json::to_string(&name).ok()?),
                     None => self.out.push_str(raw),
                 }

@@ -2,9 +2,9 @@
 
 use keystead_types::AccountId;
 
-use crate::caller::{Named, NamedPrincipal};
-use crate::decide::{decide, limit};
-use crate::question::{By, Grant, Missing, Policies, Query, Verdict};
+use crate::caller::{NamedPrincipal, PrincipalMatch};
+use crate::decide::{blocking_limit, decide};
+use crate::query::{By, Grant, Missing, Policies, Query, Verdict};
 
 /// Decides whether the caller may retire a grant: as its retiring principal, as a grantee with
 /// `RetireGrant`, or as the issuing account. If one of these is an account, its users also need an
@@ -29,8 +29,8 @@ pub fn may_retire<'a>(
     let named = [retiring, grantee].into_iter().flatten();
     let named = named.filter_map(|principal| principal.names(query.caller)).max();
     let through_account = named.is_some() || home == Some(issuer);
-    let directly = named > Some(Named::ByAccount);
-    let limit = if directly { limit(query, policies) } else { None };
+    let directly = named > Some(PrincipalMatch::ByAccount);
+    let limit = if directly { blocking_limit(query, policies) } else { None };
     if let Some(missing) = limit {
         Verdict::ImplicitDeny(missing)
     } else if directly || (through_account && own.is_allow()) {

@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::cost::{Cost, LOOKUP};
 use crate::document::Statement;
 use crate::elements::Patterns;
-use crate::question::{Grant, Policies, Query};
+use crate::query::{Grant, Policies, Query};
 
 /// The most steps that one decision may take.
 pub const MAX_DECISION_STEPS: u64 = 100_000_000;
@@ -49,7 +49,7 @@ impl Meter {
             return Some(());
         };
         self.patterns(actions, action, query.context)?;
-        if !actions.apply(action, query.context, query.rules) {
+        if !actions.applies_to(action, query.context, query.rules) {
             return Some(());
         }
         let principals = statement.principals.as_ref();

@@ -9,7 +9,7 @@
 //! - An explicit deny anywhere wins.
 
 use crate::elements::{self, Chosen};
-use crate::error::{At, PolicyError, Reason};
+use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
 use crate::pattern::Pattern;
 use crate::rules::Rules;
@@ -32,7 +32,7 @@ const KNOWN_TO_VERSION8: usize = 4;
 pub(crate) fn check(
     actions: Chosen<'_>,
     resources: [Option<&Json>; 2],
-    at: &At<'_>,
+    at: &JsonPath<'_>,
 ) -> Result<(), PolicyError> {
     if let Some((_, name, true)) = actions {
         return at.field(name).refuse(Reason::Forbidden("a trust policy lists its actions"));

@@ -26,14 +26,14 @@ type Pairs = Vec<(&'static str, &'static str)>;
 
 /// A grant in a chain. Its position in the chain determines its grantee.
 #[derive(Debug, Clone, Default)]
-struct Given {
+struct TestGrant {
     operations: Vec<&'static str>,
     equals: Option<Pairs>,
     subset: Option<Pairs>,
     source: Option<&'static str>,
 }
 
-impl Given {
+impl TestGrant {
     fn random(rng: &mut Rng) -> Self {
         let mut operations = OPERATIONS.to_vec();
         operations.retain(|_| rng.u8(..100) < 70);
@@ -121,7 +121,7 @@ impl World {
     }
 
     /// Whether the grant at position `place` in the chain allows its grantee this request.
-    fn allows(&self, place: usize, given: &Given, asked: &Asked) -> bool {
+    fn allows(&self, place: usize, given: &TestGrant, asked: &TestRequest) -> bool {
         let action = format!("kms:{}", asked.operation);
         let query = Query {
             caller: &self.callers[place],
@@ -139,15 +139,15 @@ impl World {
 }
 
 #[derive(Debug)]
-struct Asked {
+struct TestRequest {
     operation: &'static str,
     pairs: Pairs,
     context: Context,
 }
 
-impl Asked {
+impl TestRequest {
     /// Creates a random request that meets each constraint of the grant about half of the time.
-    fn random(rng: &mut Rng, of: &Given) -> Self {
+    fn random(rng: &mut Rng, of: &TestGrant) -> Self {
         let wanted = of.equals.as_ref().or(of.subset.as_ref());
         let mut context = Context::new();
         let source =
@@ -171,7 +171,7 @@ fn grants_made_from_grants_allow_no_more() {
     let (mut made, mut refused, mut deepest, mut allowed) = (0, 0, 0, 0_u64);
     for seed in first..first + count {
         let rng = &mut Rng::with_seed(seed);
-        let mut line = vec![Given::random(rng)];
+        let mut line = vec![TestGrant::random(rng)];
         for attempt in 0..3 * DEPTH {
             let (parent, place) = (&line[line.len() - 1], line.len());
             let child = parent.child(rng);
@@ -188,7 +188,7 @@ fn grants_made_from_grants_allow_no_more() {
         deepest += u64::from(line.len() > DEPTH);
         let leaf = line.len() - 1;
         for _ in 0..QUERIES {
-            let asked = Asked::random(rng, &line[leaf]);
+            let asked = TestRequest::random(rng, &line[leaf]);
             if !world.allows(leaf, &line[leaf], &asked) {
                 continue;
             }
@@ -288,7 +288,7 @@ fn who_may_retire_a_grant() {
 fn retire(row: &Row) -> Result<(), Option<Missing>> {
     let grantee = NamedPrincipal::parse_aws(&user(HOME, "grantee")).unwrap();
     let retiring = row.retiring.as_ref().map(|name| NamedPrincipal::parse_aws(name).unwrap());
-    let given = Given { operations: row.operations.to_vec(), ..Given::default() };
+    let given = TestGrant { operations: row.operations.to_vec(), ..TestGrant::default() };
     let document = |effect: &str, action: &str| {
         let statement =
             format!(r#"{{"Effect": "{effect}", "Action": "{action}", "Resource": "*"}}"#);

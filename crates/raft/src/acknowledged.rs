@@ -18,7 +18,7 @@ const KEY: [u8; 1] = [0x07];
 
 /// The highest log index that each member has acknowledged, as far as this node knows. All these
 /// entries are committed, so no election can lose them.
-pub(crate) struct Acknowledged {
+pub(crate) struct AckTable {
     store: Arc<dyn Store>,
     known: Mutex<BTreeMap<u64, u64>>,
 }
@@ -29,7 +29,7 @@ struct Form {
     indexes: BTreeMap<u64, u64>,
 }
 
-impl Acknowledged {
+impl AckTable {
     pub(crate) fn load(store: Arc<dyn Store>) -> io::Result<Self> {
         let found = store.get(Column::RaftMeta, &KEY)?.unwrap_or_default();
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
@@ -38,7 +38,7 @@ impl Acknowledged {
     }
 
     /// Merges indexes into the table and stores it. An index never decreases.
-    pub(crate) fn note(&self, more: &BTreeMap<u64, u64>) -> io::Result<()> {
+    pub(crate) fn record(&self, more: &BTreeMap<u64, u64>) -> io::Result<()> {
         let mut known = self.lock();
         let mut changed = false;
         for (node, index) in more {
@@ -54,12 +54,12 @@ impl Acknowledged {
         self.store.write(batch)
     }
 
-    pub(crate) fn of(&self, node: NodeId) -> u64 {
+    pub(crate) fn index_of(&self, node: NodeId) -> u64 {
         self.lock().get(&node.0).copied().unwrap_or_default()
     }
 
     /// Returns the known indexes of these nodes.
-    pub(crate) fn of_all(&self, nodes: impl Iterator<Item = u64>) -> BTreeMap<u64, u64> {
+    pub(crate) fn indexes_of(&self, nodes: impl Iterator<Item = u64>) -> BTreeMap<u64, u64> {
         let known = self.lock();
         nodes.filter_map(|node| Some((node, *known.get(&node)?))).collect()
     }
@@ -94,12 +94,12 @@ impl RollbackGuard {
     }
 
     /// Whether the node may have voted in the term of `vote` before it started.
-    pub(crate) fn is_about(&self, vote: &Vote) -> bool {
+    pub(crate) fn may_have_voted(&self, vote: &Vote) -> bool {
         vote.leader_id.term <= self.term.load(Ordering::Acquire)
     }
 
     /// Whether a member whose log goes beyond `last` still has priority in elections.
-    pub(crate) fn prefers_another(&self, last: Option<LogId>, now: Instant) -> bool {
+    pub(crate) fn awaits_longer_log(&self, last: Option<LogId>, now: Instant) -> bool {
         let longest = *self.longest.lock().unwrap_or_else(PoisonError::into_inner);
         longest.is_some_and(|(longest, until)| now < until && last < Some(longest))
     }

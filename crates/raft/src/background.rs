@@ -13,21 +13,21 @@ use crate::options::Timings;
 use crate::rounds::Rounds;
 
 /// How long requests wait for a leader. Once it is missing for longer, they fail at once.
-const PATIENCE: Duration = Duration::from_secs(3);
+const LEADER_WAIT: Duration = Duration::from_secs(3);
 /// How often the voters' clocks are compared.
-const COMPARE_CLOCKS: Duration = Duration::from_millis(500);
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long an unfit node waits for another leader before it stands for election.
-const OTHERS_FIRST: Duration = Duration::from_secs(2);
+const UNFIT_ELECTION_DELAY: Duration = Duration::from_secs(2);
 /// How far the Region's time may be ahead of all clocks. It never goes back when clocks are reset.
-const AHEAD_MS: u64 = 60_000;
+const MAX_AHEAD_MS: u64 = 60_000;
 /// How often a node checks its free disk space.
-const WATCH_DISK: Duration = Duration::from_millis(500);
+const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Starts all background tasks.
 pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> {
     let clock = || Arc::clone(&core.clock);
     let views = ConfirmView::new(Arc::clone(core));
-    let views = Rounds::new(Arc::clone(&core.views), views, clock(), PATIENCE);
+    let views = Rounds::new(Arc::clone(&core.views), views, clock(), LEADER_WAIT);
     // These rounds do not wait for a leader, because the requesting node does that.
     let indexes = ConfirmLeader::new(Arc::clone(core));
     let indexes = Rounds::new(Arc::clone(&core.indexes), indexes, clock(), Duration::ZERO);
@@ -36,9 +36,9 @@ pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> 
         tokio::spawn(indexes.run()),
         tokio::spawn(compare_clocks(Arc::clone(core))),
         tokio::spawn(avoid_leading_if_unfit(Arc::clone(core))),
-        tokio::spawn(tell_leaders(Arc::clone(core))),
+        tokio::spawn(log_leader_changes(Arc::clone(core))),
         tokio::spawn(make_snapshots(Arc::clone(core), timings.clone())),
-        tokio::spawn(remember(Arc::clone(core))),
+        tokio::spawn(run_rollback_detection(Arc::clone(core))),
         tokio::spawn(compare_states(Arc::clone(core))),
     ]
 }
@@ -46,9 +46,9 @@ pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> 
 async fn compare_clocks(core: Arc<Core>) {
     let mut was_ahead = false;
     loop {
-        tokio::time::sleep(COMPARE_CLOCKS).await;
+        tokio::time::sleep(CLOCK_CHECK_INTERVAL).await;
         let ahead_ms = core.compare_clocks().await;
-        let is_ahead = ahead_ms > AHEAD_MS;
+        let is_ahead = ahead_ms > MAX_AHEAD_MS;
         if is_ahead && !was_ahead {
             tracing::error!(
                 ahead_ms,
@@ -65,10 +65,10 @@ async fn compare_clocks(core: Arc<Core>) {
 /// Without a leader, reads would fail too, and a member with a shorter log would never catch up.
 async fn avoid_leading_if_unfit(core: Arc<Core>) {
     loop {
-        tokio::time::sleep(WATCH_DISK).await;
+        tokio::time::sleep(DISK_CHECK_INTERVAL).await;
         let unfit = core.disk.is_full(core.clock.monotonic()) || core.divergence.has_diverged();
-        let may_lead = !unfit || core.leads() || core.has_missed_leader(OTHERS_FIRST).await;
-        core.raft.runtime_config().elect(may_lead && core.doubt.is_cleared());
+        let may_lead = !unfit || core.leads() || core.has_missed_leader(UNFIT_ELECTION_DELAY).await;
+        core.raft.runtime_config().elect(may_lead && core.rollback_guard.is_cleared());
         if unfit {
             core.hand_over_to_fit_member().await;
         }
@@ -80,7 +80,7 @@ async fn compare_states(core: Arc<Core>) {
 }
 
 /// Logs every change of the leader.
-async fn tell_leaders(core: Arc<Core>) {
+async fn log_leader_changes(core: Arc<Core>) {
     let (mut servers, mut last) = (core.servers.clone(), None);
     loop {
         let term = servers.borrow_and_update().vote.leader_id.term;
@@ -97,9 +97,9 @@ async fn tell_leaders(core: Arc<Core>) {
 
 /// Waits until this node is known not to be rolled back, then broadcasts acknowledged indexes so
 /// that other members can make the same check.
-async fn remember(core: Arc<Core>) {
-    core.clear_doubt().await;
-    core.spread_acknowledgements().await;
+async fn run_rollback_detection(core: Arc<Core>) {
+    core.wait_until_cleared().await;
+    core.broadcast_acks().await;
 }
 
 /// Builds a snapshot once enough entries were applied since the last one. A snapshot writes the
@@ -107,14 +107,14 @@ async fn remember(core: Arc<Core>) {
 async fn make_snapshots(core: Arc<Core>, timings: Timings) {
     let mut last = core.snapshots.current_digest().map_or(0, |(index, _)| index);
     loop {
-        let view = core.published.at_least(last + timings.snapshot_every).await;
+        let view = core.published.wait_for(last + timings.snapshot_every).await;
         let rows = view.row_count() as u64;
         let enough = timings.snapshot_every.max(rows / timings.snapshot_rows_per_entry);
-        let view = core.published.at_least(last + enough).await;
+        let view = core.published.wait_for(last + enough).await;
         last = view.applied();
         // A snapshot that cannot be written would stop the node.
         while core.disk.is_full(core.clock.monotonic()) {
-            tokio::time::sleep(WATCH_DISK).await;
+            tokio::time::sleep(DISK_CHECK_INTERVAL).await;
         }
         if core.raft.trigger().snapshot().await.is_err() {
             // The node has stopped.

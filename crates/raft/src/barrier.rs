@@ -77,7 +77,7 @@ impl Confirm for ConfirmView {
 
     async fn confirm(&self, attempt: Instant, latest: Instant) -> Result<Arc<View>, Unavailable> {
         let index = self.read_index(attempt).await?;
-        let applied = self.core.published.at_least(index);
+        let applied = self.core.published.wait_for(index);
         timeout_at(latest, applied).await.map_err(|_| Unavailable::Timeout)
     }
 
@@ -144,7 +144,7 @@ async fn majority_follows(
     attempt: Instant,
 ) -> bool {
     let began = core.clock.monotonic();
-    let (limit, asked) = (attempt.saturating_duration_since(began), core.clock.unsuspended());
+    let (limit, asked) = (attempt.saturating_duration_since(began), core.clock.boottime());
     let mut followers = vec![core.node_id.0];
     let others = membership.voter_ids().filter(|id| *id != core.node_id.0);
     let mut answers: FuturesUnordered<_> = others
@@ -164,7 +164,7 @@ async fn majority_follows(
     while !enough(&followers) {
         let Some((id, answer)) = answers.next().await else { return false };
         let Ok(answer) = answer else { continue };
-        core.time.report(NodeId(id), answer.clock, asked, core.clock.unsuspended());
+        core.time.report(NodeId(id), answer.clock, asked, core.clock.boottime());
         if answer.follows {
             followers.push(id);
         }

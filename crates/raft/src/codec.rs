@@ -31,7 +31,7 @@ pub(crate) enum CodecError {
         "the root key of the cluster was rotated: restart this node and unseal it with one of the \
         new seals"
     )]
-    Succession,
+    RootRotated,
 }
 
 impl From<CodecError> for io::Error {
@@ -54,7 +54,7 @@ impl Codec {
     }
 
     /// Returns a codec that encrypts with the root key that these seals wrap.
-    pub(crate) fn under(&self, sealed: &[SealedRoot]) -> Self {
+    pub(crate) fn for_seals(&self, sealed: &[SealedRoot]) -> Self {
         let keyring = self.keyring.until_epoch(seal::newest_epoch(sealed));
         Self::new(Arc::new(keyring), self.cluster_id)
     }
@@ -64,7 +64,7 @@ impl Codec {
     /// # Errors
     /// [`CodecError::RootRotated`]: this node lacks that key and cannot read later data.
     pub(crate) fn follow(&self, sealed: &[SealedRoot]) -> Result<(), CodecError> {
-        self.keyring.follow(sealed, self.cluster_id).map_err(|_| CodecError::Succession)
+        self.keyring.follow(sealed, self.cluster_id).map_err(|_| CodecError::RootRotated)
     }
 
     pub(crate) fn seal_command(&self, id: &[u8; 16], plain: &[u8]) -> Result<Vec<u8>, CodecError> {

@@ -19,22 +19,22 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::time::{sleep, timeout};
 
 use crate::blocking::run_blocking;
-use crate::divergence::{Comparison, Mark, Verdict};
+use crate::divergence::{Comparison, DivergenceMark, Verdict};
 use crate::node_core::Core;
 use crate::seams::Link;
 
 /// The time between two comparisons.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// How long a member waits to reach the index that it is asked about.
-const CATCH_UP: Duration = Duration::from_secs(1);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a member may take to answer.
-const LIMIT: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Core {
     /// Returns this node's digest at a log index. Returns `None` if the node is far behind or far
     /// ahead, or has restarted since.
     pub(crate) async fn digest_at(&self, index: u64) -> Option<StateDigest> {
-        timeout(CATCH_UP, self.published.at_least(index)).await.ok()?;
+        timeout(CATCH_UP_TIMEOUT, self.published.wait_for(index)).await.ok()?;
         self.published.digest_at(index)
     }
 
@@ -43,11 +43,11 @@ impl Core {
         if let Some(mark) = self.divergence.mark() {
             log_divergence(mark.index);
         }
-        self.published.at_least(0).await;
+        self.published.wait_for(0).await;
         loop {
-            let turn = self.divergence.turn.lock().await;
+            let state_lock = self.divergence.state_lock.lock().await;
             self.compare_states().await;
-            drop(turn);
+            drop(state_lock);
             sleep(INTERVAL).await;
         }
     }
@@ -59,25 +59,25 @@ impl Core {
         metrics::counter!("keystead_state_comparisons_total", "result" => verdict.as_str())
             .increment(1);
         let last = self.divergence.last.swap(Some(Arc::clone(&comparison)));
-        let is_news = last.is_none_or(|last| {
+        let has_changed = last.is_none_or(|last| {
             last.verdict() != verdict || !last.differing().eq(comparison.differing())
         });
         let (index, members) = (comparison.index, self.names(comparison.differing()));
         match verdict {
             Verdict::Diverged if !self.divergence.has_diverged() => {
-                self.stop_serving(Mark { index, digest: comparison.own }).await;
+                self.stop_serving(DivergenceMark { index, digest: comparison.own }).await;
             }
-            Verdict::Agrees if self.divergence.is_chosen.load(Ordering::Relaxed) => {
+            Verdict::Agrees if self.divergence.is_repair_source.load(Ordering::Relaxed) => {
                 tracing::info!(index, "the majority has taken the state of this node");
                 self.set_mark(None).await;
             }
-            Verdict::NoMajority if is_news => tracing::error!(
+            Verdict::NoMajority if has_changed => tracing::error!(
                 index,
                 members,
                 "the state of this node differs from that of other members, and no majority agrees: \
                  start all members, or choose a state with `keystead cluster repair --from`"
             ),
-            Verdict::Agrees if is_news && !members.is_empty() => {
+            Verdict::Agrees if has_changed && !members.is_empty() => {
                 tracing::warn!(index, members, "the state of a member differs from the majority's");
             }
             _ => {}
@@ -94,7 +94,8 @@ impl Core {
             if id == self.node_id {
                 return Some((id, own));
             }
-            let answer = self.peers.get(id, member, Link::Request).digest(index, LIMIT).await;
+            let answer =
+                self.peers.get(id, member, Link::Request).digest(index, REQUEST_TIMEOUT).await;
             let answer = answer.inspect_err(|error| {
                 tracing::debug!(%error, %member, "a member did not send its digest");
             });
@@ -104,17 +105,17 @@ impl Core {
         Comparison::new(index, own, digests, membership.membership().get_joint_config())
     }
 
-    async fn stop_serving(&self, mark: Mark) {
+    async fn stop_serving(&self, mark: DivergenceMark) {
         log_divergence(mark.index);
         self.set_mark(Some(mark)).await;
         self.hand_over_to_fit_member().await;
         // The next entries may overwrite the records that differ.
-        if let Err(error) = self.keep_state().await {
+        if let Err(error) = self.archive_state().await {
             tracing::warn!(%error, "cannot keep a copy of the diverged state");
         }
     }
 
-    async fn set_mark(&self, mark: Option<Mark>) {
+    async fn set_mark(&self, mark: Option<DivergenceMark>) {
         if let Err(error) = self.divergence.set_mark(mark).await {
             self.health.fail("recording whether the state has diverged", error);
         }
@@ -122,15 +123,15 @@ impl Core {
 
     /// Writes the state to the archive, once per divergence. The node may have the only copy of a
     /// key that it acknowledged, so this must run before anything replaces its state.
-    pub(crate) async fn keep_state(&self) -> io::Result<Option<PathBuf>> {
+    pub(crate) async fn archive_state(&self) -> io::Result<Option<PathBuf>> {
         let Some(archive) = self.archive.clone() else { return Ok(None) };
         if self.disk.is_full(self.clock.monotonic()) {
             return Err(io::Error::other("the disk of this node is full"));
         }
         let (view, term) =
             (self.published.view(), self.servers.borrow_watched().vote.leader_id.term);
-        let present = Mark { index: view.applied(), digest: view.digest() };
-        let Mark { index, digest } = self.divergence.mark().unwrap_or(present);
+        let present = DivergenceMark { index: view.applied(), digest: view.digest() };
+        let DivergenceMark { index, digest } = self.divergence.mark().unwrap_or(present);
         let name = format!("{index}-{:.8}", digest.to_string());
         run_blocking(true, move || archive.keep(&name, &view, term).map(Some)).await
     }

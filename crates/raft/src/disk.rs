@@ -118,7 +118,7 @@ impl DiskGuard {
                 fs::remove_file(path)
             }
             false if space.free >= min_free.saturating_add(bytes) && bytes > 0 => {
-                set_aside(path, bytes)
+                preallocate(path, bytes)
             }
             _ => Ok(()),
         };
@@ -132,7 +132,7 @@ impl DiskGuard {
 }
 
 /// Creates a file that occupies `bytes` bytes.
-fn set_aside(path: &Path, bytes: u64) -> io::Result<()> {
+fn preallocate(path: &Path, bytes: u64) -> io::Result<()> {
     let file = File::create(path)?;
     let set_aside = rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, bytes);
     if set_aside.is_err() {

@@ -95,12 +95,12 @@ impl Comparison {
 
 /// The log index and digest at which this node's state was found to differ from the majority's.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Mark {
+pub(crate) struct DivergenceMark {
     pub(crate) index: u64,
     pub(crate) digest: StateDigest,
 }
 
-impl Mark {
+impl DivergenceMark {
     fn encode(self) -> Vec<u8> {
         [&self.index.to_be_bytes()[..], &self.digest.to_bytes()].concat()
     }
@@ -116,12 +116,12 @@ impl Mark {
 /// and only a repair removes it.
 pub(crate) struct Divergence {
     store: Arc<dyn Store>,
-    mark: ArcSwapOption<Mark>,
+    mark: ArcSwapOption<DivergenceMark>,
     pub(crate) last: ArcSwapOption<Comparison>,
     /// Whether an operator has repaired another member from this one since it was marked.
-    pub(crate) is_chosen: AtomicBool,
+    pub(crate) is_repair_source: AtomicBool,
     /// Held during a comparison or a replacement, so that no verdict refers to a replaced state.
-    pub(crate) turn: tokio::sync::Mutex<()>,
+    pub(crate) state_lock: tokio::sync::Mutex<()>,
     /// Held during a repair.
     pub(crate) repairing: tokio::sync::Mutex<()>,
 }
@@ -130,18 +130,19 @@ impl Divergence {
     pub(crate) fn load(store: Arc<dyn Store>) -> io::Result<Self> {
         let damaged = || io::Error::new(io::ErrorKind::InvalidData, "a stored digest is damaged");
         let stored = store.get(Column::RaftMeta, &KEY)?;
-        let mark = stored.map(|bytes| Mark::decode(&bytes).ok_or_else(damaged)).transpose()?;
+        let mark =
+            stored.map(|bytes| DivergenceMark::decode(&bytes).ok_or_else(damaged)).transpose()?;
         Ok(Self {
             store,
             mark: ArcSwapOption::from_pointee(mark),
             last: ArcSwapOption::empty(),
-            is_chosen: AtomicBool::new(false),
-            turn: tokio::sync::Mutex::new(()),
+            is_repair_source: AtomicBool::new(false),
+            state_lock: tokio::sync::Mutex::new(()),
             repairing: tokio::sync::Mutex::new(()),
         })
     }
 
-    pub(crate) fn mark(&self) -> Option<Mark> {
+    pub(crate) fn mark(&self) -> Option<DivergenceMark> {
         self.mark.load().as_deref().copied()
     }
 
@@ -155,8 +156,8 @@ impl Divergence {
     }
 
     /// Sets or removes the mark: at once in memory, then on the disk.
-    pub(crate) async fn set_mark(&self, mark: Option<Mark>) -> io::Result<()> {
-        self.is_chosen.store(false, Ordering::Relaxed);
+    pub(crate) async fn set_mark(&self, mark: Option<DivergenceMark>) -> io::Result<()> {
+        self.is_repair_source.store(false, Ordering::Relaxed);
         self.mark.store(mark.map(Arc::new));
         let (mut batch, store) = (Batch::default(), Arc::clone(&self.store));
         match mark {

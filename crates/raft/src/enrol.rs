@@ -44,7 +44,7 @@ impl Node {
         Box::pin(async move {
             let id = self.core.node_id;
             if !self.core.was_member(id).await {
-                return self.core.departed.contains(id);
+                return self.core.removed_members.contains(id);
             }
             let answer = self.change_through(seeds, Change::Stay(id)).await;
             matches!(answer, Err(ChangeError::Refused(_)))
@@ -72,8 +72,8 @@ impl Node {
     }
 
     /// Whether this node leads as the only voter.
-    pub fn decides_alone(&self) -> bool {
-        self.core.decides_alone()
+    pub fn leads_as_sole_voter(&self) -> bool {
+        self.core.leads_as_sole_voter()
     }
 
     /// Whether the voters still have a majority without the `absent` members.

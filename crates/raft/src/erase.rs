@@ -20,9 +20,9 @@ use crate::requests::Unavailable;
 use crate::seams::Store;
 
 /// How often to check whether a step is done. Each check triggers the step again.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long to wait for the snapshot, and for the log to be purged.
-const PATIENCE: Duration = Duration::from_secs(600);
+const ERASE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// An erasure failed, so deleted data may still be on the disk.
 #[derive(Debug, thiserror::Error)]
@@ -51,8 +51,8 @@ pub(crate) async fn run(
     if core.disk.is_full(core.clock.monotonic()) {
         return Err(EraseError::DiskFull);
     }
-    let deadline = core.clock.monotonic() + PATIENCE;
-    core.published.at_least(through).await;
+    let deadline = core.clock.monotonic() + ERASE_TIMEOUT;
+    core.published.wait_for(through).await;
     while core.snapshots.current_digest().is_none_or(|(index, _)| index < through) {
         core.raft.trigger().snapshot().await.map_err(|_| Unavailable::Stopped)?;
         wait(core, deadline, "the snapshot").await?;
@@ -73,6 +73,6 @@ async fn wait(core: &Core, deadline: Instant, what: &'static str) -> Result<(), 
     if core.clock.monotonic() >= deadline {
         return Err(EraseError::Slow(what));
     }
-    sleep(LOOK).await;
+    sleep(POLL_INTERVAL).await;
     Ok(())
 }

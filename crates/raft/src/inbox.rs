@@ -18,10 +18,10 @@ use openraft::raft::{
 use crate::machine::SnapshotStore;
 use crate::node_core::Core;
 use crate::requests::{
-    AckReport, Change, ChangeError, Condition, NextRoot, NotLeading, ProposeError, Standing,
+    AckReport, Change, ChangeError, MemberInfo, NextRoot, NotLeading, ProposeError, Standing,
     Unavailable,
 };
-use crate::seams::{Appends, Confirmation, NoAnswer, PeerSnapshot};
+use crate::seams::{AppendRequests, Confirmation, NoAnswer, PeerSnapshot};
 use crate::stale_commit;
 use crate::types::{Proposal, TypeConfig, Vote};
 
@@ -54,7 +54,7 @@ impl Inbox {
 
     /// Whether a node was removed from the cluster.
     pub fn has_left(&self, id: NodeId) -> bool {
-        self.0.departed.contains(id)
+        self.0.removed_members.contains(id)
     }
 
     pub(crate) fn snapshots(&self) -> &Arc<SnapshotStore> {
@@ -69,17 +69,17 @@ impl Inbox {
         &self,
         request: AppendEntriesRequest<TypeConfig>,
     ) -> Answer<AppendEntriesResponse<TypeConfig>> {
-        self.0.doubt.check()?;
+        self.0.rollback_guard.check()?;
         self.0.raft.append_entries(stale_commit::remove(request)).await.map_err(no_answer)
     }
 
     /// Appends log entries from a pipelined stream of requests.
     pub fn append_all(
         &self,
-        requests: Appends,
+        requests: AppendRequests,
     ) -> BoxStream<'static, Answer<StreamAppendResult<TypeConfig>>> {
-        if let Err(doubt) = self.0.doubt.check() {
-            return futures::stream::iter([Err(doubt)]).boxed();
+        if let Err(error) = self.0.rollback_guard.check() {
+            return futures::stream::iter([Err(error)]).boxed();
         }
         let answers = self.0.raft.stream_append(requests.map(stale_commit::remove));
         answers.map(|answer| answer.map_err(|error| NoAnswer(error.to_string()))).boxed()
@@ -94,15 +94,15 @@ impl Inbox {
         request: VoteRequest<TypeConfig>,
         pre: bool,
     ) -> Answer<VoteResponse<TypeConfig>> {
-        self.0.doubt.check()?;
+        self.0.rollback_guard.check()?;
         if self.0.membership().voter_ids().next().is_none() {
             // This node may have voted before its disk was emptied.
             return Err(NoAnswer("this node has no log yet".to_owned()));
         }
         let raft = &self.0.raft;
-        let doubt = &self.0.doubt;
-        if doubt.is_about(&request.vote)
-            || doubt.prefers_another(request.last_log_id, self.0.clock.monotonic())
+        let rollback_guard = &self.0.rollback_guard;
+        if rollback_guard.may_have_voted(&request.vote)
+            || rollback_guard.awaits_longer_log(request.last_log_id, self.0.clock.monotonic())
         {
             let own = raft.with_raft_state(|state| *state.vote_ref()).await;
             let own = own.map_err(|error| NoAnswer(error.to_string()))?;
@@ -121,9 +121,9 @@ impl Inbox {
         vote: Vote,
         snapshot: PeerSnapshot,
     ) -> Answer<SnapshotResponse<TypeConfig>> {
-        self.0.doubt.check()?;
+        self.0.rollback_guard.check()?;
         if self.0.divergence.has_diverged() {
-            self.0.keep_state().await?;
+            self.0.archive_state().await?;
         }
         let installed = self.0.raft.install_full_snapshot(vote, snapshot).await;
         installed.map_err(|error| NoAnswer(error.to_string()))
@@ -137,7 +137,7 @@ impl Inbox {
         &self,
         request: TransferLeaderRequest<TypeConfig>,
     ) -> Answer<TransferLeaderResponse<TypeConfig>> {
-        self.0.doubt.check()?;
+        self.0.rollback_guard.check()?;
         let answer = self.0.raft.handle_transfer_leader(request).await;
         answer.map_err(|error| NoAnswer(error.to_string()))
     }
@@ -147,7 +147,7 @@ impl Inbox {
     /// # Errors
     /// The node has stopped.
     pub async fn confirm(&self, vote: Vote) -> Answer<Confirmation> {
-        self.0.doubt.check()?;
+        self.0.rollback_guard.check()?;
         let seen = self.0.raft.with_raft_state(|state| *state.vote_ref()).await;
         let seen = seen.map_err(|error| NoAnswer(error.to_string()))?;
         Ok(Confirmation { follows: seen == vote, clock: self.0.clock.unix_millis() })
@@ -169,8 +169,8 @@ impl Inbox {
     }
 
     /// Returns this node's supported cluster version and health.
-    pub fn condition(&self) -> Condition {
-        self.0.condition()
+    pub fn member_info(&self) -> MemberInfo {
+        self.0.member_info()
     }
 
     /// The digest that the state had at a log index, if this node knows it.
@@ -190,24 +190,24 @@ impl Inbox {
     ///
     /// # Errors
     /// The node has stopped.
-    pub async fn testify(&self, of: NodeId) -> Answer<AckReport> {
-        self.0.testify(of).await
+    pub async fn ack_report(&self, of: NodeId) -> Answer<AckReport> {
+        self.0.ack_report(of).await
     }
 
     /// Records the log index that each member has acknowledged, as sent by the leader of `term`.
     ///
     /// # Errors
     /// The disk failed, or this node had acknowledged more than it has.
-    pub async fn remember(&self, acknowledged: &BTreeMap<u64, u64>, term: u64) -> Answer<()> {
-        self.0.remember(acknowledged, term).await
+    pub async fn record_acks(&self, acknowledged: &BTreeMap<u64, u64>, term: u64) -> Answer<()> {
+        self.0.record_acks(acknowledged, term).await
     }
 
     /// Generates keys for one sealed message to this node, and returns the public keys.
     ///
     /// # Errors
     /// The cryptographic library failed.
-    pub fn letter_keys(&self) -> Answer<Vec<u8>> {
-        self.0.letter_keys()
+    pub fn new_receiver_keys(&self) -> Answer<Vec<u8>> {
+        self.0.new_receiver_keys()
     }
 
     /// Holds the next root key until it is used. Returns it wrapped by this node's open seals.

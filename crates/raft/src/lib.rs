@@ -16,7 +16,6 @@ mod barrier;
 mod blocking;
 mod codec;
 mod compare;
-mod departed;
 mod disk;
 mod divergence;
 mod enrol;
@@ -35,25 +34,26 @@ mod node_core;
 mod options;
 pub mod peer;
 mod peers;
+#[cfg(test)]
+mod pitfall_tests;
 mod propose;
 mod realm;
+mod removed_members;
 mod repair;
 mod requests;
+mod rollback_detection;
+mod root_rotation;
 mod rounds;
 #[cfg(feature = "testkit")]
 mod runtime;
 pub mod seams;
-mod setback;
 mod snapshot_data;
 mod stale_commit;
 mod status;
 #[cfg(test)]
 mod storage_suite;
 mod store;
-mod succession;
 mod time;
-#[cfg(test)]
-mod traps;
 mod types;
 mod versions;
 mod wire;
@@ -71,12 +71,12 @@ pub use node::{InitialiseError, Node, StartError};
 pub use options::{NodeOptions, Reads, Timings};
 pub use repair::{RepairError, Repaired};
 pub use requests::{
-    AckReport, Change, ChangeError, Condition, NextRoot, NotLeading, ProposeError, Standing,
+    AckReport, Change, ChangeError, MemberInfo, NextRoot, NotLeading, ProposeError, Standing,
     Unavailable,
 };
 #[cfg(feature = "testkit")]
 pub use runtime::{Seedable, seed_elections};
-pub use snapshot_data::{Incoming, SnapshotData};
+pub use snapshot_data::{IncomingSnapshot, SnapshotData};
 pub use status::{MemberStatus, Role, Status};
 #[cfg(feature = "testkit")]
 pub use store::SimStore;

@@ -18,15 +18,15 @@ use crate::seams::Link;
 use crate::types::{StoredMembership, TypeConfig};
 
 /// A learner that lags by no more entries than this gets a vote.
-const CAUGHT_UP: u64 = 1000;
+const MAX_PROMOTION_LAG: u64 = 1000;
 /// A member that answered the leader within this time is alive and is not replaced.
-const ALIVE: Duration = Duration::from_secs(3);
+const LIVENESS_WINDOW: Duration = Duration::from_secs(3);
 /// How long a change of the membership may take.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a transfer of the leadership may take.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a member may take to report whether it can lead.
-const SAY_TIMEOUT: Duration = Duration::from_secs(1);
+const MEMBER_INFO_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(10);
 
 impl Core {
@@ -54,7 +54,7 @@ impl Core {
         match change {
             Change::Enrol { id, member, learner, returning } => {
                 // Do not rely on `returning` alone: a removed node may still have a certificate.
-                let was_here = returning || self.departed.contains(id);
+                let was_here = returning || self.removed_members.contains(id);
                 if was_here && self.standing(id) == Standing::Absent {
                     return was_removed(id);
                 }
@@ -207,7 +207,7 @@ impl Core {
         let watch = self.raft.metrics();
         let metrics = watch.borrow_watched();
         let answered = metrics.heartbeat.as_ref().and_then(|answers| answers.get(&id).copied());
-        id == self.node_id.0 || answered.flatten().is_some_and(|at| at.elapsed() < ALIVE)
+        id == self.node_id.0 || answered.flatten().is_some_and(|at| at.elapsed() < LIVENESS_WINDOW)
     }
 
     /// Whether a member differed from the majority at the last comparison, and still does.
@@ -221,7 +221,7 @@ impl Core {
     /// Whether a member has nearly all of the log.
     fn has_caught_up(&self, id: NodeId) -> bool {
         let last = self.raft.metrics().borrow_watched().last_log_index.unwrap_or_default();
-        self.matched(id).is_some_and(|matched| matched + CAUGHT_UP >= last)
+        self.matched(id).is_some_and(|matched| matched + MAX_PROMOTION_LAG >= last)
     }
 
     /// On the leader: the index up to which a member has the log.
@@ -268,7 +268,7 @@ impl Core {
 
     /// Transfers the leadership, if this node leads and another voter can take over.
     pub(crate) async fn hand_over(&self) {
-        if !self.leads() || self.decides_alone() {
+        if !self.leads() || self.leads_as_sole_voter() {
             return;
         }
         match self.transfer(None).await {
@@ -280,7 +280,7 @@ impl Core {
     /// Hands the leadership to a member that is fitter than this node, if there is one. A member with a
     /// full disk is fitter than one that has diverged, because it still serves reads.
     pub(crate) async fn hand_over_to_fit_member(&self) {
-        if !self.leads() || self.decides_alone() {
+        if !self.leads() || self.leads_as_sole_voter() {
             return;
         }
         let membership = self.membership();
@@ -289,14 +289,14 @@ impl Core {
         let asked = others.filter_map(|id| {
             let peer =
                 self.peers.get(NodeId(id), membership.membership().get_node(&id)?, Link::Request);
-            Some(async move { (NodeId(id), peer.condition(SAY_TIMEOUT).await) })
+            Some(async move { (NodeId(id), peer.member_info(MEMBER_INFO_TIMEOUT).await) })
         });
-        let said = futures::future::join_all(asked).await.into_iter();
+        let info = futures::future::join_all(asked).await.into_iter();
         let has_diverged = self.divergence.has_diverged();
-        let fitter = said
-            .filter_map(|(id, said)| Some((id, said.ok()?)))
-            .filter(|(_, said)| !said.has_diverged && (has_diverged || !said.is_short_of_space));
-        let best = fitter.max_by_key(|(id, said)| (!said.is_short_of_space, self.matched(*id)));
+        let fitter = info
+            .filter_map(|(id, info)| Some((id, info.ok()?)))
+            .filter(|(_, info)| !info.has_diverged && (has_diverged || !info.is_short_of_space));
+        let best = fitter.max_by_key(|(id, info)| (!info.is_short_of_space, self.matched(*id)));
         let Some((to, _)) = best else { return };
         match self.transfer(Some(to)).await {
             Ok(_) if has_diverged => tracing::info!(node = %to, "transferred leadership"),

@@ -18,7 +18,7 @@ use openraft::errors::{InitializeError, RaftError};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::acknowledged::{Acknowledged, RollbackGuard};
+use crate::acknowledged::{AckTable, RollbackGuard};
 use crate::background;
 use crate::blocking::run_blocking;
 use crate::codec::Codec;
@@ -27,14 +27,14 @@ use crate::erase::{self, EraseError};
 use crate::health::Health;
 use crate::inbox::Inbox;
 use crate::log::LogStore;
-use crate::machine::{Ended, Machine};
+use crate::machine::{Machine, StopSignal};
 use crate::member::Member;
 use crate::network::Network;
 use crate::node_core::Core;
 use crate::options::{NodeOptions, Reads};
 use crate::peers::Peers;
-use crate::requests::{Condition, ProposeError, Standing, Unavailable};
-use crate::rounds::Waiting;
+use crate::requests::{MemberInfo, ProposeError, Standing, Unavailable};
+use crate::rounds::RoundQueue;
 use crate::seams::{Clock, Link, NoAnswer, Store, Transport};
 use crate::time::ReplicatedTime;
 use crate::types::TypeConfig;
@@ -92,7 +92,7 @@ pub struct Node {
     pub(crate) transport: Arc<dyn Transport>,
     reads: Reads,
     tasks: Vec<JoinHandle<()>>,
-    machine_ended: Mutex<Option<Ended>>,
+    machine_ended: Mutex<Option<StopSignal>>,
 }
 
 impl Node {
@@ -119,7 +119,7 @@ impl Node {
                 Arc::clone(&snapshots),
             )
             .await?;
-            let (published, departed) = (machine.published(), machine.departed());
+            let (published, removed_members) = (machine.published(), machine.removed_members());
             check_cluster(&published.view(), format.cluster_id)?;
             let log = open_log(&store, &health, &clock).await?;
             snapshots.forget_before(log.purged().unwrap_or_default())?;
@@ -138,14 +138,14 @@ impl Node {
                 node_id: format.node_id,
                 realm: format.realm(),
                 member: options.member,
-                understands: options.understands,
+                max_cluster_version: options.max_cluster_version,
                 authority: AtomicU64::new(0),
                 servers: raft.server_metrics(),
                 raft,
                 codec,
                 snapshots,
                 published,
-                departed,
+                removed_members,
                 divergence,
                 replacer,
                 archive: options.archive,
@@ -155,14 +155,14 @@ impl Node {
                 disk: options.disk,
                 peers: Peers::new(Arc::clone(&transport)),
                 time: ReplicatedTime::default(),
-                views: Arc::new(Waiting::new()),
-                indexes: Arc::new(Waiting::new()),
+                views: Arc::new(RoundQueue::new()),
+                indexes: Arc::new(RoundQueue::new()),
                 propose_timeout: options.propose_timeout,
                 stopping: AtomicBool::new(false),
-                acknowledged: Acknowledged::load(Arc::clone(&store))?,
-                doubt: RollbackGuard::default(),
+                acknowledged: AckTable::load(Arc::clone(&store))?,
+                rollback_guard: RollbackGuard::default(),
                 log: log.clone(),
-                letters: Mutex::default(),
+                receiver: Mutex::default(),
             });
             let (tasks, reads) = (background::spawn(&core, &options.timings), options.reads);
             let machine_ended = Mutex::new(Some(ended));
@@ -217,21 +217,21 @@ impl Node {
                 return Ok(self.view());
             }
         }
-        self.newest(deadline).await
+        self.strict_barrier(deadline).await
     }
 
     /// Like [`Node::barrier`], but ignores [`Reads::Bounded`], so the View is never outdated.
     ///
     /// # Errors
     /// See [`Unavailable`].
-    pub async fn newest(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
+    pub async fn strict_barrier(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
         if self.core.divergence.has_diverged() {
             return Err(Unavailable::Diverged);
         }
-        if self.core.decides_alone() {
+        if self.core.leads_as_sole_voter() {
             return Ok(self.view());
         }
-        self.core.views.pass(deadline).await
+        self.core.views.wait_for_round(deadline).await
     }
 
     /// Confirms a View in the background, for later requests.
@@ -239,7 +239,7 @@ impl Node {
         let views = Arc::clone(&self.core.views);
         tokio::spawn(async move {
             // A failure is harmless: a request that finds no recent View confirms one itself.
-            let _ = views.pass(deadline).await;
+            let _ = views.wait_for_round(deadline).await;
         });
     }
 
@@ -281,23 +281,23 @@ impl Node {
     }
 
     /// Returns the highest cluster version that this node supports.
-    pub fn understands(&self) -> u32 {
-        self.core.understands
+    pub fn max_cluster_version(&self) -> u32 {
+        self.core.max_cluster_version
     }
 
     /// Returns the highest cluster version that all members support, including learners. Returns
     /// `None` if this node does not lead, or if a member does not respond.
-    pub fn understood_by_all(&self) -> BoxFuture<'_, Option<u32>> {
-        Box::pin(self.core.understood_by_all())
+    pub fn common_cluster_version(&self) -> BoxFuture<'_, Option<u32>> {
+        Box::pin(self.core.common_cluster_version())
     }
 
     /// Asks all members for their [`MemberInfo`], which is `None` if a member does not respond.
-    pub fn conditions(&self) -> BoxFuture<'_, Vec<(Member, Option<Condition>)>> {
-        Box::pin(self.core.conditions())
+    pub fn member_infos(&self) -> BoxFuture<'_, Vec<(Member, Option<MemberInfo>)>> {
+        Box::pin(self.core.member_infos())
     }
 
     /// Records which step of a CA rotation this node's connections use.
-    pub fn go_by_authority(&self, step: u64) {
+    pub fn set_authority_step(&self, step: u64) {
         self.core.authority.store(step, Ordering::Relaxed);
     }
 
@@ -377,21 +377,21 @@ impl Node {
 
     /// Sends the next root key and its wrapped forms to every other member. Returns the key wrapped
     /// by the members' open seals, and the members that did not receive it.
-    pub fn tell_root<'a>(
+    pub fn send_next_root<'a>(
         &'a self,
         root: &'a RootKey,
         sealed: &'a [SealedRoot],
     ) -> BoxFuture<'a, (Vec<SealedRoot>, Vec<NodeId>)> {
-        Box::pin(self.core.tell_root(root, sealed))
+        Box::pin(self.core.send_next_root(root, sealed))
     }
 
     /// Whether the member with this id responds at the moment.
-    pub fn is_answered_by(&self, id: NodeId) -> BoxFuture<'_, bool> {
+    pub fn is_reachable(&self, id: NodeId) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let membership = self.core.membership();
             let Some(member) = membership.membership().get_node(&id.0) else { return false };
             let peer = self.core.peers.get(id, member, Link::Request);
-            peer.condition(ANSWER_TIMEOUT).await.is_ok()
+            peer.member_info(ANSWER_TIMEOUT).await.is_ok()
         })
     }
 
@@ -439,7 +439,7 @@ impl Node {
     ///
     /// # Errors
     /// The disk was rolled back, and the node has stopped permanently.
-    pub fn ask_who_joined<'a>(
+    pub fn check_rollback_at_seeds<'a>(
         &'a self,
         seeds: &'a [String],
     ) -> BoxFuture<'a, Result<(), NoAnswer>> {
@@ -447,10 +447,11 @@ impl Node {
             let others = seeds.iter().filter(|seed| **seed != self.core.member.address);
             let asked = others.map(|seed| {
                 let peer = self.transport.peer(None, seed, Link::Request);
-                async move { peer.testify(SEED_LIMIT).await.ok() }
+                async move { peer.ack_report(SEED_TIMEOUT).await.ok() }
             });
-            let heard = future::join_all(asked).await.into_iter().flatten();
-            self.core.compare(heard.map(|known| known.acknowledged).max().unwrap_or_default())
+            let reports = future::join_all(asked).await.into_iter().flatten();
+            self.core
+                .check_rollback(reports.map(|known| known.acknowledged).max().unwrap_or_default())
         })
     }
 }
@@ -496,4 +497,4 @@ async fn recover(raft: &Raft<TypeConfig, Machine>, node_id: NodeId) -> Result<()
 }
 
 /// How long a seed may take to respond, including the time to connect.
-const SEED_LIMIT: Duration = Duration::from_secs(2);
+const SEED_TIMEOUT: Duration = Duration::from_secs(2);

@@ -13,9 +13,8 @@ use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{Instant as _, Raft, ServerState};
 use tokio::time::Instant;
 
-use crate::acknowledged::{Acknowledged, RollbackGuard};
+use crate::acknowledged::{AckTable, RollbackGuard};
 use crate::codec::Codec;
-use crate::departed::Departed;
 use crate::disk::DiskGuard;
 use crate::divergence::Divergence;
 use crate::health::Health;
@@ -24,8 +23,9 @@ use crate::machine::{Machine, Published, Replacer, SnapshotStore};
 use crate::member::Member;
 use crate::peer::Realm;
 use crate::peers::Peers;
+use crate::removed_members::RemovedMembers;
 use crate::requests::Unavailable;
-use crate::rounds::Waiting;
+use crate::rounds::RoundQueue;
 use crate::seams::{Archive, Clock, Entropy};
 use crate::time::ReplicatedTime;
 use crate::types::{StoredMembership, TypeConfig};
@@ -36,7 +36,7 @@ pub(crate) struct Core {
     pub(crate) realm: Realm,
     pub(crate) member: Member,
     /// The highest cluster version that this node supports.
-    pub(crate) understands: u32,
+    pub(crate) max_cluster_version: u32,
     /// The step of a CA rotation that this node's connections use.
     pub(crate) authority: AtomicU64,
     pub(crate) raft: Raft<TypeConfig, Machine>,
@@ -44,7 +44,7 @@ pub(crate) struct Core {
     pub(crate) codec: Codec,
     pub(crate) snapshots: Arc<SnapshotStore>,
     pub(crate) published: Arc<Published>,
-    pub(crate) departed: Arc<Departed>,
+    pub(crate) removed_members: Arc<RemovedMembers>,
     pub(crate) divergence: Arc<Divergence>,
     pub(crate) replacer: Replacer,
     pub(crate) archive: Option<Arc<dyn Archive>>,
@@ -55,17 +55,17 @@ pub(crate) struct Core {
     pub(crate) peers: Peers,
     pub(crate) time: ReplicatedTime,
     /// Requests of this node that wait for a View.
-    pub(crate) views: Arc<Waiting<Arc<View>>>,
+    pub(crate) views: Arc<RoundQueue<Arc<View>>>,
     /// Requests of all members that wait for this node, as their leader, to confirm an index.
-    pub(crate) indexes: Arc<Waiting<u64>>,
+    pub(crate) indexes: Arc<RoundQueue<u64>>,
     pub(crate) propose_timeout: Duration,
     pub(crate) stopping: AtomicBool,
     /// The log index that each member has acknowledged.
-    pub(crate) acknowledged: Acknowledged,
-    pub(crate) doubt: RollbackGuard,
+    pub(crate) acknowledged: AckTable,
+    pub(crate) rollback_guard: RollbackGuard,
     pub(crate) log: LogStore,
     /// The keys for decrypting the sealed message with the next root key.
-    pub(crate) letters: Mutex<Option<Receiver>>,
+    pub(crate) receiver: Mutex<Option<Receiver>>,
 }
 
 impl Core {
@@ -95,10 +95,10 @@ impl Core {
     }
 
     /// Whether no leader has contacted this node for `duration`.
-    pub(crate) async fn has_missed_leader(&self, for_so_long: Duration) -> bool {
+    pub(crate) async fn has_missed_leader(&self, duration: Duration) -> bool {
         // Openraft updates the vote's timestamp at every heartbeat of a leader.
         let heard = self.raft.with_raft_state(|state| state.vote_last_modified()).await;
-        heard.is_ok_and(|heard| heard.is_none_or(|at| at.elapsed() >= for_so_long))
+        heard.is_ok_and(|heard| heard.is_none_or(|at| at.elapsed() >= duration))
     }
 
     /// Whether this node leads as the only voter. It has then applied everything that was
@@ -108,7 +108,7 @@ impl Core {
     /// the restart. A membership of one takes effect only after this node has applied all earlier
     /// entries. And before another voter can lead, this node must commit a joint membership, which
     /// it sees first.
-    pub(crate) fn decides_alone(&self) -> bool {
+    pub(crate) fn leads_as_sole_voter(&self) -> bool {
         if self.is_stopping() || self.health.failure().is_some() {
             return false;
         }
@@ -122,16 +122,16 @@ impl Core {
 
     /// On the leader: an index that includes everything acknowledged before this call.
     pub(crate) async fn read_index(&self, deadline: Instant) -> Result<u64, Unavailable> {
-        match self.decides_alone().then(|| self.published.applied()).flatten() {
+        match self.leads_as_sole_voter().then(|| self.published.applied()).flatten() {
             Some(applied) => Ok(applied),
-            None => self.indexes.pass(deadline).await,
+            None => self.indexes.wait_for_round(deadline).await,
         }
     }
 
     /// Collects the voters' clocks with an extra confirmation round, and logs the skewed ones.
     /// Returns by how many milliseconds the Region's time is ahead of all clocks.
     pub(crate) async fn compare_clocks(&self) -> u64 {
-        let now = self.clock.unsuspended();
+        let now = self.clock.boottime();
         self.time.observe(self.published.view().clock(), self.clock.shift_ms(), now);
         let offset = metrics::gauge!("keystead_raft_clock_offset_seconds");
         if !self.leads() || self.is_stopping() {
@@ -143,7 +143,7 @@ impl Core {
         let membership = self.membership();
         let mut greatest_ms = 0;
         for voters in membership.membership().get_joint_config() {
-            for (id, off) in self.time.astray(voters, self.clock.unsuspended()) {
+            for (id, off) in self.time.skewed_clocks(voters, self.clock.boottime()) {
                 greatest_ms = off.max(greatest_ms);
                 metrics::gauge!("keystead_raft_clock_offset_ms", "node" => id.to_string())
                     .set(off as f64);

@@ -34,7 +34,7 @@ pub struct NodeOptions {
     /// The name of the node, and the address at which other nodes reach it.
     pub member: Member,
     /// The highest cluster version to report as supported. Only tests override the default.
-    pub understands: u32,
+    pub max_cluster_version: u32,
     /// The source of time.
     pub clock: Arc<dyn Clock>,
     /// The source of randomness.
@@ -65,7 +65,7 @@ impl NodeOptions {
             keyring,
             transport: Arc::new(NoPeers),
             member: Member::default(),
-            understands: CLUSTER_VERSION,
+            max_cluster_version: CLUSTER_VERSION,
             clock: Arc::new(SystemClock),
             entropy: Arc::new(SystemEntropy),
             disk: DiskGuard::off(),

@@ -11,10 +11,10 @@ use crate::seams::{Link, Peer, Transport};
 /// One handle per member and kind of traffic.
 pub(crate) struct Peers {
     transport: Arc<dyn Transport>,
-    known: Mutex<BTreeMap<(NodeId, Link), Known>>,
+    known: Mutex<BTreeMap<(NodeId, Link), CachedPeer>>,
 }
 
-struct Known {
+struct CachedPeer {
     address: String,
     peer: Arc<dyn Peer>,
 }
@@ -33,7 +33,7 @@ impl Peers {
         }
         let peer: Arc<dyn Peer> = Arc::from(self.transport.peer(Some(id), &member.address, link));
         let address = member.address.clone();
-        known.insert((id, link), Known { address, peer: Arc::clone(&peer) });
+        known.insert((id, link), CachedPeer { address, peer: Arc::clone(&peer) });
         peer
     }
 }

@@ -18,12 +18,12 @@ use crate::time::ReplicatedTime;
 use crate::types::{Proposal, TypeConfig};
 
 /// How long one attempt may take before the leader is looked up again.
-const ATTEMPT: Duration = Duration::from_secs(2);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait before the next attempt.
-const RETRY: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// The signature of `ReplicatedTime::next` and `ReplicatedTime::reached`.
-type AskTime = fn(
+type TimeQuery = fn(
     &ReplicatedTime,
     (NodeId, UnixMillis),
     &[BTreeSet<u64>],
@@ -46,7 +46,7 @@ impl Core {
         }
         let deadline = self.clock.monotonic() + self.propose_timeout;
         // Whether an attempt may still take effect.
-        let mut is_open = false;
+        let mut may_take_effect = false;
         loop {
             if self.is_stopping() {
                 return Err(ProposeError::Stopped);
@@ -55,24 +55,26 @@ impl Core {
             let here = leader.as_ref().is_some_and(|(id, _)| *id == self.node_id);
             let error = match self.attempt(leader, &command, deadline).await {
                 Ok((outcome, index)) => {
-                    let applied = timeout_at(deadline, self.published.at_least(index));
+                    let applied = timeout_at(deadline, self.published.wait_for(index));
                     applied.await.map_err(|_| ProposeError::Timeout)?;
                     return Ok((outcome, index));
                 }
                 Err(error) => error,
             };
-            is_open |= error.is_open();
+            may_take_effect |= error.may_take_effect();
             let failed = error == ProposeError::Sealing || (here && error == ProposeError::Stopped);
-            if failed || command.request_id.is_empty() || self.clock.monotonic() + RETRY >= deadline
+            if failed
+                || command.request_id.is_empty()
+                || self.clock.monotonic() + RETRY_DELAY >= deadline
             {
-                return Err(if is_open && !error.is_open() {
+                return Err(if may_take_effect && !error.may_take_effect() {
                     ProposeError::Timeout
                 } else {
                     error
                 });
             }
             tracing::debug!(%error, "a command is proposed once more");
-            sleep(RETRY).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
@@ -82,7 +84,7 @@ impl Core {
         command: &Command,
         deadline: Instant,
     ) -> Result<(Outcome, u64), ProposeError> {
-        let limit = deadline.saturating_duration_since(self.clock.monotonic()).min(ATTEMPT);
+        let limit = deadline.saturating_duration_since(self.clock.monotonic()).min(ATTEMPT_TIMEOUT);
         match leader {
             Some((id, _)) if id == self.node_id => self.propose_here(command.clone(), limit).await,
             Some((id, member)) => self.forward(id, &member, command, limit).await,
@@ -149,12 +151,12 @@ impl Core {
         self.time_by(ReplicatedTime::reached)
     }
 
-    fn time_by(&self, ask: AskTime) -> UnixMillis {
+    fn time_by(&self, ask: TimeQuery) -> UnixMillis {
         let own = (self.node_id, self.clock.unix_millis());
         let membership = self.membership();
         let voters = membership.membership().get_joint_config();
         let (floor, shift) = (self.published.view().clock(), self.clock.shift_ms());
-        ask(&self.time, own, voters, floor, shift, self.clock.unsuspended())
+        ask(&self.time, own, voters, floor, shift, self.clock.boottime())
     }
 
     fn seal(&self, command: &Command) -> Result<Proposal, ProposeError> {

@@ -73,6 +73,6 @@ pub(crate) fn node_id(digits: &str) -> Option<NodeId> {
 }
 
 /// Returns the data that binds a sealed message with the root key to its receiving node.
-pub fn letter_to(cluster: ClusterId, node: NodeId) -> Vec<u8> {
+pub fn root_message_binding(cluster: ClusterId, node: NodeId) -> Vec<u8> {
     [cluster.bytes(), &node.0.to_be_bytes()[..]].concat()
 }

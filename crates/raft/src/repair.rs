@@ -20,7 +20,7 @@ use crate::seams::{Link, NoAnswer, PeerSnapshot};
 /// How long a member may take to write and send a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long a member may take to apply the entries that the other one has applied.
-const CATCH_UP: Duration = Duration::from_secs(30);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a node was not repaired.
 #[derive(Debug, thiserror::Error)]
@@ -90,7 +90,7 @@ impl Node {
 
 impl Core {
     async fn member_of_majority(&self) -> Result<NodeId, RepairError> {
-        let _turn = self.divergence.turn.lock().await;
+        let _turn = self.divergence.state_lock.lock().await;
         let comparison = self.compare_states().await;
         if comparison.verdict() == Verdict::Agrees && !self.divergence.has_diverged() {
             return Err(RepairError::NotDiverged);
@@ -111,8 +111,8 @@ impl Core {
         };
         let snapshot = self.fetch_snapshot(source).await?;
 
-        let _turn = self.divergence.turn.lock().await;
-        let kept = self.keep_state().await.map_err(RepairError::Keep)?;
+        let _turn = self.divergence.state_lock.lock().await;
+        let kept = self.archive_state().await.map_err(RepairError::Keep)?;
         let index = self.replacer.replace(snapshot).await?;
         self.divergence.set_mark(None).await?;
         let source = self.names([source].into_iter());
@@ -134,7 +134,7 @@ impl Core {
             |cause| RepairError::NoSnapshot { member: self.names([id].into_iter()), cause };
         let snapshot = fetched.await.map_err(failed)?;
         let covered = snapshot.meta.last_log_id.map_or(0, |log_id| log_id.index);
-        let reached = timeout(CATCH_UP, self.published.at_least(covered)).await;
+        let reached = timeout(CATCH_UP_TIMEOUT, self.published.wait_for(covered)).await;
         reached.map(|_| snapshot).map_err(|_| RepairError::Lagging)
     }
 
@@ -143,13 +143,13 @@ impl Core {
         &self,
         at_least: u64,
     ) -> Result<PeerSnapshot, NoAnswer> {
-        let reached = timeout(CATCH_UP, self.published.at_least(at_least)).await;
+        let reached = timeout(CATCH_UP_TIMEOUT, self.published.wait_for(at_least)).await;
         drop(reached.map_err(|_| NoAnswer("it lags behind".to_owned()))?);
         if self.disk.is_full(self.clock.monotonic()) {
             return Err(NoAnswer("its disk is full".to_owned()));
         }
         if self.divergence.has_diverged() {
-            self.divergence.is_chosen.store(true, Ordering::Relaxed);
+            self.divergence.is_repair_source.store(true, Ordering::Relaxed);
         }
         Ok(self.replacer.export().await?)
     }

@@ -111,16 +111,16 @@ pub enum ProposeError {
 
 impl ProposeError {
     /// Whether the command may still take effect.
-    pub fn is_open(&self) -> bool {
+    pub fn may_take_effect(&self) -> bool {
         matches!(self, Self::Timeout | Self::Stopped)
     }
 }
 
 /// The supported cluster version and the health that a member reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Condition {
+pub struct MemberInfo {
     /// The highest cluster version that the member's software supports.
-    pub understands: u32,
+    pub max_cluster_version: u32,
     /// Whether the member's disk has too little free space for changes.
     pub is_short_of_space: bool,
     /// Whether the member has found that its state differs from the majority's.

@@ -17,16 +17,16 @@ use crate::requests::Unavailable;
 use crate::seams::Clock;
 
 /// The delay between two attempts while there is no leader.
-const RETRY: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// How long one attempt may take.
-const ATTEMPT: Duration = Duration::from_millis(250);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long one attempt may take once the wait for a leader has expired.
-const QUICK_ATTEMPT: Duration = Duration::from_millis(60);
+const SHORT_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(60);
 
 type Answer<P> = oneshot::Sender<Result<P, Unavailable>>;
 
 /// The queue of requests that wait for the next round.
-pub(crate) struct Waiting<P> {
+pub(crate) struct RoundQueue<P> {
     // `None` once the node is stopping.
     waiters: Mutex<Option<Vec<Waiter<P>>>>,
     arrived: Notify,
@@ -38,7 +38,7 @@ struct Waiter<P> {
     answer: Answer<P>,
 }
 
-impl<P> Waiting<P> {
+impl<P> RoundQueue<P> {
     pub(crate) fn new() -> Self {
         Self {
             waiters: Mutex::new(Some(Vec::new())),
@@ -48,7 +48,7 @@ impl<P> Waiting<P> {
     }
 
     /// Waits for a round that starts after this call, and returns its proof.
-    pub(crate) async fn pass(&self, deadline: Instant) -> Result<P, Unavailable> {
+    pub(crate) async fn wait_for_round(&self, deadline: Instant) -> Result<P, Unavailable> {
         let (answer, answered) = oneshot::channel();
         let first = {
             let mut waiters = self.waiters.lock().unwrap_or_else(PoisonError::into_inner);
@@ -70,7 +70,7 @@ impl<P> Waiting<P> {
     /// Returns how long ago the last successful round began.
     pub(crate) fn age(&self, clock: &dyn Clock) -> Option<Duration> {
         let began = *self.confirmed.lock().unwrap_or_else(PoisonError::into_inner);
-        Some(clock.unsuspended().saturating_duration_since(began?))
+        Some(clock.boottime().saturating_duration_since(began?))
     }
 
     /// Fails all current and future waiters.
@@ -83,7 +83,7 @@ impl<P> Waiting<P> {
         waiters.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
-    fn note_confirmed(&self, began: Instant) {
+    fn record_confirmed(&self, began: Instant) {
         *self.confirmed.lock().unwrap_or_else(PoisonError::into_inner) = Some(began);
     }
 }
@@ -105,23 +105,23 @@ pub(crate) trait Confirm: Send + Sync + 'static {
 
 /// Runs one round after the other.
 pub(crate) struct Rounds<C: Confirm> {
-    waiting: Arc<Waiting<C::Proof>>,
+    waiting: Arc<RoundQueue<C::Proof>>,
     confirm: C,
     clock: Arc<dyn Clock>,
     /// How long requests wait for a leader. Once it is missing for longer, they fail at once.
-    patience: Duration,
+    leader_wait: Duration,
     leaderless_since: Option<Instant>,
     leader_known: bool,
 }
 
 impl<C: Confirm> Rounds<C> {
     pub(crate) fn new(
-        waiting: Arc<Waiting<C::Proof>>,
+        waiting: Arc<RoundQueue<C::Proof>>,
         confirm: C,
         clock: Arc<dyn Clock>,
-        patience: Duration,
+        leader_wait: Duration,
     ) -> Self {
-        Self { waiting, confirm, clock, patience, leaderless_since: None, leader_known: false }
+        Self { waiting, confirm, clock, leader_wait, leaderless_since: None, leader_known: false }
     }
 
     pub(crate) async fn run(mut self) {
@@ -130,7 +130,7 @@ impl<C: Confirm> Rounds<C> {
                 biased;
                 () = self.waiting.arrived.notified() => self.serve().await,
                 leader = self.confirm.leader_changed() => match leader {
-                    Some(known) => self.note_change(known),
+                    Some(known) => self.on_leader_change(known),
                     None => return self.waiting.close(),
                 }
             }
@@ -143,22 +143,23 @@ impl<C: Confirm> Rounds<C> {
         loop {
             // All these waiters arrived before the next round starts.
             joined.extend(self.waiting.take());
-            let (now, began) = (self.clock.monotonic(), self.clock.unsuspended());
+            let (now, began) = (self.clock.monotonic(), self.clock.boottime());
             joined.retain(|waiter| waiter.deadline > now && !waiter.answer.is_closed());
             let Some(latest) = joined.iter().map(|waiter| waiter.deadline).max() else { return };
             metrics::counter!("keystead_raft_barrier_rounds_total").increment(1);
-            let limit = if self.out_of_patience() { QUICK_ATTEMPT } else { ATTEMPT };
+            let limit =
+                if self.leader_wait_expired() { SHORT_ATTEMPT_TIMEOUT } else { ATTEMPT_TIMEOUT };
             let result = self.confirm.confirm(latest.min(now + limit), latest).await;
             match &result {
                 Ok(_) => {
-                    self.note_leader(true);
-                    self.waiting.note_confirmed(began);
+                    self.set_has_leader(true);
+                    self.waiting.record_confirmed(began);
                 }
-                Err(Unavailable::NoLeader) => self.note_leader(false),
+                Err(Unavailable::NoLeader) => self.set_has_leader(false),
                 Err(_) => {}
             }
-            if matches!(result, Err(Unavailable::NoLeader)) && !self.out_of_patience() {
-                tokio::time::sleep(RETRY).await;
+            if matches!(result, Err(Unavailable::NoLeader)) && !self.leader_wait_expired() {
+                tokio::time::sleep(RETRY_DELAY).await;
                 continue;
             }
             for waiter in joined.drain(..) {
@@ -170,14 +171,14 @@ impl<C: Confirm> Rounds<C> {
 
     /// Records whether a leader is known. Only a newly known leader resets the wait, because only a
     /// round can show whether a leader that was already known has a quorum.
-    fn note_change(&mut self, known: bool) {
+    fn on_leader_change(&mut self, known: bool) {
         if !known || !self.leader_known {
-            self.note_leader(known);
+            self.set_has_leader(known);
         }
         self.leader_known = known;
     }
 
-    fn note_leader(&mut self, known: bool) {
+    fn set_has_leader(&mut self, known: bool) {
         if known {
             self.leaderless_since = None;
         } else {
@@ -185,10 +186,10 @@ impl<C: Confirm> Rounds<C> {
         }
     }
 
-    fn out_of_patience(&self) -> bool {
+    fn leader_wait_expired(&self) -> bool {
         let now = self.clock.monotonic();
         self.leaderless_since
-            .is_some_and(|since| now.saturating_duration_since(since) >= self.patience)
+            .is_some_and(|since| now.saturating_duration_since(since) >= self.leader_wait)
     }
 }
 
@@ -204,7 +205,7 @@ mod tests {
     use crate::seams::SystemClock;
 
     /// How long the rounds of these tests wait for a leader.
-    const PATIENCE: Duration = Duration::from_millis(500);
+    const LEADER_WAIT: Duration = Duration::from_millis(500);
 
     type Confirmed = Result<u64, Unavailable>;
 
@@ -232,7 +233,7 @@ mod tests {
         }
     }
 
-    type Running = (Arc<Waiting<u64>>, mpsc::UnboundedReceiver<oneshot::Sender<Confirmed>>);
+    type Running = (Arc<RoundQueue<u64>>, mpsc::UnboundedReceiver<oneshot::Sender<Confirmed>>);
 
     fn start() -> Running {
         start_with(mpsc::unbounded_channel().1)
@@ -240,17 +241,19 @@ mod tests {
 
     /// Starts rounds that receive leader changes from `leader`.
     fn start_with(leader: mpsc::UnboundedReceiver<bool>) -> Running {
-        let barrier = Arc::new(Waiting::new());
+        let barrier = Arc::new(RoundQueue::new());
         let (began, rounds) = mpsc::unbounded_channel();
         let clock = Arc::new(SystemClock);
         let script = Script { began, leader };
-        tokio::spawn(Rounds::new(Arc::clone(&barrier), script, clock, PATIENCE).run());
+        tokio::spawn(Rounds::new(Arc::clone(&barrier), script, clock, LEADER_WAIT).run());
         (barrier, rounds)
     }
 
-    fn pass(barrier: &Arc<Waiting<u64>>) -> tokio::task::JoinHandle<Confirmed> {
+    fn wait_for_round(barrier: &Arc<RoundQueue<u64>>) -> tokio::task::JoinHandle<Confirmed> {
         let barrier = Arc::clone(barrier);
-        tokio::spawn(async move { barrier.pass(Instant::now() + Duration::from_secs(60)).await })
+        tokio::spawn(async move {
+            barrier.wait_for_round(Instant::now() + Duration::from_secs(60)).await
+        })
     }
 
     async fn settle() {
@@ -275,9 +278,9 @@ mod tests {
 
     #[test]
     fn what_was_confirmed_ages_while_the_machine_is_suspended() {
-        let (waiting, laptop) = (Waiting::<u64>::new(), Laptop::default());
+        let (waiting, laptop) = (RoundQueue::<u64>::new(), Laptop::default());
         assert_eq!(waiting.age(&laptop), None);
-        waiting.note_confirmed(laptop.unsuspended());
+        waiting.record_confirmed(laptop.boottime());
         assert!(waiting.age(&laptop).unwrap() < Duration::from_secs(60));
         laptop.0.store(60, Ordering::Relaxed);
         assert!(waiting.age(&laptop).unwrap() >= Duration::from_secs(60));
@@ -286,9 +289,9 @@ mod tests {
     #[tokio::test]
     async fn nobody_joins_a_round_in_flight() {
         let (barrier, mut rounds) = start();
-        let first = pass(&barrier);
+        let first = wait_for_round(&barrier);
         let end_first = rounds.recv().await.unwrap();
-        let late: VecDeque<_> = (0..10).map(|_| pass(&barrier)).collect();
+        let late: VecDeque<_> = (0..10).map(|_| wait_for_round(&barrier)).collect();
         settle().await;
         end_first.send(Ok(1)).unwrap();
         assert_eq!(first.await.unwrap().unwrap(), 1);
@@ -306,12 +309,12 @@ mod tests {
     #[tokio::test]
     async fn waits_for_a_leader_but_not_for_ever() {
         let (barrier, mut rounds) = start();
-        let patient = pass(&barrier);
+        let patient = wait_for_round(&barrier);
         rounds.recv().await.unwrap().send(Err(Unavailable::NoLeader)).unwrap();
         rounds.recv().await.unwrap().send(Ok(1)).unwrap();
         assert!(patient.await.unwrap().is_ok());
 
-        let request = pass(&barrier);
+        let request = wait_for_round(&barrier);
         let began = Instant::now();
         while !request.is_finished() {
             tokio::select! {
@@ -323,12 +326,12 @@ mod tests {
             }
         }
         assert_eq!(request.await.unwrap().unwrap_err(), Unavailable::NoLeader);
-        assert!(began.elapsed() > PATIENCE / 2);
+        assert!(began.elapsed() > LEADER_WAIT / 2);
         // From now on, requests fail without waiting.
-        let (next, began) = (pass(&barrier), Instant::now());
+        let (next, began) = (wait_for_round(&barrier), Instant::now());
         rounds.recv().await.unwrap().send(Err(Unavailable::NoLeader)).unwrap();
         assert_eq!(next.await.unwrap().unwrap_err(), Unavailable::NoLeader);
-        assert!(began.elapsed() < RETRY);
+        assert!(began.elapsed() < RETRY_DELAY);
     }
 
     #[tokio::test]
@@ -337,25 +340,25 @@ mod tests {
         let (barrier, mut rounds) = start_with(leader);
         changes.send(false).unwrap();
         settle().await;
-        tokio::time::sleep(PATIENCE).await;
+        tokio::time::sleep(LEADER_WAIT).await;
         changes.send(true).unwrap();
         settle().await;
         // No request came meanwhile, and this one gets the full wait for a leader.
-        let patient = pass(&barrier);
+        let patient = wait_for_round(&barrier);
         rounds.recv().await.unwrap().send(Err(Unavailable::NoLeader)).unwrap();
         rounds.recv().await.unwrap().send(Ok(1)).unwrap();
         assert!(patient.await.unwrap().is_ok());
 
         // Reporting the same leader again says nothing about its quorum, so the wait is not reset.
         changes.send(true).unwrap();
-        let request = pass(&barrier);
+        let request = wait_for_round(&barrier);
         tokio::spawn(async move {
             while let Some(round) = rounds.recv().await {
                 changes.send(true).unwrap();
                 let _ = round.send(Err(Unavailable::NoLeader));
             }
         });
-        let ended = tokio::time::timeout(PATIENCE * 4, request).await;
+        let ended = tokio::time::timeout(LEADER_WAIT * 4, request).await;
         assert_eq!(ended.unwrap().unwrap().unwrap_err(), Unavailable::NoLeader);
     }
 }

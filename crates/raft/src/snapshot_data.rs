@@ -91,14 +91,14 @@ impl Read for Reader {
 
 /// A snapshot that is being received.
 #[derive(Debug)]
-pub enum Incoming {
+pub enum IncomingSnapshot {
     /// Received into an unnamed file.
     File(File),
     /// Received into memory.
     Memory(Vec<u8>),
 }
 
-impl Incoming {
+impl IncomingSnapshot {
     /// Returns the snapshot after all of it was received. It is verified at installation.
     ///
     /// # Errors
@@ -111,7 +111,7 @@ impl Incoming {
     }
 }
 
-impl Write for Incoming {
+impl Write for IncomingSnapshot {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
             Self::File(file) => file.write(bytes),

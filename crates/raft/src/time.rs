@@ -15,9 +15,9 @@ use tokio::time::Instant;
 /// How far the proposed time may run ahead of the time that has passed.
 const SLACK_MS: u64 = 1000;
 /// How long a voter's clock report is valid.
-const REPORT_COUNTS: Duration = Duration::from_secs(3);
+const REPORT_TTL: Duration = Duration::from_secs(3);
 /// A clock report that takes longer to arrive is ignored.
-const PROMPT: Duration = Duration::from_secs(1);
+const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
 /// A voter's clock that is off by more raises an alarm.
 const ALARM_MS: u64 = 2000;
 
@@ -43,7 +43,7 @@ impl ReplicatedTime {
     /// Records the wall clock of a voter that was asked at `asked`. A delayed response, for example
     /// after this process was paused, is outdated and is ignored.
     pub(crate) fn report(&self, id: NodeId, clock: UnixMillis, asked: Instant, now: Instant) {
-        if now.saturating_duration_since(asked) <= PROMPT {
+        if now.saturating_duration_since(asked) <= MAX_ROUND_TRIP {
             self.lock().reports.insert(id, (clock, now));
         }
     }
@@ -102,7 +102,7 @@ impl ReplicatedTime {
     }
 
     /// The voters whose clocks are off by more than two seconds, and by how many milliseconds.
-    pub(crate) fn astray(&self, voters: &BTreeSet<u64>, now: Instant) -> Vec<(NodeId, u64)> {
+    pub(crate) fn skewed_clocks(&self, voters: &BTreeSet<u64>, now: Instant) -> Vec<(NodeId, u64)> {
         let state = self.lock();
         let Some(reached) = state.reached_by_majority(voters, now) else { return Vec::new() };
         let off = |id: &u64| Some((NodeId(*id), state.clock_of(*id, now)?.0.abs_diff(reached.0)));
@@ -127,7 +127,7 @@ impl State {
     fn clock_of(&self, id: u64, now: Instant) -> Option<UnixMillis> {
         let (clock, at) = self.reports.get(&NodeId(id))?;
         let age = now.saturating_duration_since(*at);
-        (age <= REPORT_COUNTS).then(|| clock.plus(millis(age)))
+        (age <= REPORT_TTL).then(|| clock.plus(millis(age)))
     }
 
     /// The greatest time that a majority of each set has reached.
@@ -165,7 +165,7 @@ mod tests {
 
     const HOUR: u64 = 3_600_000;
     const START: UnixMillis = UnixMillis(1_800_000_000_000);
-    const NOBODY_SHIFTS: u64 = 0;
+    const NO_SHIFT: u64 = 0;
 
     /// Three voters; the first is the node itself.
     struct Region {
@@ -189,7 +189,7 @@ mod tests {
             }
             let own = (NodeId(1), UnixMillis(clock(off[0])));
             let voters = [BTreeSet::from([1, 2, 3])];
-            self.clock = self.time.next(own, &voters, self.clock, NOBODY_SHIFTS, now);
+            self.clock = self.time.next(own, &voters, self.clock, NO_SHIFT, now);
             self.clock
         }
     }
@@ -225,7 +225,7 @@ mod tests {
         let (own, voters) = ((NodeId(1), START), [BTreeSet::from([1, 2, 3])]);
         let (day, now) = (24 * HOUR, region.began);
         region.time.report(NodeId(2), UnixMillis(START.0 - day), now, now);
-        let time = region.time.next(own, &voters, region.clock, NOBODY_SHIFTS, region.began);
+        let time = region.time.next(own, &voters, region.clock, NO_SHIFT, region.began);
         assert_eq!(time, region.clock, "the region is not younger than it was");
         let day = i64::try_from(24 * HOUR).unwrap();
         assert_eq!(region.propose(1000, [0, -day, 0]), START.plus(1000));
@@ -239,7 +239,7 @@ mod tests {
         let now = region.began + Duration::from_secs(60);
         let own = (NodeId(1), UnixMillis(START.0 + 5 * HOUR));
         let voters = [BTreeSet::from([1, 2, 3])];
-        let time = region.time.next(own, &voters, region.clock, NOBODY_SHIFTS, now);
+        let time = region.time.next(own, &voters, region.clock, NO_SHIFT, now);
         assert_eq!(time, START.plus(60_000));
     }
 
@@ -266,9 +266,9 @@ mod tests {
         for other in [2, 3] {
             region.time.report(NodeId(other), START, region.began, woken);
         }
-        assert_eq!(region.time.astray(&voters, woken), []);
+        assert_eq!(region.time.skewed_clocks(&voters, woken), []);
         region.time.report(NodeId(2), START.plus(60_000), woken, woken);
-        assert_eq!(region.time.astray(&voters, woken), []);
+        assert_eq!(region.time.skewed_clocks(&voters, woken), []);
     }
 
     #[test]
@@ -276,6 +276,6 @@ mod tests {
         let mut region = Region::new();
         region.propose(0, [0, 0, 2500]);
         let voters = BTreeSet::from([1, 2, 3]);
-        assert_eq!(region.time.astray(&voters, region.began), [(NodeId(3), 2500)]);
+        assert_eq!(region.time.skewed_clocks(&voters, region.began), [(NodeId(3), 2500)]);
     }
 }

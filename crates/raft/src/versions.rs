@@ -8,16 +8,16 @@ use keystead_types::NodeId;
 
 use crate::member::Member;
 use crate::node_core::Core;
-use crate::requests::Condition;
+use crate::requests::MemberInfo;
 use crate::seams::Link;
 
 /// How long a member may take to answer.
-const LIMIT: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Core {
-    pub(crate) fn condition(&self) -> Condition {
-        Condition {
-            understands: self.understands,
+    pub(crate) fn member_info(&self) -> MemberInfo {
+        MemberInfo {
+            max_cluster_version: self.max_cluster_version,
             is_short_of_space: self.disk.is_full(self.clock.monotonic()),
             has_diverged: self.divergence.has_diverged(),
             authority: self.authority.load(Ordering::Relaxed),
@@ -25,29 +25,30 @@ impl Core {
     }
 
     /// Asks all members for their [`MemberInfo`], which is `None` if a member does not respond.
-    pub(crate) async fn conditions(&self) -> Vec<(Member, Option<Condition>)> {
+    pub(crate) async fn member_infos(&self) -> Vec<(Member, Option<MemberInfo>)> {
         let membership = self.membership();
         let asked = membership.membership().nodes().map(|(id, member)| async move {
             if *id == self.node_id.0 {
-                return (member.clone(), Some(self.condition()));
+                return (member.clone(), Some(self.member_info()));
             }
             let peer = self.peers.get(NodeId(*id), member, Link::Request);
-            let said = peer.condition(LIMIT).await.inspect_err(|error| {
+            let info = peer.member_info(REQUEST_TIMEOUT).await.inspect_err(|error| {
                 tracing::debug!(%error, %member, "a member does not say how it is");
             });
-            (member.clone(), said.ok())
+            (member.clone(), info.ok())
         });
         future::join_all(asked).await
     }
 
     /// On the leader, returns the highest version that every member supports. A member whose
     /// software does not know this request does not respond.
-    pub(crate) async fn understood_by_all(&self) -> Option<u32> {
+    pub(crate) async fn common_cluster_version(&self) -> Option<u32> {
         if !self.leads() {
             return None;
         }
-        let said = self.conditions().await.into_iter();
-        let versions: Option<Vec<_>> = said.map(|(_, said)| Some(said?.understands)).collect();
+        let info = self.member_infos().await.into_iter();
+        let versions: Option<Vec<_>> =
+            info.map(|(_, info)| Some(info?.max_cluster_version)).collect();
         versions?.into_iter().min()
     }
 }

@@ -62,7 +62,7 @@ pub fn ensure_account<'a>(
         }
         let sealed_secret = server.seal_secret(new.access_key_id.as_str(), &new.secret)?;
         server
-            .carry_out(command::Operation::CreateAccount(proto::CreateAccount {
+            .apply_system(command::Operation::CreateAccount(proto::CreateAccount {
                 account: new.account.number(),
                 access_key_id: new.access_key_id.to_string(),
                 sealed_secret,
@@ -86,7 +86,7 @@ pub async fn suspend_account(
     }
     let account = account.number();
     let command = proto::SetAccountSuspended { account, suspended };
-    server.carry_out(command::Operation::SetAccountSuspended(command)).await
+    server.apply_system(command::Operation::SetAccountSuspended(command)).await
 }
 
 /// The identity whose sessions are revoked.
@@ -128,5 +128,5 @@ pub async fn revoke_sessions(
             command.role = name;
         }
     }
-    server.carry_out(command::Operation::RevokeSessions(command)).await
+    server.apply_system(command::Operation::RevokeSessions(command)).await
 }

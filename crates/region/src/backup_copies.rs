@@ -8,15 +8,15 @@ use keystead_types::UnixMillis;
 
 /// A destination for copies of backups: a directory or an S3 bucket.
 #[derive(Debug, Clone)]
-pub struct CopyPlace {
+pub struct CopyDestination {
     text: String,
-    s3: Option<S3Place>,
-    known: Arc<Mutex<Known>>,
+    s3: Option<S3Location>,
+    known: Arc<Mutex<LastListing>>,
 }
 
 /// A location in a bucket of S3 or of S3-compatible storage.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct S3Place {
+pub struct S3Location {
     pub bucket: String,
     /// The prefix of object names. It is empty or ends with `/`.
     pub prefix: String,
@@ -36,7 +36,7 @@ pub struct Copies {
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct LastListing {
     /// `None` until the destination has been listed once.
     names: Option<Copies>,
     failure: Option<String>,
@@ -51,7 +51,7 @@ pub struct CopyStatus {
     pub failure: Option<String>,
 }
 
-impl CopyPlace {
+impl CopyDestination {
     /// Parses `s3://BUCKET/PREFIX` or the path of a directory.
     pub fn new(text: String, region: Option<String>, endpoint: Option<String>) -> Option<Self> {
         let s3 = match text.strip_prefix("s3://") {
@@ -61,7 +61,7 @@ impl CopyPlace {
                 let prefix = prefix.trim_matches('/');
                 let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
                 let bucket = Some(bucket.to_owned()).filter(|bucket| !bucket.is_empty())?;
-                Some(S3Place { bucket, prefix, region, endpoint })
+                Some(S3Location { bucket, prefix, region, endpoint })
             }
         };
         Some(Self { text, s3, known: Arc::default() })
@@ -71,15 +71,15 @@ impl CopyPlace {
         &self.text
     }
 
-    pub fn s3(&self) -> Option<&S3Place> {
+    pub fn s3(&self) -> Option<&S3Location> {
         self.s3.as_ref()
     }
 
     /// Records the listing of the destination, or the error that prevented it.
-    pub fn note(&self, found: Result<Copies, String>) {
+    pub fn record_listing(&self, found: Result<Copies, String>) {
         let mut known = self.lock();
         match found {
-            Ok(names) => *known = Known { names: Some(names), failure: None },
+            Ok(names) => *known = LastListing { names: Some(names), failure: None },
             Err(failure) => known.failure = Some(failure),
         }
     }
@@ -100,20 +100,20 @@ impl CopyPlace {
         old.map(|name| format!("{}/{name}", self.text.trim_end_matches('/'))).collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Known> {
+    fn lock(&self) -> MutexGuard<'_, LastListing> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl PartialEq for CopyPlace {
+impl PartialEq for CopyDestination {
     fn eq(&self, other: &Self) -> bool {
         self.text == other.text && self.s3 == other.s3
     }
 }
 
-impl Eq for CopyPlace {}
+impl Eq for CopyDestination {}
 
-impl fmt::Display for CopyPlace {
+impl fmt::Display for CopyDestination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn places_are_folders_or_buckets() {
-        let read = |text: &str| CopyPlace::new(text.to_owned(), None, None);
+        let read = |text: &str| CopyDestination::new(text.to_owned(), None, None);
         assert_eq!(read("/mnt/backups").unwrap().s3(), None);
         for (text, bucket, prefix) in [
             ("s3://kept", "kept", ""),
@@ -149,13 +149,16 @@ mod tests {
 
     #[test]
     fn the_age_is_that_of_the_newest() {
-        let place = CopyPlace::new("s3://kept".to_owned(), None, None).unwrap();
+        let place = CopyDestination::new("s3://kept".to_owned(), None, None).unwrap();
         assert_eq!(place.status().age, None);
         let now = SystemTime::now();
         assert_eq!(place.made_before(now), ["s3://kept"], "what is not known may be there");
         let names = ["2020-01-02T030405Z-eu-west-1.backup", "2021-01-02T030405Z-eu-west-1.backup"];
-        place.note(Ok(Copies { own: names.map(str::to_owned).to_vec(), unproven: Vec::new() }));
-        place.note(Err("away".to_owned()));
+        place.record_listing(Ok(Copies {
+            own: names.map(str::to_owned).to_vec(),
+            unproven: Vec::new(),
+        }));
+        place.record_listing(Err("away".to_owned()));
         let newest = SystemTime::UNIX_EPOCH + Duration::from_secs(1_609_556_645);
         let status = place.status();
         assert_eq!(status.age.unwrap().as_secs(), now.duration_since(newest).unwrap().as_secs());

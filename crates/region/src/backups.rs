@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 use std::{fs, io};
 
-pub use crate::backup_copies::{Copies, CopyPlace, CopyStatus, S3Place, made_at};
+pub use crate::backup_copies::{Copies, CopyDestination, CopyStatus, S3Location, made_at};
 
 pub const SAMPLES: &str = "samples";
 
@@ -19,7 +19,7 @@ pub struct Schedule {
     pub every: Duration,
     /// The number of backups to keep.
     pub keep: usize,
-    pub copies: Vec<CopyPlace>,
+    pub copies: Vec<CopyDestination>,
     /// The arguments that make this program run a test restore. The backup's path is appended.
     pub rehearsal: Vec<OsString>,
 }

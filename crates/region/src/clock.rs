@@ -18,7 +18,7 @@ impl Clock for ServerClock {
     fn unix_millis(&self) -> UnixMillis {
         let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let millis = UnixMillis(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX));
-        test_clock::attack(millis)
+        test_clock::skew(millis)
     }
 
     fn shift_ms(&self) -> u64 {
@@ -53,7 +53,7 @@ mod test_clock {
     }
 
     /// Simulates a machine whose clock is wrong.
-    pub(super) fn attack(time: UnixMillis) -> UnixMillis {
+    pub(super) fn skew(time: UnixMillis) -> UnixMillis {
         moved(time, seconds("KEYSTEAD_TEST_CLOCK_OFFSET"))
     }
 }
@@ -66,7 +66,7 @@ mod test_clock {
         time
     }
 
-    pub(super) fn attack(time: UnixMillis) -> UnixMillis {
+    pub(super) fn skew(time: UnixMillis) -> UnixMillis {
         time
     }
 }

@@ -19,10 +19,7 @@ pub enum RegionError {
     #[error(transparent)]
     Seal(#[from] SealError),
     #[error("the data directory belongs to Region {found}, not {wanted}")]
-    OtherRegion {
-        found: Region,
-        wanted: Region,
-    },
+    OtherRegion { found: Region, wanted: Region },
     #[error("the data directory is empty; run `keystead cluster init` first")]
     NotInitialised,
     /// The Raft node failed to start.

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use keystead_crypto::digest;
 use keystead_crypto::keyring::Purpose;
-use keystead_oidc::KeyStore;
+use keystead_oidc::JwksStore;
 use keystead_types::{Issuer, lower_hex};
 
 use crate::region::RegionServer;
@@ -40,7 +40,7 @@ fn binding(issuer: &Issuer) -> Vec<u8> {
     format!("issuer keys {issuer}").into_bytes()
 }
 
-impl KeyStore for IssuerKeys<'_> {
+impl JwksStore for IssuerKeys<'_> {
     fn read(&self, issuer: &Issuer) -> Option<Vec<u8>> {
         let sealed = std::fs::read(self.path(issuer)?).ok()?;
         let opened = self.0.keyring().open_value(Purpose::StateValue, &binding(issuer), &sealed);

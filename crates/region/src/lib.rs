@@ -4,7 +4,6 @@
 
 pub mod access_key;
 pub mod accounts;
-pub mod ask_peers;
 pub mod audit;
 mod backup_copies;
 pub mod backups;
@@ -18,7 +17,8 @@ pub mod metrics;
 pub mod naming;
 pub mod next_root;
 pub mod paging;
-pub mod peer_news;
+pub mod peer_queries;
+pub mod peer_status;
 pub mod quotas;
 pub mod region;
 pub mod security;

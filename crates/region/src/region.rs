@@ -20,7 +20,7 @@ use keystead_raft::{Node, ProposeError, Standing, Unavailable};
 use keystead_state::proto::{self, command, outcome};
 use keystead_state::{
     Command, Credential, IdentityUse, Key, KeyUse, Material, Outcome, RegionPeer, View,
-    least_version,
+    required_version,
 };
 use keystead_types::{
     AccessKeyId, AccountId, KeyArn, KeyId, KeySpec, KeyUsage, MaterialId, Origin, Region,
@@ -29,13 +29,13 @@ use quick_cache::Equivalent;
 use quick_cache::sync::Cache;
 use zeroize::Zeroizing;
 
-use crate::ask_peers::{AskPeers, ReplicaStanding};
 use crate::backups::Schedule;
 use crate::error::RegionError;
 use crate::faults::Faults;
 use crate::key_stores::{Backends, Links};
 use crate::next_root::NextRootKey;
-use crate::peer_news::PeersHeard;
+use crate::peer_queries::{PeerQueries, ReplicaDetails};
+use crate::peer_status::PeerTracker;
 use crate::quotas::Quotas;
 use crate::security::Security;
 use crate::sigv4::SigningKey;
@@ -76,15 +76,15 @@ pub struct RegionServer {
     /// The CAs of attestation documents, if any are configured.
     pub attestation: Option<Arc<Roots>>,
     /// Whether CreateKey accepts tags that set a key's id and material (development nodes only).
-    pub takes_fixed_keys: bool,
+    pub allows_fixed_keys: bool,
     pub faults: Option<Arc<Faults>>,
     pub throttle: Throttle,
     pub quotas: Quotas,
     pub security: Security,
     workloads: Vec<Workload>,
-    pub peers_heard: PeersHeard,
+    pub peer_tracker: PeerTracker,
     /// Client for queries to peer Regions.
-    asked: OnceLock<Weak<dyn AskPeers>>,
+    peer_queries: OnceLock<Weak<dyn PeerQueries>>,
     /// Threads for slow key generation, such as RSA.
     pub generation: SlowWork,
     /// Threads for slow private key operations, such as RSA.
@@ -102,7 +102,7 @@ pub struct RegionServer {
 }
 
 /// The attributes that wrapped key material is bound to, in addition to the material's id.
-pub struct MaterialOf {
+pub struct KeyAttributes {
     pub account: AccountId,
     pub id: KeyId,
     pub spec: KeySpec,
@@ -165,14 +165,14 @@ impl RegionServer {
             issuers: Issuers::default(),
             key_stores: Links::default(),
             attestation: None,
-            takes_fixed_keys: false,
+            allows_fixed_keys: false,
             faults: None,
             throttle: Throttle::new(RequestQuotas::default()),
             quotas: Quotas::default(),
             security: Security::default(),
             workloads: Vec::new(),
-            peers_heard: PeersHeard::new(),
-            asked: OnceLock::new(),
+            peer_tracker: PeerTracker::new(),
+            peer_queries: OnceLock::new(),
             generation: SlowWork::in_background(),
             private_keys: SlowWork::on_all_cores(),
             folder: None,
@@ -246,7 +246,7 @@ impl RegionServer {
     /// Lets test suites choose key ids and key material, and inject faults.
     #[must_use]
     pub fn for_development(self, faults: Arc<Faults>) -> Self {
-        Self { takes_fixed_keys: true, faults: Some(faults), ..self }
+        Self { allows_fixed_keys: true, faults: Some(faults), ..self }
     }
 
     /// Sets the mapping from SPIFFE workloads to roles.
@@ -293,7 +293,7 @@ impl RegionServer {
         self.removed.load(Ordering::Relaxed)
     }
 
-    pub fn note_removed(&self) {
+    pub fn mark_removed(&self) {
         self.removed.store(true, Ordering::Relaxed);
     }
 
@@ -325,7 +325,7 @@ impl RegionServer {
             }
             Err(error) => {
                 tracing::warn!(%error, region = %self.name, "a command was not acknowledged");
-                let text = if error.is_open() {
+                let text = if error.may_take_effect() {
                     "The change was not acknowledged in time. It may have been made: check before you \
                      repeat it."
                         .to_owned()
@@ -346,8 +346,8 @@ impl RegionServer {
             authorised_at: u64::MAX,
             version: match operation {
                 // A new cluster has no member with an older version than this node.
-                command::Operation::Initialise(_) => self.node.understands(),
-                _ => least_version(&operation),
+                command::Operation::Initialise(_) => self.node.max_cluster_version(),
+                _ => required_version(&operation),
             },
             operation: Some(operation),
             ..Command::default()
@@ -359,7 +359,7 @@ impl RegionServer {
     ///
     /// # Errors
     /// [`RegionError::Unacknowledged`] or [`RegionError::Rejected`].
-    pub async fn carry_out(&self, operation: command::Operation) -> Result<(), RegionError> {
+    pub async fn apply_system(&self, operation: command::Operation) -> Result<(), RegionError> {
         match self.propose_system(operation).await?.outcome.result {
             Some(outcome::Result::Rejected(no)) => Err(RegionError::Rejected(no.reason())),
             _ => Ok(()),
@@ -407,22 +407,22 @@ impl RegionServer {
         };
         let material = material.map_err(|_| messages::internal())?;
         let origin = Origin::AwsKms;
-        self.wrap_material(view, &MaterialOf { account, id, spec, usage, origin }, &material)
+        self.wrap_material(view, &KeyAttributes { account, id, spec, usage, origin }, &material)
     }
 
     /// Wraps the given key material with the current domain key.
     pub fn wrap_material(
         &self,
         view: &View,
-        key: &MaterialOf,
+        key: &KeyAttributes,
         material: &KeyMaterial,
     ) -> Result<proto::MaterialRecord, Error> {
-        let MaterialOf { account, id, spec, usage, origin } = *key;
+        let KeyAttributes { account, id, spec, usage, origin } = *key;
         let material_id = material.id(&id, spec).map_err(|_| messages::internal())?;
         let binding = MaterialBinding { account, key_id: id, material_id, spec, usage, origin };
         Ok(proto::MaterialRecord {
             id: material_id.bytes().to_vec(),
-            wrapped: self.wrap_bound(view, &binding, material)?,
+            wrapped: self.wrap_with_binding(view, &binding, material)?,
             origin: origin.code().into(),
             state: proto::MaterialState::Current.into(),
             ..Default::default()
@@ -430,7 +430,7 @@ impl RegionServer {
     }
 
     /// Wraps key material whose id is already in `binding` with the current domain key.
-    pub fn wrap_bound(
+    pub fn wrap_with_binding(
         &self,
         view: &View,
         binding: &MaterialBinding,
@@ -441,12 +441,12 @@ impl RegionServer {
     }
 
     /// Removes deleted key material from the cache.
-    pub fn forget_material(&self, key: KeyId, material: MaterialId) {
+    pub fn evict_material(&self, key: KeyId, material: MaterialId) {
         self.materials.remove(key, material);
     }
 
     /// Removes all key material from the cache that is no longer present in `view`.
-    pub fn forget_lost_material(&self, view: &View) {
+    pub fn evict_deleted_material(&self, view: &View) {
         self.materials.retain(|key, material| {
             let key = view.key(key);
             key.is_some_and(|key| {
@@ -536,42 +536,42 @@ impl RegionServer {
     }
 
     /// Sets the client for queries to peer Regions. Only the first call has an effect.
-    pub fn ask_peers_by(&self, asked: Weak<dyn AskPeers>) {
-        let _ = self.asked.set(asked);
+    pub fn set_peer_queries(&self, peer_queries: Weak<dyn PeerQueries>) {
+        let _ = self.peer_queries.set(peer_queries);
     }
 
     /// Returns a peer's replica of `key`, or `None` if the peer's release lacks this query.
     ///
     /// # Errors
     /// A sentence that says why the query failed.
-    pub async fn ask_about(
+    pub async fn describe_replica(
         &self,
         view: &View,
         peer: &RegionPeer,
         key: KeyId,
-    ) -> Result<Option<ReplicaStanding>, String> {
-        let asked = self.asked.get().and_then(Weak::upgrade);
-        asked.ok_or("there is no way to it")?.ask_about(view, peer, key).await
+    ) -> Result<Option<ReplicaDetails>, String> {
+        let peer_queries = self.peer_queries.get().and_then(Weak::upgrade);
+        peer_queries.ok_or("there is no way to it")?.describe_replica(view, peer, key).await
     }
 
-    pub async fn reaches(&self, view: &View, peer: &RegionPeer) -> bool {
-        match self.asked.get().and_then(Weak::upgrade) {
-            Some(asked) => asked.answers(view, peer).await,
+    pub async fn is_peer_reachable(&self, view: &View, peer: &RegionPeer) -> bool {
+        match self.peer_queries.get().and_then(Weak::upgrade) {
+            Some(peer_queries) => peer_queries.is_reachable(view, peer).await,
             None => false,
         }
     }
 
     /// Returns the last known use of a key. Other nodes report their uses once per interval.
     pub fn last_use(&self, view: &View, key: &KeyId) -> Option<KeyUse> {
-        let (told, noted) = (view.last_use(key).copied(), self.uses.of(key));
-        told.into_iter().chain(noted).max_by_key(|known| known.at)
+        let (reported, noted) = (view.last_use(key).copied(), self.uses.of(key));
+        reported.into_iter().chain(noted).max_by_key(|known| known.at)
     }
 
     /// Returns the last known use of the access key or role with this id.
     pub fn last_identity_use(&self, view: &View, id: &str) -> Option<IdentityUse> {
-        let (told, noted) =
+        let (reported, noted) =
             (view.last_identity_use(id).cloned(), self.identity_uses.of(&id.into()));
-        told.into_iter().chain(noted).max_by_key(|known| known.at)
+        reported.into_iter().chain(noted).max_by_key(|known| known.at)
     }
 }
 

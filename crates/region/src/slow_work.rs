@@ -9,10 +9,10 @@ use rustix::process::setpriority_process;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 
-use crate::throttle::Places;
+use crate::throttle::FairSemaphore;
 
 /// The maximum number of waiting requests. A longer queue would only add latency.
-const WAITING: usize = 1000;
+const MAX_WAITING: usize = 1000;
 /// The nice value of background threads: the lowest priority.
 const NICENESS: i32 = 19;
 
@@ -20,23 +20,23 @@ const NICENESS: i32 = 19;
 /// bounded queue of waiting requests.
 #[derive(Debug)]
 pub struct SlowWork {
-    threads: Arc<Places<AccountId>>,
+    threads: Arc<FairSemaphore<AccountId>>,
     in_background: bool,
 }
 
 impl SlowWork {
     /// Uses half of the processors (at least one), at the lowest priority.
     pub fn in_background() -> Self {
-        Self { in_background: true, ..Self::at_a_time((processors() / 2).max(1)) }
+        Self { in_background: true, ..Self::with_threads((processors() / 2).max(1)) }
     }
 
     /// Uses all processors, at normal priority.
     pub fn on_all_cores() -> Self {
-        Self::at_a_time(processors())
+        Self::with_threads(processors())
     }
 
-    fn at_a_time(running: usize) -> Self {
-        Self { threads: Places::new(running, WAITING), in_background: false }
+    fn with_threads(running: usize) -> Self {
+        Self { threads: FairSemaphore::new(running, MAX_WAITING), in_background: false }
     }
 
     /// Runs `work` for an account. Work that has started runs to completion and keeps its permit,
@@ -58,7 +58,7 @@ impl SlowWork {
             work()
         };
         if self.in_background {
-            on_thread_of_its_own(work).await
+            run_on_low_priority_thread(work).await
         } else {
             spawn_blocking(work).await.map_err(|_| messages::internal())
         }
@@ -66,7 +66,7 @@ impl SlowWork {
 }
 
 /// Runs `work` on a new thread. A thread keeps its lowered priority, so it must not be reused.
-async fn on_thread_of_its_own<T: Send + 'static>(
+async fn run_on_low_priority_thread<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {
     let (done, result) = oneshot::channel();
@@ -95,19 +95,19 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn runs_one_by_one_and_refuses_a_crowd() {
-        let slow = Arc::new(SlowWork::at_a_time(1));
+        let slow = Arc::new(SlowWork::with_threads(1));
         let account = AccountId::from_number(1).unwrap();
         let (release, released) = mpsc::channel::<()>();
         let first = Arc::clone(&slow);
         let first = tokio::spawn(async move { first.run(account, move || released.recv()).await });
-        let crowd: Vec<_> = (0..WAITING * 2)
+        let crowd: Vec<_> = (0..MAX_WAITING * 2)
             .map(|number| {
                 let slow = Arc::clone(&slow);
                 tokio::spawn(async move { slow.run(account, move || number).await })
             })
             .collect();
         // While the first task still runs, all tasks that do not fit into the queue are rejected.
-        while crowd.iter().filter(|one| one.is_finished()).count() < WAITING {
+        while crowd.iter().filter(|one| one.is_finished()).count() < MAX_WAITING {
             tokio::task::yield_now().await;
         }
         release.send(()).unwrap();
@@ -116,6 +116,6 @@ mod tests {
         for one in crowd {
             done += usize::from(one.await.unwrap().is_ok());
         }
-        assert!((1..=WAITING).contains(&done), "{done}");
+        assert!((1..=MAX_WAITING).contains(&done), "{done}");
     }
 }

@@ -7,7 +7,7 @@ use std::collections::hash_map::Entry;
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use keystead_state::limits::KEY_USES_AT_ONCE;
+use keystead_state::limits::KEY_USES_PER_COMMAND;
 use keystead_state::{IdentityUse, KeyUse, View};
 use keystead_types::{KeyId, UnixMillis};
 
@@ -27,7 +27,7 @@ pub trait Use: Clone + PartialEq {
 
     /// Returns the last use that `view` records: zero if never used, `None` if the resource is
     /// gone.
-    fn known(&self, view: &View) -> Option<UnixMillis>;
+    fn last_use_in(&self, view: &View) -> Option<UnixMillis>;
 }
 
 impl Use for KeyUse {
@@ -41,7 +41,7 @@ impl Use for KeyUse {
         self.at
     }
 
-    fn known(&self, view: &View) -> Option<UnixMillis> {
+    fn last_use_in(&self, view: &View) -> Option<UnixMillis> {
         view.key(&self.key)?;
         Some(view.last_use(&self.key).map_or(UnixMillis(0), |known| known.at))
     }
@@ -58,7 +58,7 @@ impl Use for IdentityUse {
         self.at
     }
 
-    fn known(&self, view: &View) -> Option<UnixMillis> {
+    fn last_use_in(&self, view: &View) -> Option<UnixMillis> {
         let last = view.last_identity_use(&self.id);
         view.has_identity(&self.id).then(|| last.map_or(UnixMillis(0), |known| known.at))
     }
@@ -89,7 +89,7 @@ impl<U: Use> Uses<U> {
     }
 
     /// Records a use, unless a later use of the resource is already recorded.
-    pub fn note(&self, noted: U) {
+    pub fn record(&self, noted: U) {
         match self.shard(noted.id()).entry(noted.id().clone()) {
             Entry::Vacant(first) => {
                 first.insert(noted);
@@ -109,28 +109,28 @@ impl<U: Use> Uses<U> {
     /// Returns the uses that are at least `min_lag_ms` later than those in `view`. If they do not
     /// fit into one command, the uses with the largest lag are chosen. Drops the uses that `view`
     /// already has, and those of deleted resources.
-    pub fn worth_telling(&self, view: &View, least_ms: u64) -> Vec<U> {
+    pub fn unreported(&self, view: &View, min_lag_ms: u64) -> Vec<U> {
         let mut uses = Vec::new();
         for shard in &self.shards {
             lock(shard).retain(|_, noted| {
-                let known = noted.known(view);
+                let known = noted.last_use_in(view);
                 let change = known.map_or(0, |known| noted.at().0.saturating_sub(known.0));
-                if change > 0 && change >= least_ms {
+                if change > 0 && change >= min_lag_ms {
                     uses.push((change, noted.clone()));
                 }
                 change > 0
             });
         }
-        if uses.len() > KEY_USES_AT_ONCE {
-            uses.select_nth_unstable_by_key(KEY_USES_AT_ONCE, |(change, _)| Reverse(*change));
-            uses.truncate(KEY_USES_AT_ONCE);
+        if uses.len() > KEY_USES_PER_COMMAND {
+            uses.select_nth_unstable_by_key(KEY_USES_PER_COMMAND, |(change, _)| Reverse(*change));
+            uses.truncate(KEY_USES_PER_COMMAND);
         }
         uses.into_iter().map(|(_, noted)| noted).collect()
     }
 
     /// Drops the uses that were reported, but keeps later uses of the same resources.
-    pub fn forget(&self, told: &[U]) {
-        for noted in told {
+    pub fn forget(&self, reported: &[U]) {
+        for noted in reported {
             let mut shard = self.shard(noted.id());
             if shard.get(noted.id()) == Some(noted) {
                 shard.remove(noted.id());
@@ -225,17 +225,17 @@ mod tests {
     fn the_latest_use_is_noted_and_told_until_the_state_knows_it() {
         let (uses, mut view) = (KeyUses::new(), region(0..1));
         for at in [2 * MINUTE, 3 * MINUTE, MINUTE] {
-            uses.note(used(0, at));
+            uses.record(used(0, at));
         }
         assert_eq!(uses.of(&id(0)), Some(used(0, 3 * MINUTE)));
-        let told = uses.worth_telling(&view, MINUTE);
-        assert_eq!(told, [used(0, 3 * MINUTE)]);
-        tell(&mut view, &told);
-        uses.note(used(0, 5 * MINUTE));
-        uses.forget(&told);
+        let reported = uses.unreported(&view, MINUTE);
+        assert_eq!(reported, [used(0, 3 * MINUTE)]);
+        tell(&mut view, &reported);
+        uses.record(used(0, 5 * MINUTE));
+        uses.forget(&reported);
         assert_eq!(uses.of(&id(0)), Some(used(0, 5 * MINUTE)), "a later one was not told");
-        let told = uses.worth_telling(&view, MINUTE);
-        uses.forget(&told);
+        let reported = uses.unreported(&view, MINUTE);
+        uses.forget(&reported);
         assert_eq!(uses.of(&id(0)), None);
     }
 
@@ -243,34 +243,36 @@ mod tests {
     fn a_use_that_changes_little_waits() {
         let (uses, mut view) = (KeyUses::new(), region(0..1));
         tell(&mut view, &[used(0, 10 * MINUTE)]);
-        uses.note(used(0, 11 * MINUTE - 1));
-        assert_eq!(uses.worth_telling(&view, MINUTE), []);
-        assert_eq!(uses.worth_telling(&view, 0).len(), 1, "a node that stops tells it");
-        uses.note(used(0, 11 * MINUTE));
-        assert_eq!(uses.worth_telling(&view, MINUTE), [used(0, 11 * MINUTE)]);
+        uses.record(used(0, 11 * MINUTE - 1));
+        assert_eq!(uses.unreported(&view, MINUTE), []);
+        assert_eq!(uses.unreported(&view, 0).len(), 1, "a node that stops tells it");
+        uses.record(used(0, 11 * MINUTE));
+        assert_eq!(uses.unreported(&view, MINUTE), [used(0, 11 * MINUTE)]);
     }
 
     #[test]
     fn what_the_state_knows_or_has_no_key_for_is_forgotten() {
         let (uses, mut view) = (KeyUses::new(), region(0..1));
         tell(&mut view, &[used(0, 10 * MINUTE)]);
-        uses.note(used(0, 10 * MINUTE));
-        uses.note(used(1, 10 * MINUTE));
-        assert_eq!(uses.worth_telling(&view, 0), []);
+        uses.record(used(0, 10 * MINUTE));
+        uses.record(used(1, 10 * MINUTE));
+        assert_eq!(uses.unreported(&view, 0), []);
         assert_eq!((uses.of(&id(0)), uses.of(&id(1))), (None, None));
     }
 
     #[test]
     fn a_command_has_as_many_uses_as_it_takes_and_the_most_wrong_first() {
-        let all = u16::try_from(KEY_USES_AT_ONCE).unwrap() + 10;
+        let all = u16::try_from(KEY_USES_PER_COMMAND).unwrap() + 10;
         let (uses, view) = (KeyUses::new(), region(0..all));
         for number in 0..all {
-            uses.note(used(number, u64::from(all - number) * MINUTE));
+            uses.record(used(number, u64::from(all - number) * MINUTE));
         }
-        let told = uses.worth_telling(&view, MINUTE);
-        assert_eq!(told.len(), KEY_USES_AT_ONCE);
-        assert!((0..10).all(|late| !told.iter().any(|key_use| key_use.key == id(all - 1 - late))));
-        uses.forget(&told);
-        assert_eq!(uses.worth_telling(&view, MINUTE).len(), 10);
+        let reported = uses.unreported(&view, MINUTE);
+        assert_eq!(reported.len(), KEY_USES_PER_COMMAND);
+        assert!(
+            (0..10).all(|late| !reported.iter().any(|key_use| key_use.key == id(all - 1 - late)))
+        );
+        uses.forget(&reported);
+        assert_eq!(uses.unreported(&view, MINUTE).len(), 10);
     }
 }

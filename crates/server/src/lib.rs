@@ -21,13 +21,13 @@ pub mod process {
 }
 
 pub use explain::{CorrectedStatement, corrected_statements};
-pub use front::{Front, FrontOptions, closed_until, is_from_page};
+pub use front::{Front, FrontOptions, is_from_page, serve_sealed_until};
 pub use keystead_access::{authenticate, request, token_proof};
 pub use keystead_iam::declared;
-pub use keystead_lifecycle::due::report_last_uses;
 pub use keystead_lifecycle::rehearsal::rehearse;
+pub use keystead_lifecycle::scheduler::report_last_uses;
 pub use keystead_lifecycle::seals::{
-    AutomaticSeals, Gate, GateError, KmsKey, Opened, Pkcs11Key, Progress, SecretError, Secrets,
+    AutomaticSeals, Gate, GateError, KmsKey, OpenedSeal, Pkcs11Key, Progress, SecretError, Secrets,
     run_seals,
 };
 pub use keystead_lifecycle::{backup, boot, cluster, recovery};

@@ -84,7 +84,7 @@ impl Readiness {
 
     /// Sets the audit trail, whose disk must have free space.
     #[must_use]
-    pub fn recorded_in(self, audit: Arc<AuditTrail>) -> Self {
+    pub fn with_audit_trail(self, audit: Arc<AuditTrail>) -> Self {
         Self { audit: Some(audit), ..self }
     }
 
@@ -178,18 +178,18 @@ impl Readiness {
     /// Streams the current readiness and each change. The stream ends when the process drains, so
     /// that watchers do not delay shutdown.
     pub(crate) fn watch(self: Arc<Self>) -> impl Stream<Item = bool> + Send + use<> {
-        unfold((self, None), |(readiness, told)| async move {
-            let ready = readiness.other_than(told).await?;
+        unfold((self, None), |(readiness, reported)| async move {
+            let ready = readiness.wait_for_change(reported).await?;
             Some((ready, (readiness, Some(ready))))
         })
     }
 
     /// Waits until the readiness differs from `reported`. Returns `None` if it never will.
-    async fn other_than(&self, told: Option<bool>) -> Option<bool> {
+    async fn wait_for_change(&self, reported: Option<bool>) -> Option<bool> {
         let mut draining = self.draining.subscribe();
         loop {
             let now = self.check().await;
-            if told != Some(now.is_ok()) {
+            if reported != Some(now.is_ok()) {
                 return Some(now.is_ok());
             }
             if matches!(now, Err(NotReady::Draining)) {
@@ -207,11 +207,11 @@ mod tests {
     use keystead_crypto::seal::Seal;
 
     use super::*;
-    use keystead_lifecycle::boot::{Place, Setup};
+    use keystead_lifecycle::boot::{DataLocation, Setup};
 
     async fn region() -> Arc<RegionServer> {
         let (name, seals) = ("eu-central-1".parse().unwrap(), [Seal::in_memory().unwrap()]);
-        let opened = Setup::alone(&name, &Place::Memory, &seals).open_or_initialise();
+        let opened = Setup::alone(&name, &DataLocation::Memory, &seals).open_or_initialise();
         Arc::new(opened.await.unwrap())
     }
 
@@ -237,8 +237,8 @@ mod tests {
         let mut watching = Box::pin(readiness.clone().watch());
         assert_eq!(watching.next().await, Some(true));
         let began = Instant::now();
-        let (told, ()) = tokio::join!(watching.next(), async { readiness.drain() });
-        assert_eq!(told, Some(false));
+        let (reported, ()) = tokio::join!(watching.next(), async { readiness.drain() });
+        assert_eq!(reported, Some(false));
         assert!(began.elapsed() < WATCH_INTERVAL / 2);
         assert_eq!(watching.next().await, None);
         assert!(matches!(readiness.check().await, Err(NotReady::Draining)));

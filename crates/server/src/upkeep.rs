@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use keystead_lifecycle::{due, erasure};
+use keystead_lifecycle::{erasure, scheduler};
 use keystead_peers::Exchange;
 use keystead_region::audit::AuditTrail;
 use keystead_region::issuer_keys::IssuerKeys;
@@ -12,8 +12,8 @@ pub async fn run(exchange: Arc<Exchange>, audit: Arc<AuditTrail>) {
     let server = exchange.region().clone();
     let kept = IssuerKeys(&server);
     tokio::join!(
-        due::run_due_work(&server, &audit),
-        due::run_use_reports(&server),
+        scheduler::run_due_work(&server, &audit),
+        scheduler::run_use_reports(&server),
         erasure::run_erasures(&server),
         server.issuers.run(server.name(), || server.view(), &kept),
         keystead_lifecycle::scheduled_backups::run_backups(server.clone()),

@@ -27,7 +27,7 @@ pub struct LostMaterial {
 
 /// A node's report that its disk has no key material that was lost up to log index `through`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Erased {
+pub(crate) struct ErasureReport {
     pub(crate) node: NodeId,
     pub(crate) through: u64,
     pub(crate) at: UnixMillis,
@@ -75,8 +75,8 @@ impl Erasures {
         self.lost.values()
     }
 
-    pub(crate) fn told(&self) -> impl Iterator<Item = Erased> {
-        self.erased.iter().map(|((node, through), at)| Erased {
+    pub(crate) fn reports(&self) -> impl Iterator<Item = ErasureReport> {
+        self.erased.iter().map(|((node, through), at)| ErasureReport {
             node: *node,
             through: *through,
             at: *at,
@@ -84,8 +84,10 @@ impl Erasures {
     }
 
     /// Returns the stored report with the same node and log index as `erased`.
-    pub(crate) fn stored(&self, erased: Erased) -> Option<Erased> {
-        self.erased.get(&(erased.node, erased.through)).map(|at| Erased { at: *at, ..erased })
+    pub(crate) fn stored(&self, erased: ErasureReport) -> Option<ErasureReport> {
+        self.erased
+            .get(&(erased.node, erased.through))
+            .map(|at| ErasureReport { at: *at, ..erased })
     }
 
     pub(crate) fn row_count(&self) -> usize {
@@ -105,11 +107,11 @@ impl Erasures {
         }
     }
 
-    pub(crate) fn put_erased(&mut self, erased: Erased) {
+    pub(crate) fn put_erased(&mut self, erased: ErasureReport) {
         self.erased.insert_mut((erased.node, erased.through), erased.at);
     }
 
-    pub(crate) fn forget_erased(&mut self, erased: Erased) {
+    pub(crate) fn forget_erased(&mut self, erased: ErasureReport) {
         self.erased.remove_mut(&(erased.node, erased.through));
     }
 }
@@ -143,7 +145,7 @@ impl LostMaterial {
     }
 }
 
-impl Erased {
+impl ErasureReport {
     pub(crate) fn record(self) -> proto::ErasedRecord {
         proto::ErasedRecord { node_id: self.node.0, through: self.through, at_ms: self.at.0 }
     }

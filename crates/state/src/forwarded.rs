@@ -8,7 +8,7 @@ use crate::proto;
 
 /// A call with which a service forwarded a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Forwarding {
+pub(crate) struct ForwardedCall {
     pub(crate) signed: UnixMillis,
     /// The digest of the service's signature.
     pub(crate) digest: [u8; 32],
@@ -16,19 +16,19 @@ pub(crate) struct Forwarding {
 
 /// The stored calls, ordered by signing time.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Forwardings(RedBlackTreeSetSync<Forwarding>);
+pub(crate) struct ForwardedCalls(RedBlackTreeSetSync<ForwardedCall>);
 
-impl Forwardings {
-    pub(crate) fn contains(&self, forwarding: &Forwarding) -> bool {
+impl ForwardedCalls {
+    pub(crate) fn contains(&self, forwarding: &ForwardedCall) -> bool {
         self.0.contains(forwarding)
     }
 
     /// Returns the call with the earliest signing time.
-    pub(crate) fn first(&self) -> Option<Forwarding> {
+    pub(crate) fn first(&self) -> Option<ForwardedCall> {
         self.0.first().copied()
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = Forwarding> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = ForwardedCall> {
         self.0.iter().copied()
     }
 
@@ -36,16 +36,16 @@ impl Forwardings {
         self.0.size()
     }
 
-    pub(crate) fn put(&mut self, forwarding: Forwarding) {
+    pub(crate) fn put(&mut self, forwarding: ForwardedCall) {
         self.0.insert_mut(forwarding);
     }
 
-    pub(crate) fn forget(&mut self, forwarding: Forwarding) {
+    pub(crate) fn forget(&mut self, forwarding: ForwardedCall) {
         self.0.remove_mut(&forwarding);
     }
 }
 
-impl Forwarding {
+impl ForwardedCall {
     pub(crate) fn record(self) -> proto::ForwardedRecord {
         proto::ForwardedRecord { digest: self.digest.to_vec(), signed_ms: self.signed.0 }
     }

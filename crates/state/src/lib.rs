@@ -34,7 +34,9 @@ pub mod proto {
     include!(concat!(env!("OUT_DIR"), "/keystead.state.v1.rs"));
 }
 
-pub use apply::{AS_DOCUMENTED, Applied, CLUSTER_VERSION, UnknownCommand, apply, least_version};
+pub use apply::{
+    AWS_POLICY_VERSION, Applied, CLUSTER_VERSION, UnknownCommand, apply, required_version,
+};
 pub use differences::Difference;
 pub use digest::StateDigest;
 pub use erasures::{Erasures, LostMaterial};
@@ -50,7 +52,7 @@ pub use proto::{Command, Outcome, StreamCursors};
 pub use quotas::Quotas;
 pub use records::CorruptRecord;
 pub use rows::{ROW_KEYS, RowChange};
-pub use view::{NamedPolicy, OwnPolicies, PolicyUse, View};
+pub use view::{NamedPolicy, PolicyUse, PrincipalPolicies, View};
 
 /// Limits that only the state can enforce.
 pub mod limits {
@@ -67,20 +69,20 @@ pub mod limits {
     /// The maximum number of tags per key.
     pub const TAGS_PER_KEY: usize = 50;
     /// The maximum number of key uses that one command reports.
-    pub const KEY_USES_AT_ONCE: usize = 2_000;
+    pub const KEY_USES_PER_COMMAND: usize = 2_000;
     /// How far a reported use may be ahead of the replicated clock, in milliseconds.
     pub const KEY_USES_AHEAD_MS: u64 = 5 * 60 * 1000;
     /// How long the record of lost key material is kept, in milliseconds.
-    pub const LOST_MATERIAL_MEMORY_MS: u64 = 366 * 24 * 60 * 60 * 1000;
+    pub const LOST_MATERIAL_RETENTION_MS: u64 = 366 * 24 * 60 * 60 * 1000;
     /// How long the first result of a request is kept, in milliseconds.
-    pub const REQUEST_MEMORY_MS: u64 = 10 * 60 * 1000;
+    pub const REQUEST_RETENTION_MS: u64 = 10 * 60 * 1000;
     /// The maximum number of stored request results.
-    pub const REQUEST_MEMORY_COUNT: usize = 200_000;
+    pub const MAX_REQUEST_RESULTS: usize = 200_000;
     /// How long after signing a service's call can be exchanged for credentials, in milliseconds.
     /// Nodes allow only half of this time, because their clocks may be wrong.
-    pub const FORWARDED_MEMORY_MS: u64 = 10 * 60 * 1000;
+    pub const FORWARDED_RETENTION_MS: u64 = 10 * 60 * 1000;
     /// The maximum number of forwarded calls that are stored for replay protection.
-    pub const FORWARDED_MEMORY_COUNT: usize = 1_000_000;
+    pub const MAX_FORWARDED_CALLS: usize = 1_000_000;
     /// The maximum number of users per account.
     pub const USERS_PER_ACCOUNT: usize = 5_000;
     /// The maximum number of groups per account.

@@ -17,7 +17,7 @@ pub(crate) fn chunk_number(index: u64) -> u64 {
 
 /// The first result of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Remembered {
+pub(crate) struct RequestResult {
     pub(crate) id: [u8; 32],
     pub(crate) at: UnixMillis,
     pub(crate) index: u64,
@@ -37,7 +37,7 @@ impl RequestChunk {
         let RequestChunkRecord { requests } = RequestChunkRecord::decode(record).ok()?;
         let mut newest = UnixMillis::default();
         for request in requests {
-            let request = Remembered::read(request)?;
+            let request = RequestResult::read(request)?;
             if chunk_number(request.index) != number {
                 return None;
             }
@@ -56,7 +56,7 @@ impl RequestChunk {
     }
 
     /// Appends a request, which must be later than all others in the chunk.
-    pub(crate) fn push(&mut self, request: &Remembered) {
+    pub(crate) fn push(&mut self, request: &RequestResult) {
         self.newest = self.newest.max(request.at);
         // Concatenated protobuf messages decode as one message with the elements of all.
         let more = RequestChunkRecord { requests: vec![request.record()] };
@@ -64,14 +64,14 @@ impl RequestChunk {
     }
 
     /// Returns the chunk's requests in log order.
-    pub(crate) fn requests(&self) -> impl Iterator<Item = Remembered> {
+    pub(crate) fn requests(&self) -> impl Iterator<Item = RequestResult> {
         // Decoding cannot fail: `read` validated the bytes, or `push` encoded them.
         let record = RequestChunkRecord::decode(self.record()).unwrap_or_default();
-        record.requests.into_iter().filter_map(Remembered::read)
+        record.requests.into_iter().filter_map(RequestResult::read)
     }
 }
 
-impl Remembered {
+impl RequestResult {
     pub(crate) fn read(record: RequestRecord) -> Option<Self> {
         Some(Self {
             id: record.request_id.try_into().ok()?,

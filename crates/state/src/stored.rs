@@ -5,8 +5,8 @@ use std::sync::Arc;
 use keystead_types::UnixMillis;
 use prost::Message;
 
-use crate::erasures::{Erased, LostMaterial};
-use crate::forwarded::Forwarding;
+use crate::erasures::{ErasureReport, LostMaterial};
+use crate::forwarded::ForwardedCall;
 use crate::key_stores::KeyStore;
 use crate::model::{IdentityUse, KeyUse, Policy};
 use crate::records::{self, CorruptRecord};
@@ -19,7 +19,7 @@ use crate::{proto, rows};
 type Row<'v> = (Vec<u8>, Box<dyn Fn() -> Vec<u8> + 'v>);
 
 /// Describes how one kind of record is stored.
-struct Kind {
+struct RecordKind {
     /// The first byte of the row keys.
     tag: u8,
     /// The name for error messages.
@@ -31,8 +31,8 @@ struct Kind {
 }
 
 /// Ordered by tag, so that policies are loaded before the records that refer to them.
-const KINDS: [Kind; 25] = [
-    Kind {
+const KINDS: [RecordKind; 25] = [
+    RecordKind {
         tag: rows::CLUSTER,
         name: "cluster",
         rows: |view| {
@@ -46,7 +46,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::DOMAIN_KEY,
         name: "domain key",
         rows: |view| each(view.domain_keys(), |d| rows::domain_key(d.epoch), records::domain_key),
@@ -55,7 +55,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::ACCOUNT,
         name: "account",
         rows: |view| each(view.accounts(), |a| rows::account(a.id), records::account),
@@ -64,7 +64,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::CREDENTIAL,
         name: "credential",
         rows: |view| {
@@ -76,7 +76,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::POLICY,
         name: "policy",
         rows: |view| {
@@ -91,7 +91,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::KEY,
         name: "key",
         rows: |view| each(view.keys.values().map(Arc::as_ref), |k| rows::key(&k.id), records::key),
@@ -102,7 +102,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::ALIAS,
         name: "alias",
         rows: |view| {
@@ -114,7 +114,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::AUTHORITY,
         name: "authority",
         rows: |view| each(view.authority(), |_| rows::authority(), records::authority),
@@ -123,7 +123,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::REQUEST_CHUNK,
         name: "request chunk",
         rows: |view| {
@@ -139,7 +139,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::GROUP,
         name: "group",
         rows: |view| {
@@ -155,7 +155,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::MANAGED_POLICY,
         name: "managed policy",
         rows: |view| {
@@ -169,7 +169,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::USER,
         name: "user",
         rows: |view| {
@@ -181,7 +181,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::GRANT,
         name: "grant",
         rows: |view| {
@@ -193,7 +193,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::KEY_USE,
         name: "key use",
         rows: |view| {
@@ -206,7 +206,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::LOST_MATERIAL,
         name: "lost material",
         rows: |view| {
@@ -218,22 +218,22 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::ERASED,
         name: "erased",
         rows: |view| {
-            let row = |erased: Erased| -> Row<'_> {
+            let row = |erased: ErasureReport| -> Row<'_> {
                 let encode = move || erased.record().encode_to_vec();
                 (rows::erased(erased.node, erased.through), Box::new(encode))
             };
-            view.erasures.told().map(row).collect()
+            view.erasures.reports().map(row).collect()
         },
         load: |into, _, value| {
-            into.put_erased(Erased::from_record(&decode(value)?));
+            into.put_erased(ErasureReport::from_record(&decode(value)?));
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::ROLE,
         name: "role",
         rows: |view| {
@@ -245,7 +245,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::OIDC_PROVIDER,
         name: "OIDC provider",
         rows: |view| {
@@ -257,7 +257,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::REGION_IDENTITY,
         name: "region identity",
         rows: |view| each(view.region_identity(), |_| rows::region_identity(), records::identity),
@@ -266,7 +266,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::REGION_PEER,
         name: "region peer",
         rows: |view| {
@@ -278,7 +278,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::REGION_STREAM,
         name: "region stream",
         rows: |view| {
@@ -294,7 +294,7 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::OUTGOING,
         name: "outgoing message",
         rows: |view| {
@@ -312,22 +312,22 @@ const KINDS: [Kind; 25] = [
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::FORWARDED,
         name: "forwarding",
         rows: |view| {
-            let row = |forwarding: Forwarding| -> Row<'_> {
+            let row = |forwarding: ForwardedCall| -> Row<'_> {
                 let encode = move || forwarding.record().encode_to_vec();
                 (rows::forwarded(forwarding.signed, &forwarding.digest), Box::new(encode))
             };
             view.forwarded.all().map(row).collect()
         },
         load: |into, _, value| {
-            into.put_forwarded(Forwarding::from_record(&decode(value)?)?);
+            into.put_forwarded(ForwardedCall::from_record(&decode(value)?)?);
             Some(())
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::IDENTITY_USE,
         name: "identity use",
         rows: |view| {
@@ -339,7 +339,7 @@ const KINDS: [Kind; 25] = [
             into.view.has_identity(&found.id).then(|| into.put_identity_use(found))
         },
     },
-    Kind {
+    RecordKind {
         tag: rows::KEY_STORE,
         name: "key store",
         rows: |view| {
@@ -376,7 +376,7 @@ pub(crate) fn decode<M: Message + Default>(value: &[u8]) -> Option<M> {
     M::decode(value).ok()
 }
 
-fn kind_of(row: &[u8]) -> Option<&'static Kind> {
+fn kind_of(row: &[u8]) -> Option<&'static RecordKind> {
     KINDS.iter().find(|kind| row.first() == Some(&kind.tag))
 }
 
@@ -411,7 +411,7 @@ impl View {
                 .ok_or(CorruptRecord { what: kind.name })?;
         }
         view.applied = applied;
-        if !view.directory.is_whole() {
+        if !view.directory.is_consistent() {
             return Err(CorruptRecord { what: "incomplete IAM" });
         }
         Ok(view)

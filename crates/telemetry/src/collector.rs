@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
 use hyper_rustls::HttpsConnectorBuilder;
-use keystead_net::cause::first_cause;
+use keystead_net::cause::root_cause;
 use keystead_net::roots;
 use opentelemetry_http::hyper::HyperClient;
 use opentelemetry_http::{HttpClient, HttpError};
@@ -72,7 +72,7 @@ impl HttpClient for Collector {
         let failure = match &response {
             Ok(response) if response.status().is_success() => None,
             Ok(response) => Some(format!("status {}", response.status())),
-            Err(error) => first_cause(&**error).or_else(|| Some(error.to_string())),
+            Err(error) => root_cause(&**error).or_else(|| Some(error.to_string())),
         };
         match (self.is_failing.swap(failure.is_some(), Ordering::Relaxed), failure) {
             (false, Some(error)) => tracing::warn!(

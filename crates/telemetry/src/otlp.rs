@@ -22,7 +22,7 @@ use crate::trace;
 const SERVICE: &str = "keystead";
 
 /// How long a node that stops waits for the collector.
-const LAST_EXPORT: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The settings of `[otlp]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,8 +61,10 @@ impl Otlp {
                 KeyValue::new("cloud.region", region.to_owned()),
             ])
             .build();
-        let spans = self.sending(SpanExporter::builder().with_http(), "traces")?.build()?;
-        let metrics = self.sending(MetricExporter::builder().with_http(), "metrics")?.build()?;
+        let spans =
+            self.configure_exporter(SpanExporter::builder().with_http(), "traces")?.build()?;
+        let metrics =
+            self.configure_exporter(MetricExporter::builder().with_http(), "metrics")?.build()?;
         let sampler = match self.trace_one_in {
             0 => Sampler::AlwaysOff,
             requests => Sampler::TraceIdRatioBased(1.0 / requests as f64),
@@ -84,7 +86,7 @@ impl Otlp {
         Collector::new(self.ca_file.as_deref(), self.headers_file.as_deref())
     }
 
-    fn sending<B>(&self, builder: B, signal: &str) -> Result<B, CollectorError>
+    fn configure_exporter<B>(&self, builder: B, signal: &str) -> Result<B, CollectorError>
     where
         B: WithExportConfig + WithHttpConfig,
     {
@@ -108,7 +110,8 @@ impl Exporters {
         let traces = spawn_blocking(move || traces.shutdown());
         let metrics = spawn_blocking(move || metrics.shutdown());
         // The client logs failures.
-        let _ = tokio::time::timeout(LAST_EXPORT, async { tokio::join!(traces, metrics) }).await;
+        let _ =
+            tokio::time::timeout(SHUTDOWN_TIMEOUT, async { tokio::join!(traces, metrics) }).await;
     }
 
     pub(crate) fn bridge(&self) -> Bridge {

@@ -61,7 +61,7 @@ pub struct Reply {
 /// A client with one connection to a node. It reconnects when the connection is lost.
 pub struct Client {
     target: Target,
-    patience: Duration,
+    request_timeout: Duration,
     sender: Option<SendRequest<Full<Bytes>>>,
 }
 
@@ -89,13 +89,13 @@ impl Target {
         &self,
         operation: &str,
         body: Bytes,
-        more: &[(HeaderName, HeaderValue)],
+        extra_headers: &[(HeaderName, HeaderValue)],
     ) -> Result<Request<Full<Bytes>>> {
         let target = HeaderValue::from_str(&format!("TrentService.{operation}"))?;
         let mut headers = HeaderMap::new();
         headers.insert("content-type", HeaderValue::from_static(CONTENT_TYPE));
         headers.insert("x-amz-target", target);
-        headers.extend(more.iter().cloned());
+        headers.extend(extra_headers.iter().cloned());
         self.sign(&Scope { region: &self.region, service: "kms" }, headers, body)
     }
 
@@ -107,11 +107,11 @@ impl Target {
         &self,
         service: &str,
         form: Bytes,
-        more: &[(HeaderName, HeaderValue)],
+        extra_headers: &[(HeaderName, HeaderValue)],
     ) -> Result<Request<Full<Bytes>>> {
         let mut headers = HeaderMap::new();
         headers.insert("content-type", HeaderValue::from_static(FORM));
-        headers.extend(more.iter().cloned());
+        headers.extend(extra_headers.iter().cloned());
         self.sign(&Scope { region: GLOBAL_REGION, service }, headers, form)
     }
 
@@ -149,12 +149,12 @@ impl Target {
 impl Client {
     /// Creates a client that connects on its first request.
     pub fn new(target: Target) -> Self {
-        Self { target, patience: TIMEOUT, sender: None }
+        Self { target, request_timeout: TIMEOUT, sender: None }
     }
 
     /// Sets the timeout for each response.
-    pub fn with_patience(self, patience: Duration) -> Self {
-        Self { patience, ..self }
+    pub fn with_timeout(self, request_timeout: Duration) -> Self {
+        Self { request_timeout, ..self }
     }
 
     /// Returns the target that the client calls.
@@ -163,8 +163,8 @@ impl Client {
     }
 
     /// Signs later requests with `access_key`, keeping the existing connection.
-    pub(crate) fn act_as(&mut self, access_key: &AccessKey) {
-        access_key.clone().give_to(&mut self.target);
+    pub(crate) fn set_access_key(&mut self, access_key: &AccessKey) {
+        access_key.clone().apply_to(&mut self.target);
     }
 
     /// Calls an operation that must succeed, and returns its output.
@@ -190,9 +190,9 @@ impl Client {
     /// # Errors
     /// No complete response arrived; the operation may or may not have taken effect.
     pub async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<Reply> {
-        let patience = self.patience;
-        let reply = tokio::time::timeout(patience, self.exchange(request)).await;
-        let reply = reply.unwrap_or_else(|_| bail!("no reply within {patience:?}"));
+        let request_timeout = self.request_timeout;
+        let reply = tokio::time::timeout(request_timeout, self.exchange(request)).await;
+        let reply = reply.unwrap_or_else(|_| bail!("no reply within {request_timeout:?}"));
         if reply.is_err() {
             self.sender = None;
         }
@@ -290,7 +290,7 @@ pub(crate) struct AccessKey {
 
 impl AccessKey {
     /// Parses the shell `export` lines that `keystead` prints.
-    pub(crate) fn printed(text: &str) -> Result<Self> {
+    pub(crate) fn from_exports(text: &str) -> Result<Self> {
         let export = |name: &str| {
             let start = format!("export {name}='");
             let value = text.lines().find_map(|line| line.strip_prefix(&start));
@@ -304,7 +304,7 @@ impl AccessKey {
     }
 
     /// Makes `target` use this access key.
-    pub(crate) fn give_to(self, target: &mut Target) {
+    pub(crate) fn apply_to(self, target: &mut Target) {
         target.access_key_id = self.id;
         target.secret_access_key = self.secret;
         target.session_token = self.token;

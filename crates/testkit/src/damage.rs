@@ -36,7 +36,7 @@ const LINES: &[&[u8]] = &[
 ];
 
 /// Encodes a request as HTTP/1.1 bytes.
-pub fn wire(request: &Request<http_body_util::Full<Bytes>>, body: &[u8]) -> Vec<u8> {
+pub fn encode_request(request: &Request<http_body_util::Full<Bytes>>, body: &[u8]) -> Vec<u8> {
     let mut bytes = format!("{} {} HTTP/1.1\r\n", request.method(), request.uri()).into_bytes();
     for (name, value) in request.headers() {
         bytes.extend_from_slice(name.as_str().as_bytes());
@@ -92,7 +92,7 @@ pub fn damage(rng: &mut Rng, request: &mut Vec<u8>) {
 /// # Errors
 /// The connection cannot be established, or is still open after 30 seconds.
 pub async fn send(address: SocketAddr, bytes: &[u8]) -> Result<Vec<u8>> {
-    within_time(async {
+    with_deadline(async {
         let mut stream = TcpStream::connect(address).await?;
         let mut answer = Vec::new();
         // The server may stop reading a bad request early, so both sending the request and reading
@@ -119,7 +119,7 @@ pub fn kind(answer: &[u8]) -> String {
     }
 }
 
-async fn within_time(exchange: impl Future<Output = Result<Vec<u8>>>) -> Result<Vec<u8>> {
+async fn with_deadline(exchange: impl Future<Output = Result<Vec<u8>>>) -> Result<Vec<u8>> {
     match tokio::time::timeout(TIMEOUT, exchange).await {
         Ok(answer) => answer,
         Err(_) => bail!("a damaged request kept its connection open for {TIMEOUT:?}"),

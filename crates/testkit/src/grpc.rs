@@ -34,7 +34,7 @@ pub fn request(target: &Target, path: &str, body: Vec<u8>) -> Result<Request<Ful
 
 /// The response to a gRPC call.
 #[derive(Debug, Default)]
-pub struct Answer {
+pub struct GrpcResponse {
     /// The HTTP status.
     pub http_status: u16,
     /// The gRPC status. It may be missing if the response is not from a gRPC server.
@@ -50,19 +50,19 @@ pub struct Answer {
 #[derive(Clone)]
 pub struct Client {
     target: Target,
-    patience: Duration,
+    request_timeout: Duration,
     sender: Option<SendRequest<Full<Bytes>>>,
 }
 
 impl Client {
     /// Creates a client that connects on its first call.
     pub fn new(target: Target) -> Self {
-        Self { target, patience: TIMEOUT, sender: None }
+        Self { target, request_timeout: TIMEOUT, sender: None }
     }
 
     /// Sets the timeout for each response.
-    pub fn with_patience(self, patience: Duration) -> Self {
-        Self { patience, ..self }
+    pub fn with_timeout(self, request_timeout: Duration) -> Self {
+        Self { request_timeout, ..self }
     }
 
     /// Calls an operation with an encoded message and extra metadata.
@@ -74,7 +74,7 @@ impl Client {
         operation: &str,
         message: &[u8],
         metadata: &[(HeaderName, HeaderValue)],
-    ) -> Result<Answer> {
+    ) -> Result<GrpcResponse> {
         let path = format!("{SERVICE}{operation}");
         let mut request = request(&self.target, &path, proto::frame(message))?;
         request.headers_mut().extend(metadata.iter().cloned());
@@ -85,17 +85,17 @@ impl Client {
     ///
     /// # Errors
     /// No complete response arrived; the operation may or may not have taken effect.
-    pub async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<Answer> {
-        let patience = self.patience;
-        let answer = tokio::time::timeout(patience, self.exchange(request)).await;
-        let answer = answer.unwrap_or_else(|_| bail!("no answer within {patience:?}"));
+    pub async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<GrpcResponse> {
+        let request_timeout = self.request_timeout;
+        let answer = tokio::time::timeout(request_timeout, self.exchange(request)).await;
+        let answer = answer.unwrap_or_else(|_| bail!("no answer within {request_timeout:?}"));
         if answer.is_err() {
             self.sender = None;
         }
         answer
     }
 
-    async fn exchange(&mut self, request: Request<Full<Bytes>>) -> Result<Answer> {
+    async fn exchange(&mut self, request: Request<Full<Bytes>>) -> Result<GrpcResponse> {
         let mut sender = match self.sender.take() {
             Some(sender) if !sender.is_closed() => sender,
             _ => self.connect().await?,
@@ -107,7 +107,7 @@ impl Client {
         let trailers = body.trailers().unwrap_or(&parts.headers);
         let status = Status::from_header_map(trailers);
         let http_status = parts.status.as_u16();
-        Ok(Answer { http_status, status, headers: parts.headers, body: body.to_bytes() })
+        Ok(GrpcResponse { http_status, status, headers: parts.headers, body: body.to_bytes() })
     }
 
     async fn connect(&self) -> Result<SendRequest<Full<Bytes>>> {
@@ -119,7 +119,7 @@ impl Client {
     }
 }
 
-impl Answer {
+impl GrpcResponse {
     /// Returns `OK`, the AWS error code, or the gRPC or HTTP status if there is no code.
     pub fn code(&self) -> String {
         match (&self.status, self.reason()) {

@@ -38,7 +38,7 @@ pub enum Kind {
 
 /// The result of an operation, as the client observed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Told {
+pub enum Observed {
     /// The operation succeeded.
     Done,
     /// The key's state, reported by DescribeKey or by an error that the state caused.
@@ -63,7 +63,7 @@ pub struct Operation {
     /// When the response arrived, or the client gave up.
     pub returned: u64,
     /// The result that the client observed.
-    pub told: Told,
+    pub observed: Observed,
     /// The log index in the response.
     pub index: Option<u64>,
     /// The number of times the request was sent.
@@ -89,17 +89,17 @@ impl Kind {
 impl Operation {
     /// Returns the state that the operation may have put the key in.
     pub fn possible_effect(&self) -> Option<KeyState> {
-        self.kind.effect().filter(|_| !matches!(self.told, Told::State(_)))
+        self.kind.effect().filter(|_| !matches!(self.observed, Observed::State(_)))
     }
 
     /// Returns the state that the operation is known to have put the key in.
     pub fn effect(&self) -> Option<KeyState> {
-        self.kind.effect().filter(|_| self.told == Told::Done)
+        self.kind.effect().filter(|_| self.observed == Observed::Done)
     }
 
     /// Returns the latest time at which the operation can have taken effect.
-    pub fn latest(&self) -> u64 {
-        if self.told == Told::Nothing { u64::MAX } else { self.returned }
+    pub fn latest_effect_time(&self) -> u64 {
+        if self.observed == Observed::Nothing { u64::MAX } else { self.returned }
     }
 
     fn as_json(&self) -> Value {
@@ -110,7 +110,7 @@ impl Operation {
             "key": &*self.key,
             "invoked": self.invoked,
             "returned": self.returned,
-            "told": format!("{:?}", self.told),
+            "told": format!("{:?}", self.observed),
             "index": self.index,
             "attempts": self.attempts,
         })
@@ -129,7 +129,7 @@ impl fmt::Display for Operation {
             self.node,
             milliseconds(self.invoked),
             milliseconds(self.returned),
-            self.told,
+            self.observed,
         )?;
         match self.index {
             Some(index) => write!(f, " at index {index}"),

@@ -15,7 +15,7 @@ pub struct Catalogue {
 
 /// Resources that exist in the service, so that inputs get past the first lookup.
 #[derive(Debug, Clone, Default)]
-pub struct Known {
+pub struct KnownResources {
     /// Keys that stay usable.
     pub keys: Vec<String>,
     /// Keys that may be disabled and deleted.
@@ -42,7 +42,7 @@ impl Catalogue {
     }
 
     /// Generates an input that matches the operation's description. The service may reject it.
-    pub fn input(&self, rng: &mut Rng, operation: &str, known: &Known) -> Value {
+    pub fn input(&self, rng: &mut Rng, operation: &str, known: &KnownResources) -> Value {
         // These members are marked optional, so random choice would hardly ever include them all.
         if operation == "CreateCustomKeyStore" && rng.bool() {
             return json!({
@@ -52,7 +52,7 @@ impl Catalogue {
                 "TrustAnchorCertificate": text(rng, 1, 40),
             });
         }
-        let maker = Maker { known, destructive: is_destructive(operation) };
+        let maker = InputGenerator { known, destructive: is_destructive(operation) };
         maker.structure(rng, &self.operations[operation])
     }
 }
@@ -61,12 +61,12 @@ fn is_destructive(operation: &str) -> bool {
     ["DisableKey", "ScheduleKeyDeletion", "DeleteImportedKeyMaterial"].contains(&operation)
 }
 
-struct Maker<'a> {
-    known: &'a Known,
+struct InputGenerator<'a> {
+    known: &'a KnownResources,
     destructive: bool,
 }
 
-impl Maker<'_> {
+impl InputGenerator<'_> {
     fn structure(&self, rng: &mut Rng, shape: &Value) -> Value {
         let required = |name: &str| {
             shape["required"].as_array().is_some_and(|names| names.iter().any(|n| n == name))
@@ -168,7 +168,7 @@ mod tests {
     #[test]
     fn inputs_have_their_required_members_and_follow_the_seed() {
         let catalogue = Catalogue::new().unwrap();
-        let known = Known { keys: vec!["the key".into()], ..Known::default() };
+        let known = KnownResources { keys: vec!["the key".into()], ..KnownResources::default() };
         for name in catalogue.names() {
             let input = catalogue.input(&mut Rng::with_seed(7), name, &known);
             let again = catalogue.input(&mut Rng::with_seed(7), name, &known);

@@ -16,46 +16,50 @@ const REQUEST_ID: HeaderName = HeaderName::from_static("keystead-request-id");
 const INDEX: &str = "x-keystead-index";
 
 /// A KMS client that uses AWS JSON or gRPC.
-pub struct Kms(Over);
+pub struct KmsClient(WireClient);
 
-enum Over {
+enum WireClient {
     Json(client::Client),
     Grpc(grpc::Client),
 }
 
 /// A decoded response.
 #[derive(Debug)]
-pub struct Answer<O> {
+pub struct ApiResponse<O> {
     /// The output, or the error that the service returned.
-    pub result: Result<O, Refusal>,
+    pub result: Result<O, ServiceError>,
     /// The log index at which the request was evaluated, if the response reports it.
     pub index: Option<u64>,
 }
 
 /// An error that the service returned.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
+pub struct ServiceError {
     /// The AWS error code or, for other failures such as an undecodable body, a description.
     pub code: String,
     /// Whether the error concerns the service rather than the request. If so, a retry may succeed,
     /// and a mutation may have taken effect.
-    pub passing: bool,
+    pub transient: bool,
 }
 
-impl Kms {
+impl KmsClient {
     /// Creates a client that connects on its first call.
-    pub fn new(target: Target, wire: Wire, patience: Duration) -> Self {
+    pub fn new(target: Target, wire: Wire, request_timeout: Duration) -> Self {
         Self(match wire {
-            Wire::AwsJson => Over::Json(client::Client::new(target).with_patience(patience)),
-            Wire::Proto => Over::Grpc(grpc::Client::new(target).with_patience(patience)),
+            Wire::AwsJson => {
+                WireClient::Json(client::Client::new(target).with_timeout(request_timeout))
+            }
+            Wire::Proto => {
+                WireClient::Grpc(grpc::Client::new(target).with_timeout(request_timeout))
+            }
         })
     }
 
     /// Signs later requests with `access_key`. Has no effect over gRPC, where the certificate
     /// identifies the caller.
-    pub(crate) fn act_as(&mut self, access_key: &AccessKey) {
-        if let Over::Json(client) = &mut self.0 {
-            client.act_as(access_key);
+    pub(crate) fn set_access_key(&mut self, access_key: &AccessKey) {
+        if let WireClient::Json(client) = &mut self.0 {
+            client.set_access_key(access_key);
         }
     }
 
@@ -68,12 +72,12 @@ impl Kms {
         &mut self,
         input: &I,
         invocation: &str,
-    ) -> Result<Answer<O>> {
+    ) -> Result<ApiResponse<O>> {
         let operation = I::NAME.strip_suffix("Request").context("no input of an operation")?;
         let invocation = HeaderValue::from_str(invocation)?;
         match &mut self.0 {
-            Over::Json(client) => call_json(client, operation, input, invocation).await,
-            Over::Grpc(client) => call_grpc(client, operation, input, invocation).await,
+            WireClient::Json(client) => call_json(client, operation, input, invocation).await,
+            WireClient::Grpc(client) => call_grpc(client, operation, input, invocation).await,
         }
     }
 }
@@ -83,15 +87,15 @@ async fn call_json<I: Message, O: Message>(
     operation: &str,
     input: &I,
     invocation: HeaderValue,
-) -> Result<Answer<O>> {
+) -> Result<ApiResponse<O>> {
     let body = keystead_api::encode(Wire::AwsJson, input);
     let request = client.target().signed(operation, body, &[(INVOCATION_ID, invocation)])?;
     let reply = client.send(request).await?;
     let result = match reply.status {
         200 => decode(Wire::AwsJson, &reply.body),
-        status => Err(Refusal::new(reply.code(), status >= 500)),
+        status => Err(ServiceError::new(reply.code(), status >= 500)),
     };
-    Ok(Answer { result, index: index(&reply.headers) })
+    Ok(ApiResponse { result, index: index(&reply.headers) })
 }
 
 async fn call_grpc<I: Message, O: Message>(
@@ -99,18 +103,18 @@ async fn call_grpc<I: Message, O: Message>(
     operation: &str,
     input: &I,
     invocation: HeaderValue,
-) -> Result<Answer<O>> {
+) -> Result<ApiResponse<O>> {
     let message = keystead_api::encode(Wire::Proto, input);
     let answer = client.call(operation, &message, &[(REQUEST_ID, invocation)]).await?;
     let result = match answer.code() {
         code if code == "OK" => decode(Wire::Proto, &answer.payload()),
-        code => Err(Refusal::new(code, answer.is_failure())),
+        code => Err(ServiceError::new(code, answer.is_failure())),
     };
-    Ok(Answer { result, index: index(&answer.headers) })
+    Ok(ApiResponse { result, index: index(&answer.headers) })
 }
 
-fn decode<O: Message>(wire: Wire, body: &Bytes) -> Result<O, Refusal> {
-    let unreadable = |error| Refusal::new(format!("no {}: {error:?}", O::NAME), false);
+fn decode<O: Message>(wire: Wire, body: &Bytes) -> Result<O, ServiceError> {
+    let unreadable = |error| ServiceError::new(format!("no {}: {error:?}", O::NAME), false);
     keystead_api::decode(wire, body).map_err(unreadable)
 }
 
@@ -118,10 +122,10 @@ fn index(headers: &HeaderMap) -> Option<u64> {
     headers.get(INDEX)?.to_str().ok()?.parse().ok()
 }
 
-impl Refusal {
+impl ServiceError {
     fn new(code: String, failure: bool) -> Self {
-        let passing = failure || code == ErrorCode::ThrottlingException.as_str();
-        Self { code, passing }
+        let transient = failure || code == ErrorCode::ThrottlingException.as_str();
+        Self { code, transient }
     }
 
     /// Returns whether the error has this code.

@@ -69,7 +69,7 @@ const NUMBERS: &[&str] = &[
     "1e",
 ];
 
-const DEEPEST: usize = 50_000;
+const MAX_DEPTH: usize = 50_000;
 
 /// Builds a mutated JSON body: changes one to three values of `input`, and sometimes its text.
 pub fn mutate(rng: &mut Rng, mut input: Value) -> Vec<u8> {
@@ -199,7 +199,7 @@ fn splice_value(body: &mut Vec<u8>, at: usize, text: &[u8]) {
 }
 
 fn nested(rng: &mut Rng) -> Vec<u8> {
-    let depth = rng.usize(100..=DEEPEST);
+    let depth = rng.usize(100..=MAX_DEPTH);
     let (open, close) = *rng.choice(&[("[", "]"), ("{\"a\":", "}")]).unwrap_or(&("[", "]"));
     let close = if rng.bool() { close.repeat(depth) } else { String::new() };
     format!("{}1{close}", open.repeat(depth)).into_bytes()

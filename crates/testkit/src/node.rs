@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use crate::client::{AccessKey, Target};
 use crate::process::Process;
 
-const START: Duration = Duration::from_secs(120);
+const START_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(20);
 /// Ports that outgoing connections never get, so that a killed node can bind its ports again. The
 /// Python tests use another range (`tests/conformance/ports.py`).
@@ -44,7 +44,7 @@ pub struct Node {
     target: Target,
     binary: PathBuf,
     /// Extra sections to append to the configuration file.
-    more: String,
+    extra_config: String,
 }
 
 impl Node {
@@ -53,15 +53,15 @@ impl Node {
     /// # Errors
     /// The node does not become ready. The error includes its log.
     pub async fn start(binary: &Path, mode: Mode) -> Result<Self> {
-        Self::start_by(binary, mode, |_| Vec::new()).await
+        Self::start_wrapped(binary, mode, |_| Vec::new()).await
     }
 
     /// Starts a server with extra sections appended to its configuration.
     ///
     /// # Errors
     /// The node does not become ready. The error includes its log.
-    pub async fn start_with(binary: &Path, more: &str) -> Result<Self> {
-        Self::launch(binary, Mode::Server, |_| Vec::new(), more).await
+    pub async fn start_with_config(binary: &Path, extra_config: &str) -> Result<Self> {
+        Self::launch(binary, Mode::Server, |_| Vec::new(), extra_config).await
     }
 
     /// Creates another account on a server and returns a target that calls as its root.
@@ -75,7 +75,7 @@ impl Node {
         let said = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "`keystead account create` failed: {said}");
         let mut target = self.target.clone();
-        AccessKey::printed(&String::from_utf8_lossy(&output.stdout))?.give_to(&mut target);
+        AccessKey::from_exports(&String::from_utf8_lossy(&output.stdout))?.apply_to(&mut target);
         Ok(target)
     }
 
@@ -83,7 +83,7 @@ impl Node {
     ///
     /// # Errors
     /// The node does not become ready. The error includes its log.
-    pub async fn start_by(
+    pub async fn start_wrapped(
         binary: &Path,
         mode: Mode,
         wrapper: impl FnOnce(&Path) -> Vec<OsString>,
@@ -95,7 +95,7 @@ impl Node {
         binary: &Path,
         mode: Mode,
         wrapper: impl FnOnce(&Path) -> Vec<OsString>,
-        more: &str,
+        extra_config: &str,
     ) -> Result<Self> {
         ensure!(binary.is_file(), "{} is not there; build it first", binary.display());
         let folder = tempfile::Builder::new().prefix("keystead-").tempdir()?;
@@ -110,25 +110,25 @@ impl Node {
         };
         let operations = SocketAddr::from(([127, 0, 0, 1], operations));
         let config = folder.path().join("keystead.toml");
-        let mut words = wrapper(folder.path());
-        words.push(binary.into());
+        let mut argv = wrapper(folder.path());
+        argv.push(binary.into());
         match mode {
             Mode::Ephemeral => {
                 let listen = target.address.to_string();
                 let arguments = ["dev", "--ephemeral", "--region", REGION, "--listen", &listen];
-                words.extend(arguments.map(OsString::from));
+                argv.extend(arguments.map(OsString::from));
             }
             Mode::Server => {
-                words.extend(["server", "--config"].map(OsString::from));
-                words.push(config.clone().into());
+                argv.extend(["server", "--config"].map(OsString::from));
+                argv.push(config.clone().into());
             }
         }
-        let process = Process::new(words, folder.path());
-        let (binary, more) = (binary.to_path_buf(), more.to_owned());
-        let mut node = Self { mode, process, folder, operations, target, binary, more };
+        let process = Process::new(argv, folder.path());
+        let (binary, extra_config) = (binary.to_path_buf(), extra_config.to_owned());
+        let mut node = Self { mode, process, folder, operations, target, binary, extra_config };
         if mode == Mode::Server {
             fs::write(&config, node.configuration())?;
-            initialise(&node.binary, &config)?.give_to(&mut node.target);
+            initialise(&node.binary, &config)?.apply_to(&mut node.target);
         }
         node.restart().await?;
         Ok(node)
@@ -171,7 +171,7 @@ impl Node {
     /// The node does not become ready. The error includes its log.
     pub async fn restart(&mut self) -> Result<()> {
         self.kill()?;
-        let deadline = Instant::now() + START;
+        let deadline = Instant::now() + START_TIMEOUT;
         self.process.start()?;
         while !self.ready().await {
             if !self.is_alive() || Instant::now() > deadline {
@@ -226,7 +226,7 @@ impl Node {
             self.operations,
             path("seal.key"),
             path("audit.json"),
-            self.more,
+            self.extra_config,
         )
     }
 
@@ -235,8 +235,8 @@ impl Node {
             let printed = self.process.printed();
             let Some(address) = operations_address(&printed) else { return false };
             self.operations = address;
-            let Ok(access_key) = AccessKey::printed(&printed) else { return false };
-            access_key.give_to(&mut self.target);
+            let Ok(access_key) = AccessKey::from_exports(&printed) else { return false };
+            access_key.apply_to(&mut self.target);
         }
         is_ready(self.operations).await.unwrap_or(false)
     }
@@ -253,7 +253,7 @@ pub(crate) fn initialise(binary: &Path, config: &Path) -> Result<AccessKey> {
     let output = command.output()?;
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "`keystead cluster init` failed: {said}");
-    AccessKey::printed(&String::from_utf8_lossy(&output.stdout))
+    AccessKey::from_exports(&String::from_utf8_lossy(&output.stdout))
 }
 
 fn operations_address(printed: &str) -> Option<SocketAddr> {

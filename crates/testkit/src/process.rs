@@ -13,15 +13,15 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 /// A program that can be started repeatedly in one folder, which also receives its output.
 pub struct Process {
-    words: Vec<OsString>,
+    argv: Vec<OsString>,
     folder: PathBuf,
     child: Option<Child>,
 }
 
 impl Process {
     /// Prepares to run `argv` in `folder`, without starting the program.
-    pub fn new(words: Vec<OsString>, folder: &Path) -> Self {
-        Self { words, folder: folder.to_owned(), child: None }
+    pub fn new(argv: Vec<OsString>, folder: &Path) -> Self {
+        Self { argv, folder: folder.to_owned(), child: None }
     }
 
     /// Starts the program. Standard error is appended to the log; standard output replaces that of
@@ -30,7 +30,7 @@ impl Process {
     /// # Errors
     /// The program does not exist, or its output files cannot be created.
     pub fn start(&mut self) -> Result<()> {
-        let (program, arguments) = self.words.split_first().context("no program")?;
+        let (program, arguments) = self.argv.split_first().context("no program")?;
         let log = OpenOptions::new().create(true).append(true).open(self.log())?;
         let mut command = Command::new(program);
         command.args(arguments).current_dir(&self.folder);

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use http::HeaderValue;
 
 use crate::client::{AccessKey, Client, Reply, Target};
-use crate::kms::{Answer, INVOCATION_ID, Refusal};
+use crate::kms::{ApiResponse, INVOCATION_ID, ServiceError};
 
 /// A service that uses the query protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,20 +35,20 @@ impl Service {
 }
 
 /// An IAM or STS client that connects on its first call.
-pub(crate) struct Query {
+pub(crate) struct QueryClient {
     client: Client,
     service: Service,
 }
 
-impl Query {
+impl QueryClient {
     /// Creates a client that waits `request_timeout` for each response.
-    pub(crate) fn new(target: Target, service: Service, patience: Duration) -> Self {
-        Self { client: Client::new(target).with_patience(patience), service }
+    pub(crate) fn new(target: Target, service: Service, request_timeout: Duration) -> Self {
+        Self { client: Client::new(target).with_timeout(request_timeout), service }
     }
 
     /// Signs later requests with `access_key`.
-    pub(crate) fn act_as(&mut self, access_key: &AccessKey) {
-        self.client.act_as(access_key);
+    pub(crate) fn set_access_key(&mut self, access_key: &AccessKey) {
+        self.client.set_access_key(access_key);
     }
 
     /// Makes one attempt of a call and returns the XML response. Attempts with the same
@@ -61,12 +61,13 @@ impl Query {
         action: &str,
         parameters: &[(&str, &str)],
         invocation: &str,
-    ) -> Result<Answer<String>> {
-        let more = [(INVOCATION_ID, HeaderValue::from_str(invocation)?)];
+    ) -> Result<ApiResponse<String>> {
+        let extra_headers = [(INVOCATION_ID, HeaderValue::from_str(invocation)?)];
         let form = form(self.service, action, parameters);
-        let request = self.client.target().signed_form(self.service.name(), form, &more)?;
+        let request =
+            self.client.target().signed_form(self.service.name(), form, &extra_headers)?;
         let reply = self.client.send(request).await?;
-        Ok(Answer { result: result(&reply), index: reply.index() })
+        Ok(ApiResponse { result: result(&reply), index: reply.index() })
     }
 }
 
@@ -76,14 +77,14 @@ pub(crate) fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
     rest.split_once(&format!("</{name}>")).map(|(text, _)| text)
 }
 
-fn result(reply: &Reply) -> Result<String, Refusal> {
+fn result(reply: &Reply) -> Result<String, ServiceError> {
     let body = String::from_utf8_lossy(&reply.body).into_owned();
     if reply.status == 200 {
         return Ok(body);
     }
     let code = element(&body, "Code").map_or_else(|| format!("HTTP {}", reply.status), Into::into);
-    let passing = reply.status >= 500 || code == "Throttling";
-    Err(Refusal { code, passing })
+    let transient = reply.status >= 500 || code == "Throttling";
+    Err(ServiceError { code, transient })
 }
 
 fn form(service: Service, action: &str, parameters: &[(&str, &str)]) -> Bytes {

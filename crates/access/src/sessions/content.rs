@@ -32,7 +32,7 @@ pub(super) fn write(session: &Session) -> Option<Vec<u8>> {
     let mut content = vec![VERSION, flags];
     content.extend_from_slice(&session.id);
     content.extend_from_slice(&session.account.number().to_be_bytes());
-    for time in [session.issued, session.ordered, session.expires] {
+    for time in [session.issued, session.issued_by_replicated_clock, session.expires] {
         content.extend_from_slice(&time.0.to_be_bytes());
     }
     match &session.holder {
@@ -82,8 +82,8 @@ fn issuer(content: &mut Vec<u8>, issuer: &Issuer) -> Option<()> {
 pub(super) fn packed(session: &Session) -> Option<Vec<u8>> {
     let mut content = Vec::new();
     text(&mut content, &session.policy)?;
-    content.push(u8::try_from(session.managed.len()).ok()?);
-    for id in &session.managed {
+    content.push(u8::try_from(session.managed_policies.len()).ok()?);
+    for id in &session.managed_policies {
         text(&mut content, &id.to_string())?;
     }
     content.push(u8::try_from(session.tags.len()).ok()?);
@@ -108,7 +108,7 @@ pub(super) fn read(content: &[u8]) -> Option<Session> {
     let chained = flag(flags & !FORWARDED, CHAINED)?;
     let id = rest.array()?;
     let account = AccountId::from_number(rest.number()?)?;
-    let (issued, ordered, expires) = (rest.time()?, rest.time()?, rest.time()?);
+    let (issued, issued_by_replicated_clock, expires) = (rest.time()?, rest.time()?, rest.time()?);
     let holder = match rest.byte()? {
         ROOT => Holder::Root,
         USER => Holder::User(rest.text()?.parse().ok()?),
@@ -145,7 +145,8 @@ pub(super) fn read(content: &[u8]) -> Option<Session> {
         }
     };
     let policy = rest.text()?.to_owned();
-    let managed = (0..rest.byte()?).map(|_| rest.text()?.parse().ok()).collect::<Option<_>>()?;
+    let managed_policies =
+        (0..rest.byte()?).map(|_| rest.text()?.parse().ok()).collect::<Option<_>>()?;
     let mut tags = BTreeMap::new();
     for _ in 0..rest.byte()? {
         let (key, value) = (rest.text()?.to_owned(), rest.text()?.to_owned());
@@ -158,14 +159,14 @@ pub(super) fn read(content: &[u8]) -> Option<Session> {
         holder,
         issuer,
         issued,
-        ordered,
+        issued_by_replicated_clock,
         expires,
         chained,
         source_identity,
         provider,
         subject,
         policy,
-        managed,
+        managed_policies,
         tags,
         via,
     };

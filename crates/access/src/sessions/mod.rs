@@ -33,7 +33,7 @@ pub struct Session {
     /// The issue time, by the later of the node's clock and the replicated clock.
     pub issued: UnixMillis,
     /// The issue time by the replicated clock only. It orders the session against revocations.
-    pub ordered: UnixMillis,
+    pub issued_by_replicated_clock: UnixMillis,
     pub expires: UnixMillis,
     /// Whether another role session created this one (role chaining).
     pub chained: bool,
@@ -45,7 +45,7 @@ pub struct Session {
     pub subject: String,
     /// The text of the inline session policy; empty if there is none.
     pub policy: String,
-    pub managed: Vec<PolicyId>,
+    pub managed_policies: Vec<PolicyId>,
     pub tags: BTreeMap<String, SessionTag>,
     /// The service that uses this session on behalf of its holder.
     pub via: Option<Via>,
@@ -129,11 +129,14 @@ pub(crate) const CERTIFICATE_URI: &str = "x509SAN/URI";
 impl Session {
     /// Returns the URI in the client certificate, if a certificate started this session.
     pub fn certificate_uri(&self) -> Option<&str> {
-        let told = self.id == NO_TOKEN;
-        self.tags.get(CERTIFICATE_URI).filter(|_| told).map(|tag| tag.value.as_str())
+        let is_certificate_session = self.id == NO_TOKEN;
+        self.tags
+            .get(CERTIFICATE_URI)
+            .filter(|_| is_certificate_session)
+            .map(|tag| tag.value.as_str())
     }
 
-    pub fn is_of_role(&self) -> bool {
+    pub fn is_role_session(&self) -> bool {
         matches!(self.holder, Holder::Role { .. })
     }
 
@@ -152,15 +155,15 @@ impl Session {
         if self.expires <= now {
             return Err(Rejection::ExpiredToken);
         }
-        let principal = self.counts(view).then(|| self.holder(view)).flatten();
+        let principal = self.dependencies_are_valid(view).then(|| self.holder(view)).flatten();
         principal.ok_or(Rejection::InvalidToken)
     }
 
     /// Checks the session's account, access keys, service, OIDC provider and managed policies.
-    fn counts(&self, view: &View) -> bool {
+    fn dependencies_are_valid(&self, view: &View) -> bool {
         let active = |id: AccountId| {
             let account = view.account(id).filter(|account| !account.suspended);
-            account.is_some_and(|account| self.ordered >= account.ended_until)
+            account.is_some_and(|account| self.issued_by_replicated_clock >= account.ended_until)
         };
         let issued_by = |issuer: &Issuer| {
             let key = view.credential(&issuer.id);
@@ -173,18 +176,18 @@ impl Session {
             && self
                 .via
                 .as_ref()
-                .is_none_or(|via| issued_by(&via.issuer) && self.outlasts(view, via))
+                .is_none_or(|via| issued_by(&via.issuer) && self.service_is_valid(view, via))
             && self.provider.as_ref().is_none_or(|one| view.oidc_provider(&one.id).is_some())
-            && self.managed.iter().all(|id| view.managed_policy(id).is_some())
+            && self.managed_policies.iter().all(|id| view.managed_policy(id).is_some())
     }
 
     /// Checks that the service has not revoked its forwarded sessions since this one began.
-    fn outlasts(&self, view: &View, via: &Via) -> bool {
+    fn service_is_valid(&self, view: &View, via: &Via) -> bool {
         let key = view.credential(&via.issuer.id);
         let account = key.and_then(|key| view.account(key.account));
         account.is_some_and(|account| {
             account.service.as_ref() == Some(&via.service)
-                && self.ordered >= account.sessions_valid_after
+                && self.issued_by_replicated_clock >= account.sessions_valid_after
         })
     }
 
@@ -220,7 +223,7 @@ impl Session {
                 (principal, role.sessions_valid_after)
             }
         };
-        (self.ordered >= valid_after).then_some(principal)
+        (self.issued_by_replicated_clock >= valid_after).then_some(principal)
     }
 
     /// Returns the session policies in force in a View; empty if the session has none. A federated
@@ -228,7 +231,7 @@ impl Session {
     pub fn policies(&self, view: &View) -> Vec<SessionPolicy> {
         if matches!(self.holder, Holder::Federated { .. })
             && self.policy.is_empty()
-            && self.managed.is_empty()
+            && self.managed_policies.is_empty()
         {
             let document = SessionDocument::Inline(Document::allowing_nothing(Kind::Identity));
             return vec![SessionPolicy { name: "session".to_owned(), document }];
@@ -241,16 +244,17 @@ impl Session {
                 document: SessionDocument::Inline(document),
             }
         });
-        let managed = self.managed.iter().map(|id| match view.managed_policy(id) {
-            Some(policy) => SessionPolicy {
-                name: policy.arn().to_string(),
-                document: SessionDocument::Managed(policy.default_version().policy.clone()),
-            },
-            None => SessionPolicy {
-                name: id.to_string(),
-                document: SessionDocument::Inline(Document::denying(Kind::Identity)),
-            },
-        });
-        inline.into_iter().chain(managed).collect()
+        let managed_policies =
+            self.managed_policies.iter().map(|id| match view.managed_policy(id) {
+                Some(policy) => SessionPolicy {
+                    name: policy.arn().to_string(),
+                    document: SessionDocument::Managed(policy.default_version().policy.clone()),
+                },
+                None => SessionPolicy {
+                    name: id.to_string(),
+                    document: SessionDocument::Inline(Document::denying(Kind::Identity)),
+                },
+            });
+        inline.into_iter().chain(managed_policies).collect()
     }
 }

@@ -34,13 +34,13 @@ impl Fault {
     }
 
     /// Whether the client caused the error (a status below 500).
-    pub fn is_senders(&self) -> bool {
+    pub fn is_client_error(&self) -> bool {
         self.http_status() < 500
     }
 
     /// The body of a response: `<ErrorResponse>` in the namespace of the service.
     pub fn to_xml(&self, namespace: &str, request_id: &str) -> String {
-        let sender = self.is_senders();
+        let sender = self.is_client_error();
         crate::xml::error(namespace, self.code.as_str(), &self.message, request_id, sender)
     }
 }

@@ -59,7 +59,7 @@ impl<'a> Node<'a> {
         let members = children.remove("member").filter(|_| children.is_empty());
         let mut items = BTreeMap::new();
         for (index, item) in members.ok_or(Malformed(Some(NOT_A_LIST)))?.children() {
-            items.insert(place(index).ok_or(Malformed(Some(NOT_A_LIST)))?, item);
+            items.insert(parse_index(index).ok_or(Malformed(Some(NOT_A_LIST)))?, item);
         }
         // No item is missing if the highest index equals the number of items.
         match items.keys().next_back() {
@@ -72,7 +72,7 @@ impl<'a> Node<'a> {
 const NOT_A_LIST: &str = "Lists have the items member.1, member.2 and so on";
 
 /// Parses a list index, which starts at 1 and has no sign or leading zero.
-fn place(text: &str) -> Option<usize> {
+fn parse_index(text: &str) -> Option<usize> {
     let canonical = !text.starts_with('0') && text.bytes().all(|byte| byte.is_ascii_digit());
     text.parse().ok().filter(|_| canonical)
 }

@@ -113,7 +113,7 @@ pub fn aws_policy(arn: impl Display) -> Fault {
 }
 
 /// The encoded authorisation message was not issued by this service.
-pub fn no_encoded_message() -> Fault {
+pub fn invalid_encoded_message() -> Fault {
     let text = "The message is none that a service here has encoded.";
     Fault::new(FaultCode::InvalidAuthorizationMessageException, text)
 }
@@ -248,7 +248,7 @@ pub fn internal() -> Fault {
 }
 
 /// The root user of an account may not assume a role.
-pub fn root_takes_no_role() -> Fault {
+pub fn root_cannot_assume_role() -> Fault {
     Fault::new(FaultCode::AccessDenied, "Roles may not be assumed by root accounts.")
 }
 
@@ -259,7 +259,7 @@ pub fn forwarded_request(why: impl Display) -> Fault {
 }
 
 /// The forwarded request is a replay.
-pub fn forwarded_before() -> Fault {
+pub fn forwarded_request_replayed() -> Fault {
     let text = "This call was made before. Each counts once: sign in it what no other call has.";
     Fault::new(FaultCode::InvalidForwardedRequest, text)
 }
@@ -274,13 +274,13 @@ pub fn only_services_forward(principal: impl Display) -> Fault {
 }
 
 /// `GetSessionToken` was called with temporary credentials.
-pub fn session_makes_no_session() -> Fault {
+pub fn session_token_from_session() -> Fault {
     let text = "Cannot call GetSessionToken with session credentials";
     Fault::new(FaultCode::AccessDenied, text)
 }
 
 /// The request has an MFA code, but Keystead has no MFA devices.
-pub fn no_second_factor() -> Fault {
+pub fn mfa_failed() -> Fault {
     let text = "MultiFactorAuthentication failed with invalid MFA one time pass code.";
     Fault::new(FaultCode::AccessDenied, text)
 }
@@ -365,7 +365,7 @@ pub fn issuer_keys_missing() -> Fault {
 }
 
 /// The request has a `ProviderId`, which is only for OAuth 2.0 access tokens.
-pub fn provider_id_not_taken() -> Fault {
+pub fn provider_id_not_supported() -> Fault {
     let text = "ProviderId is for OAuth 2.0 access tokens, of which none are taken.";
     Fault::new(FaultCode::ValidationError, text)
 }

@@ -22,7 +22,7 @@ pub fn decode<M: Message>(params: &Params) -> Result<M, Fault> {
     let message: M = match read_object(Node::root(params), &mut violations) {
         Ok(message) => message,
         Err(malformed) => {
-            let text = violations.into_fault_or(malformed.0);
+            let text = violations.into_decode_error_or(malformed.0);
             return Err(Fault::new(FaultCode::MalformedInput, text));
         }
     };
@@ -121,7 +121,7 @@ impl Format {
         match self {
             Self::Xml => fault.to_xml(namespace, request_id),
             Self::Json => {
-                let sender = if fault.is_senders() { "Sender" } else { "Receiver" };
+                let sender = if fault.is_client_error() { "Sender" } else { "Receiver" };
                 let (code, message) = (fault.code().as_str(), fault.message());
                 let error = json!({ "Type": sender, "Code": code, "Message": message });
                 json!({ "Error": error, "RequestId": request_id }).to_string()

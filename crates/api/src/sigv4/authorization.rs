@@ -1,8 +1,10 @@
 //! The `Authorization` header and the headers that belong to it.
 
-use super::date::{AmzDate, basic};
+use super::date::{AmzDate, format_basic};
 use super::rejection::{MAX_SIGNED_HEADERS, shortened};
-use super::{ALGORITHM, Expect, MAX_SKEW_SECONDS, Presigned, Rejection, Request, TERMINATOR};
+use super::{
+    ALGORITHM, ExpectedScope, MAX_SKEW_SECONDS, Presigned, Rejection, Request, TERMINATOR,
+};
 use http::HeaderMap;
 use keystead_types::UnixMillis;
 
@@ -128,7 +130,7 @@ impl Authorization<'_> {
     ///
     /// # Errors
     /// The first check that fails.
-    pub fn check(&self, now: UnixMillis, expect: &Expect<'_>) -> Result<(), Rejection> {
+    pub fn check(&self, now: UnixMillis, expect: &ExpectedScope<'_>) -> Result<(), Rejection> {
         if !expect.regions.contains(&self.region) {
             return Err(Rejection::WrongRegion);
         }
@@ -159,12 +161,16 @@ impl Authorization<'_> {
         let signed = || self.date.text.clone();
         if self.date.seconds < earliest {
             let signed = signed();
-            let (limit, now) = (basic(earliest), basic(now));
+            let (limit, now) = (format_basic(earliest), format_basic(now));
             return Err(Rejection::Expired { signed, limit, now, seconds: self.seconds });
         }
         if self.date.seconds > latest {
             let signed = signed();
-            return Err(Rejection::NotYetCurrent { signed, limit: basic(latest), now: basic(now) });
+            return Err(Rejection::NotYetCurrent {
+                signed,
+                limit: format_basic(latest),
+                now: format_basic(now),
+            });
         }
         Ok(())
     }

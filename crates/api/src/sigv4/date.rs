@@ -22,7 +22,7 @@ impl AmzDate {
     /// The date to put on a request that is signed now.
     pub fn now(now: UnixMillis) -> Self {
         let seconds = i64::try_from(now.seconds()).unwrap_or(i64::MAX);
-        Self { seconds, text: basic(seconds), header: Self::HEADER }
+        Self { seconds, text: format_basic(seconds), header: Self::HEADER }
     }
 
     /// Reads `X-Amz-Date`, in ISO 8601 basic form only.
@@ -35,7 +35,7 @@ impl AmzDate {
     pub(super) fn from_http_date(text: &str) -> Option<Self> {
         let date = parse_basic(text).or_else(|| OffsetDateTime::parse(text, &Rfc2822).ok())?;
         let seconds = date.unix_timestamp();
-        Some(Self { seconds, text: basic(seconds), header: "date" })
+        Some(Self { seconds, text: format_basic(seconds), header: "date" })
     }
 
     /// The day, `yyyymmdd`.
@@ -45,7 +45,7 @@ impl AmzDate {
 }
 
 /// Formats seconds since the epoch as `yyyymmddThhmmssZ`, clamping years that are out of range.
-pub(super) fn basic(seconds: i64) -> String {
+pub(super) fn format_basic(seconds: i64) -> String {
     let utc = OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(if seconds < 0 {
         time::macros::datetime!(0000-01-01 00:00:00 UTC)
     } else {
@@ -107,8 +107,8 @@ mod tests {
 
     #[test]
     fn formats_any_number_of_seconds() {
-        assert_eq!(basic(i64::MAX), "99991231T235959Z");
-        assert_eq!(basic(-1), "19691231T235959Z");
-        assert_eq!(basic(i64::MIN), "00000101T000000Z");
+        assert_eq!(format_basic(i64::MAX), "99991231T235959Z");
+        assert_eq!(format_basic(-1), "19691231T235959Z");
+        assert_eq!(format_basic(i64::MIN), "00000101T000000Z");
     }
 }

@@ -46,7 +46,7 @@ pub struct Request<'a> {
 
 /// The credential scope and the path rule that a signature must use.
 #[derive(Debug, Clone, Copy)]
-pub struct Expect<'a> {
+pub struct ExpectedScope<'a> {
     /// The accepted Regions.
     pub regions: &'a [&'a str],
     /// The signing names of the accepted services, such as `kms`.
@@ -55,7 +55,7 @@ pub struct Expect<'a> {
     pub path: PathRule,
 }
 
-impl<'a> Expect<'a> {
+impl<'a> ExpectedScope<'a> {
     /// Accepts these Regions and services, with the normalised path that all services but S3 use.
     pub fn new(regions: &'a [&'a str], services: &'a [&'a str]) -> Self {
         Self { regions, services, path: PathRule::Normalized }

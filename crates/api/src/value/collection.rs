@@ -8,7 +8,7 @@ use serde::de::{DeserializeSeed, MapAccess, SeqAccess, Visitor};
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{Shown, Value};
+use super::{DebugValue, Value};
 use crate::query::Xml;
 use crate::shape::{Kind, ValueShape};
 use crate::violations::Violations;
@@ -32,7 +32,7 @@ impl<V: Value> Value for Vec<V> {
         let shape = item(shape);
         let mut out = serializer.serialize_seq(Some(self.len()))?;
         for value in self {
-            out.serialize_element(&Written(value, shape))?;
+            out.serialize_element(&SerializeValue(value, shape))?;
         }
         out.end()
     }
@@ -44,7 +44,7 @@ impl<V: Value> Value for Vec<V> {
     }
 
     fn check(&self, shape: &ValueShape, violations: &mut Violations) {
-        if violations.crowded(self.len(), MAX_ITEMS) {
+        if violations.exceeds_item_limit(self.len(), MAX_ITEMS) {
             return;
         }
         violations.length(shape, self.len(), None);
@@ -57,7 +57,7 @@ impl<V: Value> Value for Vec<V> {
     }
 
     fn show(&self, shape: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.iter().map(|value| Shown(value, item(shape)))).finish()
+        f.debug_list().entries(self.iter().map(|value| DebugValue(value, item(shape)))).finish()
     }
 
     fn normalise(&mut self, shape: &ValueShape) -> bool {
@@ -92,7 +92,7 @@ impl Value for BTreeMap<String, String> {
     }
 
     fn check(&self, shape: &ValueShape, violations: &mut Violations) {
-        if !violations.crowded(self.len(), MAX_PAIRS) {
+        if !violations.exceeds_item_limit(self.len(), MAX_PAIRS) {
             violations.length(shape, self.len(), None);
         }
     }
@@ -111,9 +111,9 @@ fn item(shape: &ValueShape) -> &ValueShape {
 }
 
 /// Writes an item with its shape.
-pub(super) struct Written<'a, V>(pub(super) &'a V, pub(super) &'a ValueShape);
+pub(super) struct SerializeValue<'a, V>(pub(super) &'a V, pub(super) &'a ValueShape);
 
-impl<V: Value> Serialize for Written<'_, V> {
+impl<V: Value> Serialize for SerializeValue<'_, V> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.0.write(self.1, serializer)
     }
@@ -160,7 +160,7 @@ impl<'de, V: Value> Visitor<'de> for List<'_, V> {
                 Some(value) => values.push(value),
                 None => return Ok(values),
             }
-            if violations.crowded(values.len(), MAX_ITEMS) {
+            if violations.exceeds_item_limit(values.len(), MAX_ITEMS) {
                 return Err(violations.fail("Too many items"));
             }
         }
@@ -229,7 +229,7 @@ impl<'de> Visitor<'de> for Map<'_> {
                 Entry::Vacant(entry) => entry.insert(value),
                 Entry::Occupied(_) => return Err(self.violations.fail("Duplicate key")),
             };
-            if self.violations.crowded(pairs.len(), MAX_PAIRS) {
+            if self.violations.exceeds_item_limit(pairs.len(), MAX_PAIRS) {
                 return Err(self.violations.fail("Too many items"));
             }
         }

@@ -191,9 +191,9 @@ impl Field for BTreeMap<String, String> {
 }
 
 /// Formats a value for `Debug`, or `***` if its shape is hidden.
-struct Shown<'a, V>(&'a V, &'a ValueShape);
+struct DebugValue<'a, V>(&'a V, &'a ValueShape);
 
-impl<V: Value> fmt::Debug for Shown<'_, V> {
+impl<V: Value> fmt::Debug for DebugValue<'_, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.1.hidden() { f.write_str("***") } else { self.0.show(self.1, f) }
     }

@@ -8,8 +8,8 @@ use serde::de::{self, DeserializeSeed, IgnoredAny, MapAccess, Visitor};
 use serde::ser::SerializeMap;
 use serde::{Deserializer, Serializer};
 
-use super::collection::Written;
-use super::{Assign, Field, Members, Shown, Value, Visit};
+use super::collection::SerializeValue;
+use super::{Assign, DebugValue, Field, Members, Value, Visit};
 use crate::query::Xml;
 use crate::shape::{MemberShape, ValueShape};
 use crate::violations::Violations;
@@ -51,7 +51,7 @@ pub(crate) fn normalise<M: Members>(message: &mut M) {
 
 /// Formats the members that are set, for `Debug`.
 pub(crate) fn debug_object<M: Members>(message: &M, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let mut shower = Shower(f.debug_struct(M::shape().name));
+    let mut shower = DebugWriter(f.debug_struct(M::shape().name));
     let Ok(()) = message.visit(&mut shower);
     shower.0.finish()
 }
@@ -95,7 +95,7 @@ impl<S: SerializeMap> Visit for Writer<S> {
     fn member<F: Field>(&mut self, shape: &'static MemberShape, field: &F) -> Result<(), S::Error> {
         let empty = if shape.emit_empty { field.empty() } else { None };
         match field.get().or(empty) {
-            Some(value) => self.0.serialize_entry(shape.name, &Written(value, &shape.value)),
+            Some(value) => self.0.serialize_entry(shape.name, &SerializeValue(value, &shape.value)),
             None => Ok(()),
         }
     }
@@ -140,9 +140,9 @@ impl Visit for Checker<'_> {
     }
 }
 
-struct Shower<'a, 'b>(fmt::DebugStruct<'a, 'b>);
+struct DebugWriter<'a, 'b>(fmt::DebugStruct<'a, 'b>);
 
-impl Visit for Shower<'_, '_> {
+impl Visit for DebugWriter<'_, '_> {
     type Error = Infallible;
 
     fn member<F: Field>(
@@ -151,7 +151,7 @@ impl Visit for Shower<'_, '_> {
         field: &F,
     ) -> Result<(), Infallible> {
         if let Some(value) = field.get() {
-            self.0.field(shape.name, &Shown(value, &shape.value));
+            self.0.field(shape.name, &DebugValue(value, &shape.value));
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ use rustls::RootCertStore;
 use rustls::pki_types::ServerName;
 use toml::Table;
 
-use super::read::{Key, Reader, duration, from_environment, from_home, texts};
+use super::read::{Key, Reader, duration, expand_home, from_environment, texts};
 use super::settings::{KEYS, LISTS};
 
 const SECTIONS: [&str; 3] = ["xks_proxy", "hsm", "attestation"];
@@ -26,13 +26,13 @@ const HSM_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The unparsed settings. Only a node reads the files that they name.
 #[derive(Debug, Clone, PartialEq)]
-pub struct External {
+pub struct ExternalConfig {
     proxies: Vec<Table>,
     hsms: Vec<Table>,
     attestation: Option<PathBuf>,
 }
 
-impl External {
+impl ExternalConfig {
     pub(super) fn read(read: &Reader) -> Result<Self> {
         Ok(Self {
             proxies: read.list("xks_proxy").cloned().collect(),
@@ -56,9 +56,12 @@ impl External {
         let proxies: Vec<_> = proxies.collect::<Result<_>>()?;
         let hsms: Vec<_> =
             self.hsms.iter().map(|table| hsm(&Entry("hsm", table))).collect::<Result<_>>()?;
-        once("xks_proxy.endpoint", proxies.iter().map(|proxy| &proxy.host))?;
-        once("xks_proxy.vpc_endpoint_service", proxies.iter().flat_map(|one| &one.vpc_service))?;
-        once("hsm.cluster_id", hsms.iter().map(|hsm| &hsm.cluster_id))?;
+        ensure_unique("xks_proxy.endpoint", proxies.iter().map(|proxy| &proxy.host))?;
+        ensure_unique(
+            "xks_proxy.vpc_endpoint_service",
+            proxies.iter().flat_map(|one| &one.vpc_service),
+        )?;
+        ensure_unique("hsm.cluster_id", hsms.iter().map(|hsm| &hsm.cluster_id))?;
         Ok(Backends { proxies, hsms })
     }
 
@@ -108,7 +111,7 @@ fn hsm(entry: &Entry<'_>) -> Result<Hsm> {
         std::fs::read_to_string(&path)
             .with_context(|| format!("read hsm.trust_anchor_file {}", path.display()))
     });
-    let module = from_home(entry.required("module")?)?;
+    let module = expand_home(entry.required("module")?)?;
     Ok(Hsm {
         cluster_id: cluster_id.to_owned(),
         token: Token { module, label: entry.required("token")?.to_owned() },
@@ -123,7 +126,7 @@ fn authorities(setting: &str, path: &Path) -> Result<RootCertStore> {
     roots::of_file(path).with_context(failed)
 }
 
-fn once<'a>(setting: &str, values: impl Iterator<Item = &'a String>) -> Result<()> {
+fn ensure_unique<'a>(setting: &str, values: impl Iterator<Item = &'a String>) -> Result<()> {
     let mut seen = HashSet::new();
     for value in values {
         ensure!(seen.insert(value), "{setting}: {value} is set twice");
@@ -146,7 +149,7 @@ impl Entry<'_> {
     }
 
     fn path(&self, name: &str) -> Result<Option<PathBuf>> {
-        self.text(name)?.map(from_home).transpose()
+        self.text(name)?.map(expand_home).transpose()
     }
 
     fn timeout(&self, default: Duration) -> Result<Duration> {

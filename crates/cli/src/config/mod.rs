@@ -3,7 +3,7 @@
 //! `[tls] certificate` is `KEYSTEAD_TLS_CERTIFICATE`. An unknown key is rejected, and the error
 //! suggests the nearest valid name. Durations and sizes need units.
 
-mod callers;
+mod client_ca;
 mod external;
 mod oidc;
 mod otlp;
@@ -21,17 +21,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use keystead_server::backup::CopyPlace;
+use keystead_server::backup::CopyDestination;
 use keystead_server::{
     AutomaticSeals, ClientAuthority, IssuerConfig, ProxyOptions, Quotas, Reads, Security,
     secure_url,
 };
 use keystead_telemetry::Otlp;
 use keystead_types::{AccountId, Region};
-use read::{Reader, from_environment, from_home, misspelt, size};
+use read::{Reader, expand_home, from_environment, misspelt, size};
 use settings::{KEYS, LISTS};
 
-pub use external::External;
+pub use external::ExternalConfig;
 pub use read::{duration, is_path};
 pub use redacted::Redacted;
 
@@ -45,7 +45,7 @@ const DEFAULT_USE_INTERVAL: Duration = Duration::from_secs(60);
 const DEFAULT_ERASE_WITHIN: Duration = Duration::from_secs(3600);
 const DEFAULT_BACKUP_EVERY: Duration = Duration::from_secs(24 * 3600);
 const DEFAULT_BACKUPS: usize = 7;
-const DEFAULT_BOUND: Duration = Duration::from_millis(100);
+const DEFAULT_READ_BOUND: Duration = Duration::from_millis(100);
 
 /// A validated configuration.
 #[derive(Debug, Clone, PartialEq)]
@@ -100,7 +100,7 @@ pub struct Config {
     /// The collector of metrics and traces.
     pub otlp: Option<Otlp>,
     /// XKS proxies, HSMs and the CAs of attestation documents.
-    pub external: External,
+    pub external: ExternalConfig,
 }
 
 /// The settings of scheduled backups.
@@ -113,7 +113,7 @@ pub struct BackupConfig {
     /// The number of backups to keep.
     pub keep: usize,
     /// The destinations of copies.
-    pub copies: Vec<CopyPlace>,
+    pub copies: Vec<CopyDestination>,
 }
 
 /// The settings of the admin listener for remote operators.
@@ -152,48 +152,50 @@ impl Config {
     }
 
     /// Returns warnings about likely mistakes that do not prevent the node from starting.
-    pub fn doubts(&self) -> Vec<String> {
+    pub fn warnings(&self) -> Vec<String> {
         let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-        let mut doubts: Vec<_> = misspelt(KEYS, names)
+        let mut warnings: Vec<_> = misspelt(KEYS, names)
             .into_iter()
             .map(|(name, known)| format!("{name} is not a setting; did you mean {known}?"))
             .collect();
         for seed in self.cluster.seeds.iter().chain(&self.cluster.advertise) {
             let port = seed.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
             if seed.contains("://") || !matches!(port, Some(Ok(_))) {
-                doubts.push(format!("{seed:?} is not HOST:PORT, such as kms-0.example:9471"));
+                warnings.push(format!("{seed:?} is not HOST:PORT, such as kms-0.example:9471"));
             }
         }
         let everywhere = self.peers.is_some_and(|address| address.ip().is_unspecified());
         if everywhere && self.cluster.advertise.is_none() {
-            doubts.push(
+            warnings.push(
                 "set cluster.advertise to the host and port at which other members reach this node"
                     .to_owned(),
             );
         }
         let certificates = self.tls.iter().chain(self.admin.as_ref().map(|admin| &admin.tls));
         for (certificate, _) in certificates {
-            doubts.extend(keystead_server::tls::doubts(certificate).into_iter().flatten());
+            warnings.extend(
+                keystead_server::tls::certificate_warnings(certificate).into_iter().flatten(),
+            );
         }
         let unsafe_settings = self.security.unsafe_settings();
-        doubts
+        warnings
             .extend(unsafe_settings.map(|off| format!("set {} = true: {}", off.setting, off.risk)));
-        doubts
+        warnings
     }
 
     fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Self> {
         let read = Reader::new(text, KEYS, LISTS, variable)?;
         let loopback = |port| SocketAddr::from(([127, 0, 0, 1], port));
-        let tls = pair(&read, "tls")?;
+        let tls = certificate_and_key(&read, "tls")?;
         let clients = read.address("listen", "clients")?.unwrap_or_else(|| loopback(9470));
         refuse_plain_http(clients, tls.is_some(), read.flag("listen", "allow_plain_http")?)?;
-        let client_authorities = callers::authorities(&read)?;
+        let client_authorities = client_ca::authorities(&read)?;
         if tls.is_none() && !client_authorities.is_empty() {
             bail!("client_ca requires [tls]: client certificates are sent over TLS");
         }
         Ok(Self {
             region: read.required("", "region")?.parse()?,
-            data_dir: from_home(&read.required("", "data_dir")?)?,
+            data_dir: expand_home(&read.required("", "data_dir")?)?,
             name: read.text("", "name")?.map_or_else(host_name, Ok)?,
             shutdown_grace: read.parsed("", "shutdown_grace", duration)?.unwrap_or(DEFAULT_GRACE),
             clients,
@@ -208,9 +210,9 @@ impl Config {
             client_authorities,
             seals: seals::seals(&read)?,
             backups: backups(&read)?,
-            audit: from_home(&read.required("audit", "path")?)?,
-            use_interval: within_a_day(&read, "use_interval", 1, DEFAULT_USE_INTERVAL)?,
-            erase_within: within_a_day(&read, "erase_within", 4, DEFAULT_ERASE_WITHIN)?,
+            audit: expand_home(&read.required("audit", "path")?)?,
+            use_interval: keys_duration(&read, "use_interval", 1, DEFAULT_USE_INTERVAL)?,
+            erase_within: keys_duration(&read, "erase_within", 4, DEFAULT_ERASE_WITHIN)?,
             min_free: read.parsed("storage", "min_free", size)?,
             quotas: quotas::quotas(&read)?,
             issuers: oidc::issuers(&read)?,
@@ -220,13 +222,13 @@ impl Config {
                 require_publish_permission: read.flag("security", "require_publish_permission")?,
             },
             otlp: otlp::otlp(&read)?,
-            external: External::read(&read)?,
+            external: ExternalConfig::read(&read)?,
         })
     }
 }
 
 /// Whether a default path exists. A broken link counts, since the next default may be another node.
-pub fn is_there(path: &str) -> bool {
+pub fn path_exists(path: &str) -> bool {
     std::fs::symlink_metadata(path).is_ok()
 }
 
@@ -243,10 +245,13 @@ fn backups(read: &Reader) -> Result<Option<BackupConfig>> {
         bail!("backup.s3_endpoint = {url:?} must use https, or http on the loopback address");
     }
     let place = |text: String| {
-        let text =
-            if text.starts_with("s3://") { text } else { from_home(&text)?.display().to_string() };
+        let text = if text.starts_with("s3://") {
+            text
+        } else {
+            expand_home(&text)?.display().to_string()
+        };
         let is_known = text.starts_with("s3://") || Path::new(&text).is_absolute();
-        let read = CopyPlace::new(text.clone(), region.clone(), endpoint.clone());
+        let read = CopyDestination::new(text.clone(), region.clone(), endpoint.clone());
         read.filter(|_| is_known).with_context(|| {
             format!("backup.copy_to: {text:?} is neither s3://BUCKET/PREFIX nor an absolute path")
         })
@@ -282,13 +287,13 @@ fn reads(read: &Reader) -> Result<Reads> {
     match read.text("reads", "mode")?.as_deref() {
         None | Some("strict") if bound.is_none() => Ok(Reads::Strict),
         None | Some("strict") => bail!("reads.bound requires reads.mode = \"bounded\""),
-        Some("bounded") => Ok(Reads::Bounded(bound.unwrap_or(DEFAULT_BOUND))),
+        Some("bounded") => Ok(Reads::Bounded(bound.unwrap_or(DEFAULT_READ_BOUND))),
         Some(other) => bail!("invalid reads.mode {other:?}: must be strict or bounded"),
     }
 }
 
 /// Reads a duration in `[keys]`, which must be between `least` seconds and one day.
-fn within_a_day(read: &Reader, name: &str, least: u64, default: Duration) -> Result<Duration> {
+fn keys_duration(read: &Reader, name: &str, least: u64, default: Duration) -> Result<Duration> {
     let given = read.parsed("keys", name, duration)?.unwrap_or(default);
     if !(Duration::from_secs(least)..=Duration::from_secs(24 * 3600)).contains(&given) {
         bail!("keys.{name} must be between {least}s and 24h");
@@ -297,7 +302,7 @@ fn within_a_day(read: &Reader, name: &str, least: u64, default: Duration) -> Res
 }
 
 /// Reads the paths of a certificate chain and its private key.
-fn pair(read: &Reader, section: &str) -> Result<Option<(PathBuf, PathBuf)>> {
+fn certificate_and_key(read: &Reader, section: &str) -> Result<Option<(PathBuf, PathBuf)>> {
     match (read.path(section, "certificate")?, read.path(section, "key")?) {
         (Some(certificate), Some(key)) => Ok(Some((certificate, key))),
         (None, None) => Ok(None),
@@ -306,7 +311,7 @@ fn pair(read: &Reader, section: &str) -> Result<Option<(PathBuf, PathBuf)>> {
 }
 
 fn admin(read: &Reader, tls: Option<&(PathBuf, PathBuf)>) -> Result<Option<AdminConfig>> {
-    let (client_ca, own) = (read.path("admin", "client_ca")?, pair(read, "admin")?);
+    let (client_ca, own) = (read.path("admin", "client_ca")?, certificate_and_key(read, "admin")?);
     let Some(listen) = read.address("admin", "listen")? else {
         if client_ca.is_some() || own.is_some() {
             bail!("[admin] requires admin.listen, such as listen = \"0.0.0.0:9473\"");

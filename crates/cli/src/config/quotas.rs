@@ -9,7 +9,7 @@ use toml::{Table, Value};
 use super::read::Reader;
 
 /// The largest number of keys that has been tested.
-const MOST_KEYS: usize = 1_000_000;
+const MAX_KEYS: usize = 1_000_000;
 
 /// Reads the quotas. Resource quotas default to those of AWS, request quotas to generous rates.
 pub fn quotas(read: &Reader) -> Result<Quotas> {
@@ -22,7 +22,7 @@ pub fn quotas(read: &Reader) -> Result<Quotas> {
     let at_most = |name, aws| quota(name, aws, aws);
     Ok(Quotas {
         resources: ResourceQuotas {
-            keys_per_account: quota("keys_per_account", aws.keys_per_account, MOST_KEYS)?,
+            keys_per_account: quota("keys_per_account", aws.keys_per_account, MAX_KEYS)?,
             aliases_per_key: at_most("aliases_per_key", aws.aliases_per_key)?,
             grants_per_key: at_most("grants_per_key", aws.grants_per_key)?,
             tags_per_key: at_most("tags_per_key", aws.tags_per_key)?,

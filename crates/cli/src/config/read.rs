@@ -21,7 +21,7 @@ pub const SECRET_FILES: [&str; 7] = [
 ];
 
 /// A shorter value of such a setting counts as a file name: hiding it could garble other messages.
-const SHORTEST_PASTED: usize = 16;
+const MIN_PASTED_SECRET_LEN: usize = 16;
 const LONGEST_EXTENSION: usize = 8;
 
 /// A setting's section, name and description.
@@ -56,19 +56,20 @@ impl Reader {
             None => Ok(None),
             Some(Value::String(text)) => Ok(Some(text.clone())),
             Some(other) => {
-                bail!("{} must be a text, not {}", full(section, name), other.type_str())
+                bail!("{} must be a text, not {}", full_name(section, name), other.type_str())
             }
         }
     }
 
     /// Returns a required string.
     pub fn required(&self, section: &str, name: &str) -> Result<String> {
-        self.text(section, name)?.with_context(|| format!("{} is missing", full(section, name)))
+        self.text(section, name)?
+            .with_context(|| format!("{} is missing", full_name(section, name)))
     }
 
     /// Returns an optional path, with `~` expanded.
     pub fn path(&self, section: &str, name: &str) -> Result<Option<PathBuf>> {
-        self.text(section, name)?.map(|text| from_home(&text)).transpose()
+        self.text(section, name)?.map(|text| expand_home(&text)).transpose()
     }
 
     /// Parses an optional string with `read`.
@@ -80,7 +81,7 @@ impl Reader {
     ) -> Result<Option<T>> {
         let Some(text) = self.text(section, name)? else { return Ok(None) };
         let read = read(&text);
-        read.with_context(|| format!("{} = {text:?}", full(section, name))).map(Some)
+        read.with_context(|| format!("{} = {text:?}", full_name(section, name))).map(Some)
     }
 
     /// Returns an optional socket address.
@@ -96,13 +97,13 @@ impl Reader {
             None => Ok(false),
             Some(Value::Boolean(flag)) => Ok(*flag),
             Some(Value::String(text)) if text == "true" || text == "false" => Ok(text == "true"),
-            Some(_) => bail!("{} must be true or false", full(section, name)),
+            Some(_) => bail!("{} must be true or false", full_name(section, name)),
         }
     }
 
     /// Returns an optional whole number.
     pub fn number(&self, section: &str, name: &str) -> Result<Option<usize>> {
-        let wrong = || format!("{} must be a whole number", full(section, name));
+        let wrong = || format!("{} must be a whole number", full_name(section, name));
         match self.get(section, name) {
             None => Ok(None),
             Some(Value::Integer(number)) => usize::try_from(*number).with_context(wrong).map(Some),
@@ -115,7 +116,7 @@ impl Reader {
     pub fn texts(&self, section: &str, name: &str) -> Result<Vec<String>> {
         match self.get(section, name) {
             None => Ok(Vec::new()),
-            Some(value) => texts(value, &full(section, name)),
+            Some(value) => texts(value, &full_name(section, name)),
         }
     }
 
@@ -142,9 +143,9 @@ pub fn table(text: &str) -> Result<Table> {
 /// Rejects PEM in place of a file name, and keeps other pasted secrets out of errors and logs.
 fn check_pasted(setting: &str, value: &Value) -> Result<()> {
     match value {
-        Value::Table(inner) => {
-            inner.iter().try_for_each(|(name, value)| check_pasted(&full(setting, name), value))
-        }
+        Value::Table(inner) => inner
+            .iter()
+            .try_for_each(|(name, value)| check_pasted(&full_name(setting, name), value)),
         Value::Array(items) => items.iter().try_for_each(|item| check_pasted(setting, item)),
         Value::String(text) if redact::has_pem(text) => {
             bail!("{setting} contains PEM text: save that to a file, and set the name of the file")
@@ -170,16 +171,18 @@ fn looks_secret(setting: &str, text: &str) -> bool {
     };
     redact::has_key(text)
         || after_scheme.is_some_and(|rest| rest.contains(['@', '?']))
-        || (SECRET_FILES.contains(&setting) && text.len() >= SHORTEST_PASTED && !is_file_name())
+        || (SECRET_FILES.contains(&setting)
+            && text.len() >= MIN_PASTED_SECRET_LEN
+            && !is_file_name())
 }
 
 /// Whether a text names a file, or a missing one in a directory that exists.
 pub fn is_path(text: &str) -> bool {
-    from_home(text).is_ok_and(|path| redact::is_in_directory(&path))
+    expand_home(text).is_ok_and(|path| redact::is_in_directory(&path))
 }
 
 /// Converts a string to a path, and expands `~/` to the home directory.
-pub fn from_home(text: &str) -> Result<PathBuf> {
+pub fn expand_home(text: &str) -> Result<PathBuf> {
     let Some(rest) = text.strip_prefix("~/") else { return Ok(text.into()) };
     let home = std::env::var_os("HOME").filter(|home| !home.is_empty());
     let home = home.with_context(|| format!("{text} begins with ~, but HOME is not set"))?;
@@ -201,7 +204,7 @@ pub fn from_environment(name: &str) -> Option<String> {
 pub fn misspelt(keys: &[Key], names: impl Iterator<Item = String>) -> Vec<(String, String)> {
     let known: Vec<_> = keys.iter().map(|(section, name, _)| variable(section, name)).collect();
     let nearest = |name: &String| {
-        let mut known = known.iter().map(|known| (distance(known, name), known));
+        let mut known = known.iter().map(|known| (edit_distance(known, name), known));
         known.find(|(edits, _)| (1..=2).contains(edits)).map(|(_, known)| known.clone())
     };
     let own = names.filter(|name| name.starts_with("KEYSTEAD_") && !known.contains(name));
@@ -210,7 +213,7 @@ pub fn misspelt(keys: &[Key], names: impl Iterator<Item = String>) -> Vec<(Strin
 
 /// Returns the name of a setting's environment variable.
 fn variable(section: &str, name: &str) -> String {
-    format!("KEYSTEAD_{}", full(section, name).replace('.', "_")).to_uppercase()
+    format!("KEYSTEAD_{}", full_name(section, name).replace('.', "_")).to_uppercase()
 }
 
 /// Parses an array of strings, or one comma-separated string.
@@ -226,20 +229,20 @@ pub fn texts(value: &Value, name: &str) -> Result<Vec<String>> {
 }
 
 /// Returns `section.name`, or only the name for a top-level setting.
-pub fn full(section: &str, name: &str) -> String {
+pub fn full_name(section: &str, name: &str) -> String {
     if section.is_empty() { name.to_owned() } else { format!("{section}.{name}") }
 }
 
 fn refuse_unknown(table: &Table, keys: &[Key], lists: &[Key]) -> Result<()> {
     let known: Vec<String> =
-        keys.iter().chain(lists).map(|(section, name, _)| full(section, name)).collect();
+        keys.iter().chain(lists).map(|(section, name, _)| full_name(section, name)).collect();
     check_section("", table, lists, &known)
 }
 
 /// Checks the names in a section. `section` is empty at the top level.
 fn check_section(section: &str, table: &Table, lists: &[Key], known: &[String]) -> Result<()> {
     for (name, value) in table {
-        let path = full(section, name);
+        let path = full_name(section, name);
         if !value.is_array() && lists.iter().any(|(list, ..)| **list == *path) {
             bail!("{path} is a list of tables: write [[{path}]]");
         }
@@ -260,7 +263,7 @@ fn check_name(name: &str, known: &[String]) -> Result<()> {
     if known.iter().any(|known| known == name) {
         return Ok(());
     }
-    match known.iter().min_by_key(|known| distance(known, name)) {
+    match known.iter().min_by_key(|known| edit_distance(known, name)) {
         Some(nearest) => bail!("{name:?} is not a setting; did you mean {nearest:?}?"),
         None => bail!("{name:?} is not a setting"),
     }
@@ -283,7 +286,7 @@ pub fn overlay(table: &mut Table, keys: &[Key], value: impl Fn(&str) -> Option<S
 }
 
 /// Returns the Levenshtein distance between two names.
-fn distance(a: &str, b: &str) -> usize {
+fn edit_distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();
     for (i, x) in a.chars().enumerate() {

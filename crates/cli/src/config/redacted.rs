@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use toml::{Table, Value};
 
-use super::read::{SECRET_FILES, from_environment, full, is_path, overlay, table};
+use super::read::{SECRET_FILES, from_environment, full_name, is_path, overlay, table};
 use super::settings::{KEYS, LISTS};
 use crate::redact::{self, REDACTED};
 
@@ -44,7 +44,9 @@ impl Redacted {
 fn redact(setting: &str, value: &mut Value, removed: &mut Vec<String>) {
     match value {
         Value::Table(inner) => {
-            inner.iter_mut().for_each(|(name, value)| redact(&full(setting, name), value, removed));
+            inner
+                .iter_mut()
+                .for_each(|(name, value)| redact(&full_name(setting, name), value, removed));
         }
         Value::Array(items) => items.iter_mut().for_each(|item| redact(setting, item, removed)),
         _ => {
@@ -59,7 +61,7 @@ fn redact(setting: &str, value: &mut Value, removed: &mut Vec<String>) {
 
 fn may_be_secret(setting: &str, value: &str) -> bool {
     let is_known =
-        KEYS.iter().chain(LISTS).any(|(section, name, _)| full(section, name) == setting);
+        KEYS.iter().chain(LISTS).any(|(section, name, _)| full_name(section, name) == setting);
     // URLs have passwords before `@` and tokens after `?`.
     !is_known
         || value.contains(['@', '?'])

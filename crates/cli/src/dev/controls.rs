@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
-use keystead_net::listener::{Answering, Body, Service};
+use keystead_net::listener::{Body, ResponseFuture, Service};
 use keystead_server::{Front, Recent, is_from_page};
 use rustls::ServerConnection;
 use serde::Deserialize;
@@ -24,13 +24,21 @@ const MAX_BODY: usize = 4096;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Service for DevNode {
-    type Caller = <Front as Service>::Caller;
+    type ConnectionInfo = <Front as Service>::ConnectionInfo;
 
-    fn caller(&self, peer: IpAddr, session: Option<&ServerConnection>) -> Self::Caller {
-        self.current().running.front.caller(peer, session)
+    fn connection_info(
+        &self,
+        peer: IpAddr,
+        session: Option<&ServerConnection>,
+    ) -> Self::ConnectionInfo {
+        self.current().running.front.connection_info(peer, session)
     }
 
-    fn answer(self: Arc<Self>, request: Request<Incoming>, caller: Self::Caller) -> Answering {
+    fn answer(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+        caller: Self::ConnectionInfo,
+    ) -> ResponseFuture {
         Box::pin(async move {
             if !request.uri().path().starts_with(PREFIX) {
                 let front = self.current().running.front.clone();

@@ -13,11 +13,11 @@ use keystead_types::Region;
 /// The name of the seal file in a Region's directory.
 pub const SEAL: &str = "seal.key";
 /// Only a server has these beside its database: the lock of its admin socket, and its certificates.
-const OF_SERVER: [&str; 2] = ["admin.lock", "peer"];
+const SERVER_ONLY_FILES: [&str; 2] = ["admin.lock", "peer"];
 
 /// Rejects a directory that is, is inside, or contains a server's data directory.
 pub fn refuse_server(folder: &Path, regions: &[Region]) -> Result<()> {
-    let Some(found) = server_in(folder, regions) else { return Ok(()) };
+    let Some(found) = find_server_directory(folder, regions) else { return Ok(()) };
     bail!(
         "{} is the data directory of a server, and `keystead dev` has well-known credentials; run \
         `keystead server`, or choose another --data-dir; nothing was changed",
@@ -25,7 +25,7 @@ pub fn refuse_server(folder: &Path, regions: &[Region]) -> Result<()> {
     )
 }
 
-fn server_in(folder: &Path, regions: &[Region]) -> Option<PathBuf> {
+fn find_server_directory(folder: &Path, regions: &[Region]) -> Option<PathBuf> {
     if has_database(folder) {
         return Some(folder.to_owned());
     }
@@ -50,5 +50,5 @@ fn is_development(folder: &Path) -> bool {
     let name = folder.file_name().and_then(|name| name.to_str());
     name.is_some_and(|name| name.parse::<Region>().is_ok())
         && folder.join(SEAL).exists()
-        && !OF_SERVER.iter().any(|file| folder.join(file).exists())
+        && !SERVER_ONLY_FILES.iter().any(|file| folder.join(file).exists())
 }

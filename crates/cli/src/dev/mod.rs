@@ -19,10 +19,10 @@ use keystead_server::accounts::NewAccount;
 use keystead_server::admin::AdminSocket;
 use keystead_types::Region;
 
-use crate::config::External;
+use crate::config::ExternalConfig;
 use crate::output::line;
 use crate::{declared, logging, serve};
-use regions::{DevNode, Plan};
+use regions::{DevConfig, DevNode};
 use seed::Seed;
 
 /// Arguments of `keystead dev`.
@@ -83,7 +83,7 @@ pub async fn run(arguments: DevArguments) -> Result<()> {
     serve::shut_down(node.current().running.front.regions(), outcome).await
 }
 
-fn plan(arguments: DevArguments) -> Result<Plan> {
+fn plan(arguments: DevArguments) -> Result<DevConfig> {
     let seed = match &arguments.seed {
         Some(path) if local_kms::is_yaml(path) => Seed::read(path, local_kms::parse)?,
         Some(path) => Seed::read(path, Seed::parse)?,
@@ -92,13 +92,13 @@ fn plan(arguments: DevArguments) -> Result<Plan> {
     let accounts = arguments.accounts.iter().chain(&seed.accounts);
     let accounts = accounts.map(seed::AccountSeed::to_new).collect::<Result<Vec<_>>>()?;
     let declared = arguments.apply.as_deref().map(declared::read).transpose()?;
-    Ok(Plan {
+    Ok(DevConfig {
         folder: (!arguments.ephemeral).then_some(arguments.data_dir),
         regions: arguments.regions,
         keys: seed.to_keys(accounts.first().context("there is no account")?.account)?,
         accounts,
         declared: arguments.apply.zip(declared),
-        external: External::load(arguments.config.as_deref()).context("read --config")?,
+        external: ExternalConfig::load(arguments.config.as_deref()).context("read --config")?,
     })
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use keystead_server::accounts::{self, NewAccount};
-use keystead_server::boot::{self, NewKey, Place, Setup};
+use keystead_server::boot::{self, DataLocation, NewKey, Setup};
 use keystead_server::declared::DeclaredState;
 use keystead_server::faults::Faults;
 use keystead_server::process::seal::{self, Seal};
@@ -17,18 +17,18 @@ use tokio::sync::{Mutex, watch};
 
 use super::directory::SEAL;
 use crate::apply;
-use crate::config::External;
+use crate::config::ExternalConfig;
 use crate::serve::{self, Running};
 
 /// The node's initial state. The files are read once, so each reset gives the same state.
-pub struct Plan {
+pub struct DevConfig {
     /// `None` for an ephemeral node.
     pub folder: Option<PathBuf>,
     pub regions: Vec<Region>,
     pub accounts: Vec<NewAccount>,
     pub keys: Vec<NewKey>,
     pub declared: Option<(PathBuf, DeclaredState)>,
-    pub external: External,
+    pub external: ExternalConfig,
 }
 
 /// Everything that a reset replaces. A request from before a reset cannot affect the new Regions.
@@ -45,7 +45,7 @@ impl Borrow<Running> for Regions {
 }
 
 pub struct DevNode {
-    pub plan: Plan,
+    pub plan: DevConfig,
     pub regions: watch::Sender<Arc<Regions>>,
     /// The readiness of the current Regions.
     pub readiness: watch::Sender<Arc<Readiness>>,
@@ -53,7 +53,7 @@ pub struct DevNode {
 }
 
 impl DevNode {
-    pub async fn start(plan: Plan) -> Result<Self> {
+    pub async fn start(plan: DevConfig) -> Result<Self> {
         let first = plan.start().await?;
         let readiness = watch::Sender::new(first.running.readiness.clone());
         Ok(Self { plan, regions: watch::Sender::new(first), readiness, resetting: Mutex::new(()) })
@@ -72,7 +72,7 @@ impl DevNode {
     }
 }
 
-impl Plan {
+impl DevConfig {
     async fn start(&self) -> Result<Arc<Regions>> {
         let mut opened = Vec::new();
         let started = Box::pin(self.start_all(&mut opened)).await;
@@ -97,7 +97,7 @@ impl Plan {
         let exchanges: Vec<_> = exchanges.collect();
         LocalRegionTransport::connect(&exchanges).await?;
         for region in regions.iter() {
-            self.fill(region, &audit).await?;
+            self.seed_region(region, &audit).await?;
         }
         // The steps of --apply must not appear among a test's calls.
         calls.clear();
@@ -110,7 +110,7 @@ impl Plan {
 
     async fn open(&self, region: &Region) -> Result<RegionServer> {
         let (place, seal) = match &self.folder {
-            None => (Place::Memory, Seal::in_memory()?),
+            None => (DataLocation::Memory, Seal::in_memory()?),
             Some(all) => {
                 let folder = all.join(region.as_str());
                 let created = std::fs::create_dir_all(&folder);
@@ -118,14 +118,14 @@ impl Plan {
                 // A seal file beside the data is convenient, but gives no protection.
                 let path = folder.join(SEAL);
                 let seal = if path.exists() { seal::file::open } else { seal::file::create };
-                (Place::Folder(folder), seal(&path)?)
+                (DataLocation::Folder(folder), seal(&path)?)
             }
         };
         Ok(Setup::alone(region, &place, &[seal]).open_or_initialise().await?)
     }
 
     /// Creates the accounts and keys that do not exist yet, and applies the declared state.
-    async fn fill(&self, region: &Arc<RegionServer>, audit: &Arc<AuditTrail>) -> Result<()> {
+    async fn seed_region(&self, region: &Arc<RegionServer>, audit: &Arc<AuditTrail>) -> Result<()> {
         for account in &self.accounts {
             accounts::ensure_account(region, account).await?;
         }

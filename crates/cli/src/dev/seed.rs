@@ -146,7 +146,7 @@ impl KeySeed {
         let bytes = STANDARD.decode(self.material.trim()).context("material is not base64")?;
         let spec = named.unwrap_or(KeySpec::SymmetricDefault);
         ensure!(spec != KeySpec::SymmetricDefault || bytes.len() == 32, "material is not 32 bytes");
-        KeyMaterial::fixed(spec, &bytes).with_context(|| format!("read material for {spec}"))
+        KeyMaterial::from_fixture(spec, &bytes).with_context(|| format!("read material for {spec}"))
     }
 }
 
@@ -154,5 +154,5 @@ fn private_key(pem: &str) -> Option<KeyMaterial> {
     let unindented: Vec<_> = pem.lines().map(str::trim).collect();
     let der = PrivateKeyDer::from_pem_slice(unindented.join("\n").as_bytes()).ok()?;
     let mut specs = KeySpec::ALL.iter().filter(|spec| spec::of(**spec).public_key);
-    specs.find_map(|spec| KeyMaterial::fixed(*spec, der.secret_der()).ok())
+    specs.find_map(|spec| KeyMaterial::from_fixture(*spec, der.secret_der()).ok())
 }

@@ -19,13 +19,13 @@ const LINES: usize = 1000;
 const PANIC: &str = "thread '";
 
 /// Prefixes of the non-JSON lines to keep: fatal errors, panics and systemd's messages.
-const LAST_WORDS: [&str; 3] = ["keystead: ", PANIC, "keystead.service: "];
+const PLAIN_LINE_PREFIXES: [&str; 3] = ["keystead: ", PANIC, "keystead.service: "];
 
 /// A word of this length may be a secret.
 const LONG_WORD: usize = 24;
 
 /// Reads the log from a file, or from standard input for `-`.
-pub fn of_file(path: &Path) -> Result<Value> {
+pub fn from_file(path: &Path) -> Result<Value> {
     let lines = if path == Path::new("-") {
         last_lines(io::stdin().lock())
     } else {
@@ -35,7 +35,7 @@ pub fn of_file(path: &Path) -> Result<Value> {
 }
 
 /// Reads the log from systemd's journal.
-pub async fn of_journal() -> Result<Value> {
+pub async fn from_journal() -> Result<Value> {
     let mut command = Command::new("journalctl");
     command.args(["--unit=keystead.service", "--output=cat", &format!("--lines={LINES}")]);
     let text = output_of(&mut command).await.context("run journalctl (or use --log)")?;
@@ -52,7 +52,7 @@ fn last_lines(log: impl BufRead) -> io::Result<Value> {
         if line.starts_with('{') {
             let is_entry = |it: &Value| it["level"].is_string() && it["fields"].is_object();
             last.extend(serde_json::from_str(line).ok().filter(is_entry));
-        } else if after_panic || is_last_words(line) {
+        } else if after_panic || has_plain_prefix(line) {
             last.push_back(without_long_words(&redact::text(line)).into());
         }
         after_panic = line.starts_with(PANIC);
@@ -63,13 +63,13 @@ fn last_lines(log: impl BufRead) -> io::Result<Value> {
     Ok(last.into_iter().collect())
 }
 
-fn is_last_words(line: &str) -> bool {
-    LAST_WORDS.iter().any(|start| line.starts_with(start))
+fn has_plain_prefix(line: &str) -> bool {
+    PLAIN_LINE_PREFIXES.iter().any(|start| line.starts_with(start))
 }
 
 /// Removes the name that Docker Compose and syslog put before each line.
 fn without_prefix(line: &str) -> &str {
-    if line.starts_with('{') || is_last_words(line) {
+    if line.starts_with('{') || has_plain_prefix(line) {
         return line;
     }
     let rests = [" | ", "]: "].into_iter().filter_map(|end| Some(line.split_once(end)?.1));

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::config::Config;
 
 /// The most files that are listed per directory.
-const MOST_FILES: usize = 200;
+const MAX_FILES: usize = 200;
 
 /// Describes the operating system, processors, memory and clock.
 pub fn facts() -> Value {
@@ -44,14 +44,16 @@ pub fn files(config: &Config) -> Vec<String> {
     for folder in backups.chain([&config.data_dir]) {
         paths.push(folder.clone());
         paths.extend(
-            within(folder).iter().flat_map(|path| [vec![path.clone()], within(path)].concat()),
+            list_directory(folder)
+                .iter()
+                .flat_map(|path| [vec![path.clone()], list_directory(path)].concat()),
         );
     }
     paths.iter().map(|path| describe(path)).collect()
 }
 
-fn within(folder: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten().take(MOST_FILES);
+fn list_directory(folder: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten().take(MAX_FILES);
     let mut paths: Vec<_> = entries.map(|entry| entry.path()).collect();
     paths.sort();
     paths

@@ -37,8 +37,8 @@ pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
     // An unreadable configuration means the wrong user or directory, so there is nothing to report.
     std::fs::read(path).with_context(|| format!("read configuration {}", path.display()))?;
     let log = match &arguments.log {
-        Some(file) => Ok(log::of_file(file)?),
-        None => log::of_journal().await,
+        Some(file) => Ok(log::from_file(file)?),
+        None => log::from_journal().await,
     };
     let node = match Config::load(path) {
         Ok(config) => Ok(node(&config).await),
@@ -55,40 +55,40 @@ pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
         "Version": version,
         "Commit": keystead_server::build_info::commit(),
         "Machine": machine::facts(),
-        "Settings": part(settings),
-        "Node": part(node),
-        "Log": part(log),
+        "Settings": or_error(settings),
+        "Node": or_error(node),
+        "Log": or_error(log),
     });
     scrub(&mut report, &redacted);
     output::object(true, &report)
 }
 
 async fn node(config: &Config) -> Value {
-    let ask = |command| ask(command, &config.data_dir);
+    let command_json = |command| command_json(command, &config.data_dir);
     let (status, cluster, seals, root, regions, ready, metrics) = tokio::join!(
-        ask("status"),
-        ask("cluster status"),
-        ask("seal status"),
-        ask("root status"),
-        ask("region status"),
+        command_json("status"),
+        command_json("cluster status"),
+        command_json("seal status"),
+        command_json("root status"),
+        command_json("region status"),
         page(config.operations, "/readyz"),
         page(config.operations, "/metrics"),
     );
     json!({
-        "Warnings": config.doubts(),
+        "Warnings": config.warnings(),
         "Files": machine::files(config),
-        "Status": part(status),
-        "Cluster": part(cluster),
-        "Seals": part(seals),
-        "RootKey": part(root),
-        "Regions": part(regions),
-        "Ready": part(ready),
-        "Metrics": part(metrics),
+        "Status": or_error(status),
+        "Cluster": or_error(cluster),
+        "Seals": or_error(seals),
+        "RootKey": or_error(root),
+        "Regions": or_error(regions),
+        "Ready": or_error(ready),
+        "Metrics": or_error(metrics),
     })
 }
 
 /// Runs another `keystead` command for its JSON, so that the report has the familiar format.
-async fn ask(command: &str, data_dir: &Path) -> Result<Value> {
+async fn command_json(command: &str, data_dir: &Path) -> Result<Value> {
     let mut own = Command::new("/proc/self/exe");
     own.args(command.split(' ')).args(["--output", "json", "--data-dir"]).arg(data_dir);
     Ok(serde_json::from_slice(&output_of(&mut own).await?)?)
@@ -105,7 +105,7 @@ async fn page(address: SocketAddr, path: &str) -> Result<Value> {
     Ok(text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect())
 }
 
-fn part(found: Result<Value>) -> Value {
+fn or_error(found: Result<Value>) -> Value {
     found.unwrap_or_else(|error| json!({ "Error": format!("{error:#}").lines().next() }))
 }
 

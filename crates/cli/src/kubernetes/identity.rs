@@ -11,7 +11,7 @@ use http::Uri;
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use keystead_api::{Message, Wire};
-use keystead_net::cause::first_cause;
+use keystead_net::cause::root_cause;
 use keystead_net::tls;
 use keystead_types::Region;
 use rustls::sign::SingleCertAndKey;
@@ -35,7 +35,9 @@ impl Identity {
     pub async fn call<I: Message, O: Message>(&self, node: &Uri, input: I) -> Result<O> {
         let operation = I::NAME.trim_end_matches("Request");
         match self {
-            Self::Certificate { chain, key } => by_grpc(node, (chain, key), operation, input).await,
+            Self::Certificate { chain, key } => {
+                call_grpc(node, (chain, key), operation, input).await
+            }
             Self::AccessKey { region } => {
                 let client = Client::from_environment(Some(&node.to_string())).await?;
                 let client = client.in_region(region.as_ref().map(Region::as_str));
@@ -46,7 +48,7 @@ impl Identity {
     }
 }
 
-async fn by_grpc<I: Message, O: Message>(
+async fn call_grpc<I: Message, O: Message>(
     node: &Uri,
     (chain, key): (&Path, &Path),
     operation: &str,
@@ -58,7 +60,7 @@ async fn by_grpc<I: Message, O: Message>(
     config.alpn_protocols = vec![b"h2".to_vec()];
     // In TLS 1.3 a client learns only after its handshake that its certificate was refused.
     let broken = |error: &(dyn std::error::Error + 'static)| {
-        let cause = first_cause(error).unwrap_or_else(|| error.to_string());
+        let cause = root_cause(error).unwrap_or_else(|| error.to_string());
         let chain = chain.display();
         anyhow!("the connection broke ({cause}); check that {chain} is valid and from a client_ca")
     };

@@ -14,7 +14,7 @@ use super::identity::Identity;
 use crate::exchange::ServiceError;
 
 /// The wait before the next node is also called. The earlier attempt keeps running.
-const PATIENCE: Duration = Duration::from_millis(400);
+const HEDGE_DELAY: Duration = Duration::from_millis(400);
 /// The pause after all nodes have failed.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -50,7 +50,7 @@ impl Nodes {
                 () = sleep_until(deadline) => return Err(self.unavailable(&failures)),
                 () = sleep_until(next) => {
                     running.push(attempt((first + started) % count));
-                    (started, next) = (started + 1, Instant::now() + PATIENCE);
+                    (started, next) = (started + 1, Instant::now() + HEDGE_DELAY);
                     continue;
                 }
             };
@@ -61,7 +61,7 @@ impl Nodes {
                 }
                 Err(error) => error,
             };
-            if let Some(refusal) = final_refusal(&error) {
+            if let Some(refusal) = non_retryable_error(&error) {
                 return Err(refusal);
             }
             failures[at] = format!("{error:#}");
@@ -79,7 +79,7 @@ impl Nodes {
 }
 
 /// Returns the status for an error that every node would return.
-fn final_refusal(error: &anyhow::Error) -> Option<Status> {
+fn non_retryable_error(error: &anyhow::Error) -> Option<Status> {
     let ServiceError { code, message } = error.downcast_ref()?;
     let code = ErrorCode::ALL.iter().find(|known| known.as_str() == code && !known.retryable())?;
     let message = if message.is_empty() { code.meaning() } else { message };

@@ -56,10 +56,11 @@ impl Plugin {
         let deadline = self.deadline();
         let probing = async {
             let request = v2::EncryptRequest { plaintext: b"status".into(), uid: "status".into() };
-            let v2::EncryptResponse { ciphertext, key_id } = self.wrap(request, deadline).await?;
+            let v2::EncryptResponse { ciphertext, key_id } =
+                self.wrap_key(request, deadline).await?;
             let request =
                 v2::DecryptRequest { ciphertext, key_id: key_id.clone(), uid: "status".into() };
-            self.open(request, deadline).await.map(|_| key_id)
+            self.unwrap_key(request, deadline).await.map(|_| key_id)
         };
         let result = probing.await;
         let mut healthy = self.healthy.lock().unwrap_or_else(PoisonError::into_inner);
@@ -74,7 +75,7 @@ impl Plugin {
         Instant::now() + self.timeout
     }
 
-    async fn wrap(
+    async fn wrap_key(
         &self,
         v2::EncryptRequest { plaintext, uid }: v2::EncryptRequest,
         deadline: Instant,
@@ -98,7 +99,7 @@ impl Plugin {
     }
 
     /// The ciphertext selects the key, so objects stay readable after `--key` or its alias has changed.
-    async fn open(
+    async fn unwrap_key(
         &self,
         v2::DecryptRequest { ciphertext, key_id, uid }: v2::DecryptRequest,
         deadline: Instant,
@@ -139,14 +140,14 @@ impl KeyManagementService for Plugin {
         &self,
         request: Request<v2::EncryptRequest>,
     ) -> Result<Response<v2::EncryptResponse>, Status> {
-        self.wrap(request.into_inner(), self.deadline()).await.map(Response::new)
+        self.wrap_key(request.into_inner(), self.deadline()).await.map(Response::new)
     }
 
     async fn decrypt(
         &self,
         request: Request<v2::DecryptRequest>,
     ) -> Result<Response<v2::DecryptResponse>, Status> {
-        self.open(request.into_inner(), self.deadline()).await.map(Response::new)
+        self.unwrap_key(request.into_inner(), self.deadline()).await.map(Response::new)
     }
 }
 

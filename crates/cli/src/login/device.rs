@@ -13,16 +13,16 @@ use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use crate::exchange::{exchange, form, text};
-use crate::output::printed;
+use crate::output::escaped;
 
 const GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
 /// The default polling interval (RFC 8628, section 3.2), and the increase after `slow_down`
 /// (section 3.5).
 const INTERVAL: Duration = Duration::from_secs(5);
 /// The longest polling interval, whatever the issuer requests.
-const LONGEST: Duration = Duration::from_secs(60);
+const MAX_INTERVAL: Duration = Duration::from_secs(60);
 /// The longest time for the sign-in, whatever the issuer allows.
-const PATIENCE: Duration = Duration::from_secs(30 * 60);
+const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// An issuer and the endpoints from its discovery document.
 pub struct Issuer {
@@ -32,10 +32,10 @@ pub struct Issuer {
 }
 
 /// The result of polling the token endpoint.
-enum Answer {
+enum PollResult {
     SignedIn(Zeroizing<String>),
-    NotYet,
-    AskedTooOften,
+    Pending,
+    SlowDown,
 }
 
 impl Issuer {
@@ -53,7 +53,7 @@ impl Issuer {
         let document: Value =
             serde_json::from_slice(&body).with_context(|| format!("read {at}"))?;
         let issuer = text(&document, "issuer");
-        ensure!(issuer == url, "{at} describes issuer {:?}, not {url:?}", printed(issuer));
+        ensure!(issuer == url, "{at} describes issuer {:?}, not {url:?}", escaped(issuer));
         let endpoint = |name: &str| {
             let Some(endpoint) = document[name].as_str() else {
                 bail!(
@@ -82,21 +82,22 @@ impl Issuer {
         let client = || client.into_iter().chain(secret);
         let asked = client().chain([("scope", scope)]);
         let (status, device) = post(&self.device_authorization, asked).await?;
-        ensure!(status == 200, "{} refuses: {}", self.name, told(&device));
+        ensure!(status == 200, "{} refuses: {}", self.name, error_message(&device));
         let code = Zeroizing::new(required(&device, "device_code")?.to_owned());
         announce(&device)?;
         let seconds = |name: &str| device[name].as_u64().map(Duration::from_secs);
         let mut interval = seconds("interval").unwrap_or(INTERVAL);
-        let until = Instant::now() + seconds("expires_in").unwrap_or(PATIENCE).min(PATIENCE);
+        let until =
+            Instant::now() + seconds("expires_in").unwrap_or(SIGN_IN_TIMEOUT).min(SIGN_IN_TIMEOUT);
         loop {
-            tokio::time::sleep(interval.min(LONGEST)).await;
+            tokio::time::sleep(interval.min(MAX_INTERVAL)).await;
             ensure!(Instant::now() < until, "the sign-in timed out; run the command again");
             let asked = client().chain([("grant_type", GRANT), ("device_code", &code)]);
             match post(&self.token, asked).await {
                 Ok((status, answer)) => match self.answer(status, &answer)? {
-                    Answer::SignedIn(token) => return Ok(token),
-                    Answer::NotYet => {}
-                    Answer::AskedTooOften => interval += INTERVAL,
+                    PollResult::SignedIn(token) => return Ok(token),
+                    PollResult::Pending => {}
+                    PollResult::SlowDown => interval += INTERVAL,
                 },
                 // Section 3.5: poll less often after a connection failure.
                 Err(_) => interval = interval.max(INTERVAL) * 2,
@@ -104,20 +105,20 @@ impl Issuer {
         }
     }
 
-    fn answer(&self, status: u16, answer: &Value) -> Result<Answer> {
+    fn answer(&self, status: u16, answer: &Value) -> Result<PollResult> {
         if status == 200 {
             let token = required(answer, "id_token").context(
                 "the issuer returned no ID token; check that --scope contains openid and that the \
                 client may request it",
             )?;
-            return Ok(Answer::SignedIn(Zeroizing::new(token.to_owned())));
+            return Ok(PollResult::SignedIn(Zeroizing::new(token.to_owned())));
         }
         match text(answer, "error") {
-            "authorization_pending" => Ok(Answer::NotYet),
-            "slow_down" => Ok(Answer::AskedTooOften),
+            "authorization_pending" => Ok(PollResult::Pending),
+            "slow_down" => Ok(PollResult::SlowDown),
             "access_denied" => bail!("the sign-in was refused at {}", self.name),
             "expired_token" => bail!("the sign-in timed out; run the command again"),
-            _ => bail!("{} refuses: {}", self.name, told(answer)),
+            _ => bail!("{} refuses: {}", self.name, error_message(answer)),
         }
     }
 }
@@ -126,9 +127,9 @@ impl Issuer {
 fn announce(device: &Value) -> Result<()> {
     let (at, code) = (required(device, "verification_uri")?, required(device, "user_code")?);
     let mut to = std::io::stderr();
-    writeln!(to, "To sign in, open {} and enter the code {}.", printed(at), printed(code))?;
+    writeln!(to, "To sign in, open {} and enter the code {}.", escaped(at), escaped(code))?;
     if let Some(complete) = device["verification_uri_complete"].as_str() {
-        writeln!(to, "Or open {} and compare the code.", printed(complete))?;
+        writeln!(to, "Or open {} and compare the code.", escaped(complete))?;
     }
     Ok(())
 }
@@ -151,7 +152,7 @@ async fn post<'a>(
 fn secure(url: &str) -> Result<Uri> {
     match keystead_server::secure_url(url) {
         Some(url) => Ok(url),
-        None => bail!("{:?} must be an https URL, or http on the loopback address", printed(url)),
+        None => bail!("{:?} must be an https URL, or http on the loopback address", escaped(url)),
     }
 }
 
@@ -168,10 +169,10 @@ fn required<'a>(answer: &'a Value, name: &str) -> Result<&'a str> {
 }
 
 /// Formats an issuer's error response (RFC 6749, section 5.2).
-fn told(answer: &Value) -> String {
+fn error_message(answer: &Value) -> String {
     match (text(answer, "error"), text(answer, "error_description")) {
         ("", _) => "it does not say why".into(),
-        (error, "") => printed(error),
-        (error, description) => format!("{}: {}", printed(error), printed(description)),
+        (error, "") => escaped(error),
+        (error, description) => format!("{}: {}", escaped(error), escaped(description)),
     }
 }

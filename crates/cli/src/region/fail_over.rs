@@ -40,7 +40,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
         carry_out: false,
     };
     let mut client = region.node.connect().await?;
-    let plan = AdminClient::told(client.api().fail_over(request.clone()).await)?;
+    let plan = AdminClient::into_message(client.api().fail_over(request.clone()).await)?;
     if plan.keys.is_empty() {
         bail!("no replica key here has its primary key in {lost}; nothing was changed");
     }
@@ -55,7 +55,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
         }
     }
     let request = proto::FailOverRequest { carry_out: true, ..request };
-    let done = AdminClient::told(client.api().fail_over(request).await)?;
+    let done = AdminClient::into_message(client.api().fail_over(request).await)?;
     let promoted = done.keys.iter().filter(|key| key.promoted).count();
     match output {
         Output::Table if promoted == 1 => line("1 replica key was promoted to primary key"),
@@ -107,7 +107,7 @@ fn show(plan: &proto::FailOverResponse, lost: &Region) -> Result<()> {
 pub(super) async fn report(region: RegionArguments, format: Output) -> Result<()> {
     let request = proto::ReportRegionsRequest { region: region.name() };
     let answer = region.node.connect().await?.api().report_regions(request).await;
-    let found = AdminClient::told(answer)?;
+    let found = AdminClient::into_message(answer)?;
     let rows = found.incidents.into_iter().map(|incident| {
         let (event, details) = match incident.what {
             Some(What::Refused(reason)) => ("replica refused", json!(reason)),

@@ -114,13 +114,13 @@ pub async fn run(command: RegionCommand) -> Result<()> {
             let peer = Some(read_card(&card)?);
             let request = proto::AddRegionPeerRequest { region: region.name(), peer, endpoints };
             let answer = region.node.connect().await?.api().add_region_peer(request).await;
-            AdminClient::told(answer).map(|_| ()).map_err(Into::into)
+            AdminClient::into_message(answer).map(|_| ()).map_err(Into::into)
         }
         RegionCommand::Peer(PeerCommand::Remove { region, peer }) => {
             let peer = peer.to_string();
             let request = proto::RemoveRegionPeerRequest { region: region.name(), peer };
             let answer = region.node.connect().await?.api().remove_region_peer(request).await;
-            AdminClient::told(answer).map(|_| ()).map_err(Into::into)
+            AdminClient::into_message(answer).map(|_| ()).map_err(Into::into)
         }
         RegionCommand::Peer(PeerCommand::List { region, output }) => list(region, output).await,
         RegionCommand::FailOver(arguments) => fail_over::run(arguments).await,
@@ -132,7 +132,7 @@ pub async fn run(command: RegionCommand) -> Result<()> {
 async fn card(arguments: RegionArguments) -> Result<()> {
     let request = proto::ShowRegionRequest { region: arguments.name() };
     let answer = arguments.node.connect().await?.api().show_region(request).await;
-    let card = AdminClient::told(answer)?;
+    let card = AdminClient::into_message(answer)?;
     let card = Card {
         region: card.region,
         cluster_id: cluster_id(&card.cluster_id),
@@ -162,7 +162,7 @@ fn cluster_id(bytes: &[u8]) -> String {
 async fn peers(arguments: &RegionArguments) -> Result<proto::ListRegionPeersResponse> {
     let request = proto::ListRegionPeersRequest { region: arguments.name() };
     let answer = arguments.node.connect().await?.api().list_region_peers(request).await;
-    Ok(AdminClient::told(answer)?)
+    Ok(AdminClient::into_message(answer)?)
 }
 
 async fn list(arguments: RegionArguments, format: Output) -> Result<()> {

@@ -5,7 +5,7 @@ use std::sync::{PoisonError, RwLock};
 
 use anyhow::{Context, Result, bail, ensure};
 use keystead_server::clock;
-use keystead_server::sigv4::{self, Expect, SigningKey};
+use keystead_server::sigv4::{self, ExpectedScope, SigningKey};
 use zeroize::Zeroizing;
 
 /// An access key id and a secret. During a rotation, one id may have two.
@@ -39,10 +39,10 @@ impl Credentials {
     }
 
     /// Whether one of the credentials signed the request. AWS may call from any Region.
-    pub fn signed(&self, request: &sigv4::Request<'_>) -> bool {
+    pub fn verify(&self, request: &sigv4::Request<'_>) -> bool {
         let Ok(claim) = sigv4::parse(request) else { return false };
         let regions = [claim.region];
-        let expect = Expect::new(&regions, &[keystead_xks::SERVICE]);
+        let expect = ExpectedScope::new(&regions, &[keystead_xks::SERVICE]);
         // Unlike in IAM, the prefix of an access key id does not indicate a session.
         let without_id = sigv4::Authorization { access_key_id: "", ..claim };
         let known = self.known.read().unwrap_or_else(PoisonError::into_inner);

@@ -10,7 +10,7 @@ use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use keystead_net::body::{self, BodyError};
-use keystead_net::listener::{Answering, Body, Service};
+use keystead_net::listener::{Body, ResponseFuture, Service};
 use keystead_server::sigv4;
 use keystead_xks::ErrorName::{
     AuthenticationFailedException, InvalidUriPathException, ThrottlingException,
@@ -33,13 +33,13 @@ pub struct Front {
 }
 
 impl Service for Front {
-    type Caller = IpAddr;
+    type ConnectionInfo = IpAddr;
 
-    fn caller(&self, peer: IpAddr, _: Option<&ServerConnection>) -> IpAddr {
+    fn connection_info(&self, peer: IpAddr, _: Option<&ServerConnection>) -> IpAddr {
         peer
     }
 
-    fn answer(self: Arc<Self>, request: Request<Incoming>, peer: IpAddr) -> Answering {
+    fn answer(self: Arc<Self>, request: Request<Incoming>, peer: IpAddr) -> ResponseFuture {
         Box::pin(async move {
             // For load balancers, which cannot sign.
             if request.uri().path() == "/healthz" {
@@ -76,7 +76,7 @@ impl Front {
             presigned: None,
             body: &body,
         };
-        if !self.credentials.signed(&signed) {
+        if !self.credentials.verify(&signed) {
             return Err(AuthenticationFailedException.into());
         }
         let xks::Request { request_metadata: cause, members: () } = parse(&body)?;

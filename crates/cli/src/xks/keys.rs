@@ -23,7 +23,7 @@ const LABEL: &[u8] = b"keystead.v1.xks\0";
 /// The first byte of the metadata.
 const VERSION: u8 = 1;
 
-type Answer<T> = Result<T, ErrorResponse>;
+type XksResult<T> = Result<T, ErrorResponse>;
 
 pub struct Keys {
     /// The id or ARN of each key, by its XksKeyId.
@@ -50,8 +50,8 @@ impl Keys {
         Ok(())
     }
 
-    pub fn find(&self, name: &str) -> Answer<&str> {
-        valid(xks::is_key_id(name), "a key id has 1 to 128 letters, digits, '.', '_' or '-'")?;
+    pub fn find(&self, name: &str) -> XksResult<&str> {
+        require(xks::is_key_id(name), "a key id has 1 to 128 letters, digits, '.', '_' or '-'")?;
         Ok(self.names.get(name).ok_or(KeyNotFoundException)?)
     }
 
@@ -74,7 +74,7 @@ impl Keys {
         }
     }
 
-    pub async fn metadata(&self, key: &str) -> Answer<xks::KeyMetadata> {
+    pub async fn metadata(&self, key: &str) -> XksResult<xks::KeyMetadata> {
         let found = self.describe(key).await?;
         let (spec, usage) = match text(&found, "KeySpec") {
             SPEC => (xks::AES_256, xks::USAGE.map(Into::into).into()),
@@ -84,12 +84,12 @@ impl Keys {
         Ok(xks::KeyMetadata { key_spec: spec.into(), key_usage: usage, key_status: status.into() })
     }
 
-    pub async fn encrypt(&self, key: &str, request: xks::Encrypt) -> Answer<xks::Encrypted> {
+    pub async fn encrypt(&self, key: &str, request: xks::Encrypt) -> XksResult<xks::Encrypted> {
         let (plaintext, aad) =
             (request.plaintext.0, request.additional_authenticated_data.unwrap_or_default().0);
         check(&request.encryption_algorithm, &plaintext, &aad)?;
         let integrity = request.ciphertext_data_integrity_value_algorithm;
-        valid(
+        require(
             integrity.as_ref().is_none_or(|name| name == xks::SHA_256),
             "the CDIV needs SHA_256",
         )?;
@@ -110,26 +110,26 @@ impl Keys {
         Ok(xks::Encrypted { parts, ciphertext_data_integrity_value: integrity })
     }
 
-    pub async fn decrypt(&self, key: &str, request: xks::Decrypt) -> Answer<xks::Decrypted> {
+    pub async fn decrypt(&self, key: &str, request: xks::Decrypt) -> XksResult<xks::Decrypted> {
         let (parts, aad) =
             (request.parts, request.additional_authenticated_data.unwrap_or_default().0);
         check(&request.encryption_algorithm, &parts.ciphertext.0, &aad)?;
         let iv = &parts.initialization_vector.0;
-        valid(xks::IV_LENGTHS.contains(&iv.len()), "an IV has 12 or 16 bytes")?;
-        valid(parts.authentication_tag.0.len() == gcm::TAG_LEN, "a tag has 16 bytes")?;
-        valid(parts.metadata().len() <= xks::MAX_METADATA, "metadata has at most 20 bytes")?;
+        require(xks::IV_LENGTHS.contains(&iv.len()), "an IV has 12 or 16 bytes")?;
+        require(parts.authentication_tag.0.len() == gcm::TAG_LEN, "a tag has 16 bytes")?;
+        require(parts.metadata().len() <= xks::MAX_METADATA, "metadata has at most 20 bytes")?;
         let aes = self.derive(key, parts.metadata()).await?;
         let plaintext = open(&aes, &aad, &parts).ok_or(InvalidCiphertextException)?;
         Ok(xks::Decrypted { plaintext: Blob(plaintext) })
     }
 
-    async fn describe(&self, key: &str) -> Answer<Value> {
+    async fn describe(&self, key: &str) -> XksResult<Value> {
         let described = self.kms.call("DescribeKey", json!({ "KeyId": key })).await;
         Ok(described.map_err(|error| error_name(&error))?["KeyMetadata"].clone())
     }
 
     /// Derives one message's AES key. It is never cached, so a disabled key stops working at once.
-    async fn derive(&self, key: &str, metadata: &[u8]) -> Answer<Zeroizing<Vec<u8>>> {
+    async fn derive(&self, key: &str, metadata: &[u8]) -> XksResult<Zeroizing<Vec<u8>>> {
         let message = Blob([LABEL, metadata].concat());
         let input = json!({ "KeyId": key, "MacAlgorithm": "HMAC_SHA_256", "Message": message });
         let output =
@@ -139,8 +139,8 @@ impl Keys {
     }
 }
 
-fn check(algorithm: &str, text: &[u8], aad: &[u8]) -> Answer<()> {
-    valid(algorithm == xks::AES_GCM, "encryptionAlgorithm must be AES_GCM")?;
+fn check(algorithm: &str, text: &[u8], aad: &[u8]) -> XksResult<()> {
+    require(algorithm == xks::AES_GCM, "encryptionAlgorithm must be AES_GCM")?;
     if text.len() > xks::MAX_TEXT || aad.len() > xks::MAX_AAD {
         let limits = "a text has at most 4300 bytes, and additional data at most 8192";
         return Err(UnsupportedOperationException.because(limits));
@@ -148,7 +148,7 @@ fn check(algorithm: &str, text: &[u8], aad: &[u8]) -> Answer<()> {
     Ok(())
 }
 
-fn valid(holds: bool, otherwise: &'static str) -> Answer<()> {
+fn require(holds: bool, otherwise: &'static str) -> XksResult<()> {
     holds.then_some(()).ok_or(ValidationException.because(otherwise))
 }
 

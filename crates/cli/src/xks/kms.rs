@@ -15,7 +15,7 @@ use crate::exchange::{ServiceError, tls_config};
 /// AWS gives up after 250 ms. A slower call still leaves a connection or a session for the next one.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// The errors for credentials that no longer work.
-const SIGNED_OUT: [&str; 3] =
+const STALE_CREDENTIALS: [&str; 3] =
     ["ExpiredTokenException", "UnrecognizedClientException", "InvalidSignatureException"];
 
 pub struct Kms {
@@ -34,11 +34,12 @@ impl Kms {
     pub async fn call(&self, operation: &str, input: Value) -> Result<Value> {
         let calling = async {
             let client = self.client.lock().await.clone();
-            match client.call_by(&self.pool, operation, &input).await {
-                Err(error) if code(&error).is_some_and(|code| SIGNED_OUT.contains(&code)) => {}
+            match client.call_pooled(&self.pool, operation, &input).await {
+                Err(error)
+                    if code(&error).is_some_and(|code| STALE_CREDENTIALS.contains(&code)) => {}
                 result => return result,
             }
-            self.renew(&client).await?.call_by(&self.pool, operation, &input).await
+            self.renew(&client).await?.call_pooled(&self.pool, operation, &input).await
         };
         tokio::time::timeout(TIMEOUT, calling).await.context("no answer from the cluster")?
     }

@@ -36,7 +36,7 @@ impl EcKey {
     pub(crate) fn generate(spec: KeySpec) -> Result<Self, MaterialError> {
         let curve = curve(spec).ok_or(MaterialError::Unsupported(spec))?;
         let pair = EcdsaKeyPair::generate(curve.signing).map_err(|_| CryptoError::Library)?;
-        Self::in_our_form(spec, curve, pair)
+        Self::from_key_pair(spec, curve, pair)
     }
 
     /// Imports PKCS#8 that contains an `ECPrivateKey` (RFC 5915) on the named curve of `spec`. If a
@@ -44,14 +44,14 @@ impl EcKey {
     pub(crate) fn import(spec: KeySpec, der: &[u8]) -> Result<Self, MaterialError> {
         let curve = curve(spec).ok_or(MaterialError::Unsupported(spec))?;
         let pair = parse(&curve, der)?;
-        Self::in_our_form(spec, curve, pair)
+        Self::from_key_pair(spec, curve, pair)
     }
 
     /// Parses PKCS#8 or a bare `ECPrivateKey`.
     pub(crate) fn from_any_der(spec: KeySpec, der: &[u8]) -> Result<Self, MaterialError> {
         let curve = curve(spec).ok_or(MaterialError::Unsupported(spec))?;
         let pair = EcdsaKeyPair::from_private_key_der(curve.signing, der);
-        Self::in_our_form(spec, curve, pair.map_err(|_| MaterialError::Malformed)?)
+        Self::from_key_pair(spec, curve, pair.map_err(|_| MaterialError::Malformed)?)
     }
 
     /// Parses stored PKCS#8 and keeps its bytes, even if the library would encode them differently.
@@ -61,7 +61,11 @@ impl EcKey {
         Self::new(spec, curve, pair, der)
     }
 
-    fn in_our_form(spec: KeySpec, curve: Curve, pair: EcdsaKeyPair) -> Result<Self, MaterialError> {
+    fn from_key_pair(
+        spec: KeySpec,
+        curve: Curve,
+        pair: EcdsaKeyPair,
+    ) -> Result<Self, MaterialError> {
         let pkcs8 = pair.to_pkcs8v1().map_err(|_| CryptoError::Library)?;
         Self::new(spec, curve, pair, pkcs8.as_ref())
     }

@@ -28,12 +28,12 @@ impl RsaKey {
     pub(crate) fn generate(spec: KeySpec) -> Result<Self, MaterialError> {
         let size = key_size(spec).ok_or(MaterialError::Unsupported(spec))?;
         let pair = KeyPair::generate(size).map_err(|_| CryptoError::Library)?;
-        Self::in_our_form(spec, pair)
+        Self::from_key_pair(spec, pair)
     }
 
     /// Imports and validates a PKCS#8 key.
     pub(crate) fn import(spec: KeySpec, der: &[u8]) -> Result<Self, MaterialError> {
-        let key = Self::in_our_form(spec, parse(spec, der)?)?;
+        let key = Self::from_key_pair(spec, parse(spec, der)?)?;
         let fits = has_balanced_primes(key.secret()).unwrap_or_default() && key.is_consistent();
         if fits { Ok(key) } else { Err(MaterialError::Malformed) }
     }
@@ -53,7 +53,7 @@ impl RsaKey {
         Self::new(spec, parse(spec, der)?, der)
     }
 
-    fn in_our_form(spec: KeySpec, pair: KeyPair) -> Result<Self, MaterialError> {
+    fn from_key_pair(spec: KeySpec, pair: KeyPair) -> Result<Self, MaterialError> {
         let pkcs8 = AsDer::<Pkcs8V1Der>::as_der(&pair).map_err(|_| CryptoError::Library)?;
         Self::new(spec, pair, pkcs8.as_ref())
     }

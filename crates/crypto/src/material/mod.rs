@@ -79,8 +79,8 @@ impl KeyMaterial {
         let kind = kind_of(spec)?;
         match kind {
             kind::SYMMETRIC | kind::HMAC => Self::from_secret(spec, kind, bytes),
-            kind::RSA => RsaKey::import(spec, &in_der(bytes)?).map(Self::Rsa),
-            kind::EC => EcKey::import(spec, &in_der(bytes)?).map(Self::Ec),
+            kind::RSA => RsaKey::import(spec, &to_der(bytes)?).map(Self::Rsa),
+            kind::EC => EcKey::import(spec, &to_der(bytes)?).map(Self::Ec),
             _ => Err(MaterialError::Unsupported(spec)),
         }
     }
@@ -90,7 +90,7 @@ impl KeyMaterial {
     ///
     /// # Errors
     /// [`MaterialError`].
-    pub fn fixed(spec: KeySpec, bytes: &[u8]) -> Result<Self, MaterialError> {
+    pub fn from_fixture(spec: KeySpec, bytes: &[u8]) -> Result<Self, MaterialError> {
         /// The smallest block size of the hashes. HMAC itself pads its key with zeros to a block.
         const BLOCK: usize = 64;
         match kind_of(spec)? {
@@ -240,7 +240,7 @@ impl KeyMaterial {
 }
 
 /// Converts imported PKCS#8 to DER.
-fn in_der(pkcs8: &[u8]) -> Result<Zeroizing<Vec<u8>>, MaterialError> {
+fn to_der(pkcs8: &[u8]) -> Result<Zeroizing<Vec<u8>>, MaterialError> {
     ber::pkcs8_to_der(pkcs8).ok_or(MaterialError::Malformed)
 }
 

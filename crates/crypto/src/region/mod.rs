@@ -4,7 +4,7 @@
 //! terminates the TLS connection can neither read nor change their messages.
 
 mod identity;
-mod letter;
+mod sealed_message;
 
 use keystead_types::KeySpec;
 
@@ -13,7 +13,7 @@ use crate::material::{KeyMaterial, MaterialError};
 use crate::public::PublicKey;
 
 pub use identity::{RegionIdentity, RegionKeys};
-pub use letter::{Receiver, seal_letter};
+pub use sealed_message::{Receiver, seal_message};
 
 /// Splits `bytes` into a part with a `u16` length prefix and the rest.
 fn split_prefixed(bytes: &[u8]) -> Option<(&[u8], &[u8])> {

@@ -56,7 +56,7 @@ impl Kind {
     }
 
     /// Whether operators must enter the key, so that a node cannot open the seal automatically.
-    pub fn needs_people(self) -> bool {
+    pub fn is_manual(self) -> bool {
         matches!(self, Self::Passphrase | Self::Shares)
     }
 
@@ -140,7 +140,7 @@ pub enum SealError {
     },
     /// The external service or token that holds the seal's key did not provide it.
     #[error("{0}")]
-    Elsewhere(String),
+    External(String),
     /// The passphrase is wrong.
     #[error("wrong passphrase for seal {0}")]
     WrongPassphrase(String),
@@ -227,7 +227,7 @@ impl Seal {
     }
 
     /// Whether this seal wrapped `sealed`.
-    pub fn made(&self, sealed: &SealedRoot) -> bool {
+    pub fn matches(&self, sealed: &SealedRoot) -> bool {
         constant_time_eq(&sealed.check_value, &self.check_value)
     }
 
@@ -253,7 +253,7 @@ impl Seal {
     /// [`SealError::WrongSeal`] if another seal wrapped the root key, or [`SealError::Damaged`] if
     /// this seal did but unwrapping fails.
     pub fn unwrap(&self, sealed: &SealedRoot, cluster: ClusterId) -> Result<RootKey, SealError> {
-        if !self.made(sealed) {
+        if !self.matches(sealed) {
             let sealed_by = sealed.seal_id.clone();
             return Err(SealError::WrongSeal { sealed_by, this: self.id.clone() });
         }
@@ -276,7 +276,7 @@ pub fn unseal(
 ) -> Result<RootKey, SealError> {
     let mut failure = None;
     for seal in seals {
-        let Some(sealed) = sealed.iter().find(|sealed| seal.made(sealed)) else { continue };
+        let Some(sealed) = sealed.iter().find(|sealed| seal.matches(sealed)) else { continue };
         match seal.unwrap(sealed, cluster) {
             Ok(root) => return Ok(root),
             Err(error) => failure = Some(error),

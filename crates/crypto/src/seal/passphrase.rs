@@ -45,7 +45,7 @@ pub fn create(passphrase: &str) -> Result<Seal, SealError> {
         return Err(SealError::WeakPassphrase);
     }
     let salt: [u8; SALT_LEN] = random::bytes()?;
-    let key = derive(&composed(passphrase), COST, &salt)?;
+    let key = derive(&to_nfc(passphrase), COST, &salt)?;
     let Cost { memory_kib, passes, lanes } = COST;
     let numbers = [memory_kib, passes, lanes].map(u32::to_be_bytes).concat();
     let parameters = [&[VERSION][..], &numbers, &salt].concat();
@@ -59,13 +59,13 @@ pub fn create(passphrase: &str) -> Result<Seal, SealError> {
 pub fn open(passphrase: &str, sealed: &SealedRoot) -> Result<Seal, SealError> {
     let (cost, salt) =
         read(&sealed.parameters).ok_or_else(|| SealError::Damaged(sealed.seal_id.clone()))?;
-    let composed = composed(passphrase);
+    let composed = to_nfc(passphrase);
     // Seals of the first release used the passphrase without normalisation.
     let typed = (*composed != *passphrase).then_some(passphrase);
     for text in std::iter::once(composed.as_str()).chain(typed) {
         let key = derive(text, cost, salt)?;
         let seal = Seal::new(Kind::Passphrase, sealed.parameters.clone(), key)?;
-        if seal.made(sealed) {
+        if seal.matches(sealed) {
             return Ok(seal);
         }
     }
@@ -73,7 +73,7 @@ pub fn open(passphrase: &str, sealed: &SealedRoot) -> Result<Seal, SealError> {
 }
 
 /// Normalises a passphrase to NFC, because systems encode the same accent differently.
-fn composed(passphrase: &str) -> Zeroizing<String> {
+fn to_nfc(passphrase: &str) -> Zeroizing<String> {
     let mut text = Zeroizing::new(String::with_capacity(passphrase.len() * 3));
     text.extend(passphrase.nfc());
     text

@@ -84,7 +84,10 @@ impl Share {
         let bytes = read_hex(digits).ok_or(ShareError::Text)?;
         let (values, digest) = bytes.split_at_checked(KEY_LEN).ok_or(ShareError::Text)?;
         let number = number.parse().map_err(|_| ShareError::Text)?;
-        if number == 0 || Kind::of(seal_id) != Some(Kind::Shares) || digest != check(head, values) {
+        if number == 0
+            || Kind::of(seal_id) != Some(Kind::Shares)
+            || digest != checksum(head, values)
+        {
             return Err(ShareError::Text.into());
         }
         let values = values.first_chunk().ok_or(ShareError::Text)?;
@@ -99,7 +102,7 @@ impl Share {
         let mut text = Zeroizing::new(String::with_capacity(256));
         text.push_str(&head);
         text.push('-');
-        for byte in values.iter().chain(&check(&head, values)) {
+        for byte in values.iter().chain(&checksum(&head, values)) {
             for digit in [byte >> 4, byte & 0xf] {
                 text.push(char::from_digit(digit.into(), 16).unwrap_or_default());
             }
@@ -126,7 +129,7 @@ impl Share {
         if sealed.seal_id != seal_id {
             return Err(ShareError::OtherSeal(seal_id).into());
         }
-        let Division { checks, .. } = Division::read(sealed)?;
+        let ShareScheme { checks, .. } = ShareScheme::read(sealed)?;
         let expected = checks.chunks_exact(CHECK_LEN).nth(usize::from(number) - 1);
         let known = verifier(number, &self.values)?;
         if expected.is_some_and(|expected| constant_time_eq(expected, &known)) {
@@ -144,7 +147,7 @@ impl fmt::Debug for Share {
 
 /// The threshold and the number of shares of a seal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Division<'a> {
+pub struct ShareScheme<'a> {
     /// How many shares are needed.
     pub needed: u8,
     /// How many shares exist.
@@ -152,7 +155,7 @@ pub struct Division<'a> {
     checks: &'a [u8],
 }
 
-impl<'a> Division<'a> {
+impl<'a> ShareScheme<'a> {
     /// Parses the parameters of a shares seal.
     ///
     /// # Errors
@@ -198,7 +201,7 @@ pub fn create(needed: u8, count: u8) -> Result<(Seal, Vec<Share>), SealError> {
 /// [`SealError::Share`] if there are too few or one is wrong, [`SealError::Damaged`],
 /// [`SealError::Crypto`].
 pub fn combine(shares: &[Share], sealed: &SealedRoot) -> Result<Seal, SealError> {
-    let needed = usize::from(Division::read(sealed)?.needed);
+    let needed = usize::from(ShareScheme::read(sealed)?.needed);
     let mut used: Vec<&Share> = Vec::new();
     for share in shares {
         share.verify(sealed)?;
@@ -211,7 +214,7 @@ pub fn combine(shares: &[Share], sealed: &SealedRoot) -> Result<Seal, SealError>
     }
     let key = Key32::filled_by(|key| {
         for share in &used {
-            let factor = factor_of(share.number, &used);
+            let factor = lagrange_coefficient(share.number, &used);
             for (byte, value) in key.iter_mut().zip(share.values.expose()) {
                 *byte ^= multiply(*value, factor);
             }
@@ -219,11 +222,11 @@ pub fn combine(shares: &[Share], sealed: &SealedRoot) -> Result<Seal, SealError>
         Ok::<_, CryptoError>(())
     })?;
     let seal = Seal::new(Kind::Shares, sealed.parameters.clone(), key)?;
-    if seal.made(sealed) { Ok(seal) } else { Err(SealError::Damaged(sealed.seal_id.clone())) }
+    if seal.matches(sealed) { Ok(seal) } else { Err(SealError::Damaged(sealed.seal_id.clone())) }
 }
 
 /// Returns a share's Lagrange coefficient for interpolation at 0.
-fn factor_of(number: u8, used: &[&Share]) -> u8 {
+fn lagrange_coefficient(number: u8, used: &[&Share]) -> u8 {
     let others = used.iter().map(|share| share.number).filter(|other| *other != number);
     others.fold(1, |factor, other| multiply(factor, multiply(other, invert(other ^ number))))
 }
@@ -269,7 +272,7 @@ fn invert(a: u8) -> u8 {
     multiply(power, power)
 }
 
-fn check(head: &str, values: &[u8]) -> [u8; DIGEST_LEN] {
+fn checksum(head: &str, values: &[u8]) -> [u8; DIGEST_LEN] {
     let text = Zeroizing::new([head.as_bytes(), b"-", values].concat());
     let [a, b, c, d, ..] = sha256(&text);
     [a, b, c, d]

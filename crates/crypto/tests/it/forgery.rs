@@ -78,7 +78,7 @@ fn keys(with: u8, salted_header: &[u8], context: &CanonicalContext) -> (Vec<u8>,
         .keys()
 }
 
-fn told(what: &str, refused: &BTreeMap<&str, usize>) {
+fn print_counts(what: &str, refused: &BTreeMap<&str, usize>) {
     println!("{what}: {} refused, 0 accepted: {refused:?}", refused.values().sum::<usize>());
 }
 
@@ -94,7 +94,7 @@ fn no_damage_is_accepted() {
             *refused.entry(sealed.refused_by(&bytes)).or_default() += 1;
         }
     }
-    told("flipped, shortened and lengthened", &refused);
+    print_counts("flipped, shortened and lengthened", &refused);
     assert!(refused.values().sum::<usize>() >= 130_000);
     assert!(!refused.contains_key("none"));
 }
@@ -128,7 +128,7 @@ fn no_recombination_is_accepted() {
             }
         }
     }
-    told("recombined", &refused);
+    print_counts("recombined", &refused);
     assert!(!refused.contains_key("none"));
 }
 

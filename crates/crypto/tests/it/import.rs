@@ -100,7 +100,7 @@ fn what_is_taken_unless_said_takes_the_material() {
     for &spec in KeySpec::ALL.iter().filter(|spec| KeyMaterial::is_importable(**spec)) {
         let algorithm = WrappingAlgorithm::for_material(spec);
         for wrapping in [KeySpec::Rsa2048, KeySpec::Rsa3072, KeySpec::Rsa4096] {
-            assert!(algorithm.takes(wrapping, spec), "{spec}");
+            assert!(algorithm.can_wrap(wrapping, spec), "{spec}");
         }
     }
 }
@@ -145,8 +145,8 @@ fn oaep_takes_what_is_short_enough_for_it() {
             [(KeySpec::Rsa2048, 190), (KeySpec::Rsa3072, 318), (KeySpec::Rsa4096, 446)]
         {
             let fits = longest(spec) <= oaep;
-            assert_eq!(WrappingAlgorithm::OaepSha256.takes(wrapping, spec), fits, "{spec}");
-            assert!(WrappingAlgorithm::AesSha1.takes(wrapping, spec));
+            assert_eq!(WrappingAlgorithm::OaepSha256.can_wrap(wrapping, spec), fits, "{spec}");
+            assert!(WrappingAlgorithm::AesSha1.can_wrap(wrapping, spec));
         }
     }
 }

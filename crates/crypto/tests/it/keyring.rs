@@ -138,7 +138,7 @@ fn wraps_and_values_are_not_one_another() {
 }
 
 /// A root key rotation: the keyring, a seal, and the next root key in clear and sealed.
-struct Succession {
+struct RootRotation {
     keyring: Keyring,
     seal: Seal,
     next: Arc<RootKey>,
@@ -147,16 +147,16 @@ struct Succession {
 
 const CLUSTER: ClusterId = ClusterId::new([5; 16]);
 
-fn succession() -> Succession {
+fn rotation() -> RootRotation {
     let (keyring, seal) = (keyring(), Seal::in_memory().unwrap());
     let next = Arc::new(keyring.next_root().unwrap());
     let sealed = vec![seal.wrap(&next, CLUSTER).unwrap()];
-    Succession { keyring, seal, next, sealed }
+    RootRotation { keyring, seal, next, sealed }
 }
 
 #[test]
 fn another_root_key_seals_what_comes_after_it_and_opens_what_was_before() {
-    let Succession { keyring, next, sealed, .. } = succession();
+    let RootRotation { keyring, next, sealed, .. } = rotation();
     let [old, token] = [Purpose::StateValue, Purpose::Token]
         .map(|purpose| keyring.seal_value(purpose, b"row", b"old").unwrap());
     let domain = keyring.wrap_domain_key(&DomainKey::generate(2).unwrap()).unwrap();
@@ -184,7 +184,7 @@ fn another_root_key_seals_what_comes_after_it_and_opens_what_was_before() {
 
 #[test]
 fn a_node_follows_by_a_seal_that_it_has_open_or_not_at_all() {
-    let Succession { keyring, seal, sealed, next } = succession();
+    let RootRotation { keyring, seal, sealed, next } = rotation();
     assert!(keyring.follow(&sealed, CLUSTER).is_err());
     // The announced sealed root differs from the one that takes effect.
     let other = vec![Seal::in_memory().unwrap().wrap(&next, CLUSTER).unwrap()];
@@ -201,7 +201,7 @@ fn a_node_follows_by_a_seal_that_it_has_open_or_not_at_all() {
 
 #[test]
 fn a_node_that_was_told_of_two_root_keys_follows_from_one_to_the_other() {
-    let Succession { keyring, seal, sealed, next } = succession();
+    let RootRotation { keyring, seal, sealed, next } = rotation();
     let after = Keyring::new(&next).unwrap().next_root().unwrap();
     let sealed_after = vec![seal.wrap(&after, CLUSTER).unwrap()];
     keyring.expect_root(next, sealed.clone());
@@ -213,12 +213,12 @@ fn a_node_that_was_told_of_two_root_keys_follows_from_one_to_the_other() {
 
 #[test]
 fn the_next_root_key_is_under_no_seal_that_goes() {
-    let Succession { keyring, seal, next, .. } = succession();
+    let RootRotation { keyring, seal, next, .. } = rotation();
     let (removed, people) =
         (Seal::in_memory().unwrap(), passphrase::create("correct horse battery staple").unwrap());
     let current = [&seal, &people].map(|seal| keyring.seal_root(seal, CLUSTER).unwrap());
     let keyring = keyring.with_seals(&[removed, people, seal]).unwrap();
-    let sealed = keyring.under_open_seals(&next, CLUSTER, &current).unwrap();
+    let sealed = keyring.wrap_with_open_seals(&next, CLUSTER, &current).unwrap();
     let ids: Vec<_> = sealed.iter().map(|sealed| &sealed.seal_id).collect();
     assert_eq!(ids, [&current[0].seal_id]);
 }
@@ -226,7 +226,7 @@ fn the_next_root_key_is_under_no_seal_that_goes() {
 #[test]
 fn a_root_key_that_does_not_follow_the_one_there_is_is_refused() {
     let keyring = keyring();
-    let stranger = succession();
+    let stranger = rotation();
     keyring.expect_root(stranger.next, stranger.sealed.clone());
     assert!(keyring.follow(&stranger.sealed, CLUSTER).is_err());
     assert_eq!(keyring.root_epoch(), 0);

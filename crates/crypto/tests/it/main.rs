@@ -3,7 +3,7 @@
 
 mod blob;
 mod documentation;
-mod double;
+mod double_encryption;
 mod envelope;
 mod forgery;
 mod import;

@@ -1,7 +1,7 @@
 //! Tests of manual seals: passphrases and shares.
 
 use keystead_crypto::keyring::{Keyring, Purpose, RootKey};
-use keystead_crypto::seal::shares::{self, Division, Share, ShareError};
+use keystead_crypto::seal::shares::{self, Share, ShareError, ShareScheme};
 use keystead_crypto::seal::{Kind, Seal, SealError, SealedRoot, passphrase};
 use keystead_types::ClusterId;
 
@@ -116,7 +116,7 @@ fn a_key_is_divided_among_two_to_255() {
         assert!(matches!(error, SealError::Share(ShareError::Numbers)));
     }
     let (shares, root, sealed) = split(255, 255);
-    assert_eq!(Division::read(&sealed).unwrap().needed, 255);
+    assert_eq!(ShareScheme::read(&sealed).unwrap().needed, 255);
     assert_opens(&shares::combine(&shares, &sealed).unwrap(), &sealed, &root);
 }
 
@@ -149,7 +149,7 @@ fn damaged_parameters_cost_neither_a_panic_nor_the_memory() {
     assert!(matches!(passphrase::open("x", &greedy), Err(SealError::Damaged(_))));
     for length in 0..division.parameters.len() {
         let parameters = division.parameters[..length].to_vec();
-        assert!(Division::read(&SealedRoot { parameters, ..division.clone() }).is_err());
+        assert!(ShareScheme::read(&SealedRoot { parameters, ..division.clone() }).is_err());
     }
 }
 

@@ -1,6 +1,6 @@
 //! Tests of Region identities and sealed messages.
 
-use keystead_crypto::region::{Receiver, RegionIdentity, RegionKeys, seal_letter};
+use keystead_crypto::region::{Receiver, RegionIdentity, RegionKeys, seal_message};
 
 #[test]
 fn a_statement_counts_for_its_region_label_and_text_only() {
@@ -37,30 +37,30 @@ fn both_signatures_are_needed() {
 #[test]
 fn a_letter_opens_for_its_receiver_and_purpose_only() {
     let receiver = Receiver::generate().unwrap();
-    let letter = seal_letter(receiver.public(), b"bound", b"for your eyes").unwrap();
+    let message = seal_message(receiver.public(), b"bound", b"for your eyes").unwrap();
     let other = Receiver::generate().unwrap();
-    assert!(other.open(b"bound", &letter).is_err());
-    assert_eq!(&**receiver.open(b"bound", &letter).unwrap(), b"for your eyes");
+    assert!(other.open(b"bound", &message).is_err());
+    assert_eq!(&**receiver.open(b"bound", &message).unwrap(), b"for your eyes");
 
     let receiver = Receiver::generate().unwrap();
-    let letter = seal_letter(receiver.public(), b"bound", b"for your eyes").unwrap();
-    assert!(receiver.open(b"other", &letter).is_err());
+    let message = seal_message(receiver.public(), b"bound", b"for your eyes").unwrap();
+    assert!(receiver.open(b"other", &message).is_err());
 }
 
 #[test]
 fn no_altered_letter_opens() {
-    let whole = seal_letter(Receiver::generate().unwrap().public(), b"", b"text").unwrap();
+    let whole = seal_message(Receiver::generate().unwrap().public(), b"", b"text").unwrap();
     // A receiver's keys open only one message, so each flipped bit needs new keys.
     for at in (0..whole.len()).step_by(23) {
         let receiver = Receiver::generate().unwrap();
-        let mut letter = seal_letter(receiver.public(), b"", b"text").unwrap();
-        letter[at] ^= 1 << (at % 8);
-        assert!(receiver.open(b"", &letter).is_err(), "byte {at}");
+        let mut message = seal_message(receiver.public(), b"", b"text").unwrap();
+        message[at] ^= 1 << (at % 8);
+        assert!(receiver.open(b"", &message).is_err(), "byte {at}");
     }
     for len in (0..whole.len()).step_by(97) {
         let receiver = Receiver::generate().unwrap();
-        let letter = seal_letter(receiver.public(), b"", b"text").unwrap();
-        assert!(receiver.open(b"", &letter[..len]).is_err(), "{len} bytes");
+        let message = seal_message(receiver.public(), b"", b"text").unwrap();
+        assert!(receiver.open(b"", &message[..len]).is_err(), "{len} bytes");
     }
 }
 
@@ -69,7 +69,7 @@ fn what_is_no_key_is_refused() {
     assert!(RegionKeys::parse(b"").is_err());
     assert!(RegionKeys::parse(&[0, 5, 1, 2]).is_err());
     assert!(RegionIdentity::decode(&[0, 0]).is_err());
-    assert!(seal_letter(&[0xff; 40], b"", b"text").is_err());
+    assert!(seal_message(&[0xff; 40], b"", b"text").is_err());
     let keys = Receiver::generate().unwrap();
-    assert!(seal_letter(&keys.public()[..keys.public().len() - 1], b"", b"text").is_err());
+    assert!(seal_message(&keys.public()[..keys.public().len() - 1], b"", b"text").is_err());
 }

@@ -9,7 +9,7 @@ use keystead_state::{NamedPolicy, View};
 use keystead_types::{AccountId, PARTITION};
 use serde_json::Value;
 
-use crate::absent;
+use crate::unsupported;
 
 /// Valid actions that are not the name of an implemented operation.
 const OTHER_ACTIONS: [&str; 14] = [
@@ -39,7 +39,7 @@ pub(super) fn has_administrator(view: &View, account: AccountId) -> bool {
         .roles_of(account, None)
         .map(|role| (Caller::role(account, &role.arn().friendly_name()), role.id.to_string()));
     users.chain(roles).any(|(caller, id)| {
-        let own = view.own_policies(&id).unwrap_or_default();
+        let own = view.principal_policies(&id).unwrap_or_default();
         let identity: Vec<_> = own.identity.iter().map(NamedPolicy::attached).collect();
         let policies = Policies {
             identity: &identity,
@@ -60,7 +60,7 @@ pub(super) fn has_administrator(view: &View, account: AccountId) -> bool {
 }
 
 /// Counts the users, groups, roles, policies and OIDC providers of an account.
-pub(super) fn entities(view: &View, account: AccountId) -> usize {
+pub(super) fn count_entities(view: &View, account: AccountId) -> usize {
     view.users_of(account, None).count()
         + view.groups_of(account, None).count()
         + view.roles_of(account, None).count()
@@ -94,7 +94,7 @@ fn known_actions() -> Vec<String> {
     named("kms", keystead_api::operations())
         .chain(named("iam", keystead_api::iam_operations()))
         .chain(named("sts", keystead_api::sts_operations()))
-        .chain(absent::actions().map(str::to_owned))
+        .chain(unsupported::actions().map(str::to_owned))
         .chain(OTHER_ACTIONS.map(str::to_owned))
         .collect()
 }

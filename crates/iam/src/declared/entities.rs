@@ -15,26 +15,26 @@ use crate::iam::documents;
 impl AccountPlanner<'_, '_, '_> {
     pub(super) fn policy(&mut self, wanted: &DeclaredPolicy) {
         let entity = Entity::new(Kind::Policy, &wanted.name);
-        let document = self.checked(&entity, documents::managed(&wanted.document));
+        let document = self.ok_or_report(&entity, documents::validate_managed(&wanted.document));
         let (name, path) = (self.name::<PolicyName>(&entity), self.path(&entity, &wanted.path));
         let (Some(name), Some(path), Some(document)) = (name, path, document) else { return };
         let Some(found) = self.view.managed_policy_named(self.account, &name) else {
             let request = iam::CreatePolicyRequest {
                 policy_name: Some(wanted.name.clone()),
                 path: Some(path.to_string()),
-                description: text(&wanted.description),
+                description: non_empty(&wanted.description),
                 policy_document: Some(document),
                 tags: requests::tags(&wanted.tags),
             };
-            let mut said = vec![at_path(&path), described(&wanted.description)];
-            said.push(tagged(&wanted.tags));
-            let step = self.create(&entity, request).about(sentence(said));
+            let mut details = vec![path_detail(&path), description_detail(&wanted.description)];
+            details.push(tags_detail(&wanted.tags));
+            let step = self.create(&entity, request).about(join_details(details));
             self.push(step.after(document::canonical(&wanted.document)));
             return;
         };
-        self.refuse_other_name(&entity, &found.arn());
-        self.refuse_change(&entity, "path", found.path.as_str(), path.as_str());
-        self.refuse_change(&entity, "description", &found.description, &wanted.description);
+        self.reject_case_mismatch(&entity, &found.arn());
+        self.reject_change(&entity, "path", found.path.as_str(), path.as_str());
+        self.reject_change(&entity, "description", &found.description, &wanted.description);
         self.policy_document(&entity, found, document);
         self.tags(&entity, Some(&found.arn().to_string()), &found.tags, &wanted.tags);
     }
@@ -74,17 +74,17 @@ impl AccountPlanner<'_, '_, '_> {
         let Some(found) = self.view.group_named(self.account, &name) else {
             let (group_name, new_path) = (Some(wanted.name.clone()), Some(path.to_string()));
             let request = iam::CreateGroupRequest { group_name, path: new_path };
-            self.push(self.create(&entity, request).about(at_path(&path)));
+            self.push(self.create(&entity, request).about(path_detail(&path)));
             return self.permissions(&entity, &Permissions::default(), declared);
         };
-        self.refuse_other_name(&entity, &found.arn());
+        self.reject_case_mismatch(&entity, &found.arn());
         if found.path != path {
             let request = iam::UpdateGroupRequest {
                 group_name: Some(wanted.name.clone()),
                 new_path: Some(path.to_string()),
                 new_group_name: None,
             };
-            self.push(moved(self.change(&entity, Box::new(request)), &found.path, &path));
+            self.push(path_change(self.change(&entity, Box::new(request)), &found.path, &path));
         }
         self.permissions(&entity, &found.permissions, declared);
     }
@@ -101,25 +101,29 @@ impl AccountPlanner<'_, '_, '_> {
                 permissions_boundary: self.boundary_arn(&entity, &wanted.boundary),
                 tags: requests::tags(&wanted.tags),
             };
-            let said = vec![at_path(&path), bounded(&wanted.boundary), tagged(&wanted.tags)];
-            let step = self.create(&entity, request).about(sentence(said));
-            self.push(step.with(bounding(&wanted.boundary)));
+            let details = vec![
+                path_detail(&path),
+                boundary_detail(&wanted.boundary),
+                tags_detail(&wanted.tags),
+            ];
+            let step = self.create(&entity, request).about(join_details(details));
+            self.push(step.depends_on(boundary_policy(&wanted.boundary)));
             self.permissions(&entity, &Permissions::default(), declared);
             return self.groups(&entity, None, wanted);
         };
-        self.refuse_other_name(&entity, &found.arn());
+        self.reject_case_mismatch(&entity, &found.arn());
         if found.path != path {
             let request = iam::UpdateUserRequest {
                 user_name: Some(wanted.name.clone()),
                 new_path: Some(path.to_string()),
                 new_user_name: None,
             };
-            self.push(moved(self.change(&entity, Box::new(request)), &found.path, &path));
+            self.push(path_change(self.change(&entity, Box::new(request)), &found.path, &path));
         }
         self.tags(&entity, None, &found.tags, &wanted.tags);
         let boundary = self.boundary(&entity, found.boundary, &wanted.boundary);
         // The boundary is set first or removed last, so the user never has extra rights in between.
-        let (first, last) = split(boundary, &wanted.boundary);
+        let (first, last) = order_boundary_step(boundary, &wanted.boundary);
         first.into_iter().for_each(|step| self.push(step));
         self.permissions(&entity, &found.permissions, declared);
         self.groups(&entity, Some(found), wanted);
@@ -137,27 +141,28 @@ impl AccountPlanner<'_, '_, '_> {
                 let found = name.parse().ok();
                 let found = found.and_then(|name| self.view.group_named(self.account, &name));
                 let exists = found.is_some_and(|group| group.name.as_str() == name);
-                self.stays(entity, Kind::Group, name, exists);
+                self.check_reference(entity, Kind::Group, name, exists);
             }
             if !now.iter().any(|group| group.name.as_str() == name) {
                 let (group_name, user_name) = (Some(name.clone()), Some(entity.name.clone()));
                 let request = iam::AddUserToGroupRequest { group_name, user_name };
                 let step = self.change(entity, Box::new(request)).about("group").after(name);
-                self.push(step.with(Some(Entity::new(Kind::Group, name))));
+                self.push(step.depends_on(Some(Entity::new(Kind::Group, name))));
             }
         }
         for group in now {
             if !wanted.groups.iter().any(|name| group.name.as_str() == name) {
-                let step = self.change(entity, leave(entity, group.name.as_str())).about("group");
+                let step =
+                    self.change(entity, leave_group(entity, group.name.as_str())).about("group");
                 let other = Some(Entity::new(Kind::Group, &group.name));
-                self.push(step.before(group.name.as_str()).with(other));
+                self.push(step.before(group.name.as_str()).depends_on(other));
             }
         }
     }
 
     pub(super) fn role(&mut self, wanted: &DeclaredRole) {
         let entity = Entity::new(Kind::Role, &wanted.name);
-        let trust = documents::trust(&wanted.trust_policy);
+        let trust = documents::validate_trust(&wanted.trust_policy);
         if let Err(fault) = &trust {
             self.problem(&entity, format_args!("trust policy: {}", fault.message()));
         }
@@ -173,24 +178,24 @@ impl AccountPlanner<'_, '_, '_> {
                 path: Some(path.to_string()),
                 role_name: Some(wanted.name.clone()),
                 assume_role_policy_document: Some(trust),
-                description: text(&wanted.description),
+                description: non_empty(&wanted.description),
                 max_session_duration: Some(seconds),
                 permissions_boundary: self.boundary_arn(&entity, &wanted.boundary),
                 tags: requests::tags(&wanted.tags),
             };
-            let mut said = vec![at_path(&path), described(&wanted.description)];
-            said.extend([bounded(&wanted.boundary), tagged(&wanted.tags)]);
-            let step = self.create(&entity, request).about(sentence(said));
+            let mut details = vec![path_detail(&path), description_detail(&wanted.description)];
+            details.extend([boundary_detail(&wanted.boundary), tags_detail(&wanted.tags)]);
+            let step = self.create(&entity, request).about(join_details(details));
             let step = step.after(document::canonical(&wanted.trust_policy));
-            self.push(step.with(bounding(&wanted.boundary)));
+            self.push(step.depends_on(boundary_policy(&wanted.boundary)));
             return self.permissions(&entity, &Permissions::default(), declared);
         };
-        self.refuse_other_name(&entity, &found.arn());
-        self.refuse_change(&entity, "path", found.path.as_str(), path.as_str());
+        self.reject_case_mismatch(&entity, &found.arn());
+        self.reject_change(&entity, "path", found.path.as_str(), path.as_str());
         self.role_settings(&entity, found, wanted, seconds);
         self.tags(&entity, None, &found.tags, &wanted.tags);
         let boundary = self.boundary(&entity, found.boundary, &wanted.boundary);
-        let (first, last) = split(boundary, &wanted.boundary);
+        let (first, last) = order_boundary_step(boundary, &wanted.boundary);
         first.into_iter().for_each(|step| self.push(step));
         self.permissions(&entity, &found.permissions, declared);
         last.into_iter().for_each(|step| self.push(step));
@@ -211,7 +216,8 @@ impl AccountPlanner<'_, '_, '_> {
             self.push(step.before(shown(old)).after(shown((wanted.description.as_str(), most))));
         }
         // A principal that was deleted and created again is a new one, which the policy does not name.
-        let old = document::canonical(&naming::shown(self.view, &found.trust_policy));
+        let old =
+            document::canonical(&naming::policy_with_current_names(self.view, &found.trust_policy));
         let new = document::canonical(&wanted.trust_policy);
         if old != new {
             let policy_document = Some(wanted.trust_policy.clone());
@@ -235,44 +241,44 @@ impl AccountPlanner<'_, '_, '_> {
 }
 
 /// Builds the request that removes a user from a group.
-pub(super) fn leave(user: &Entity, group: &str) -> Box<dyn crate::iam::Proposal> {
+pub(super) fn leave_group(user: &Entity, group: &str) -> Box<dyn crate::iam::Proposal> {
     let (group_name, user_name) = (Some(group.to_owned()), Some(user.name.clone()));
     Box::new(iam::RemoveUserFromGroupRequest { group_name, user_name })
 }
 
-fn text(text: &str) -> Option<String> {
+fn non_empty(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }
 
-fn moved(step: Step, from: &IamPath, to: &IamPath) -> Step {
+fn path_change(step: Step, from: &IamPath, to: &IamPath) -> Step {
     step.about("path").before(from.as_str()).after(to.as_str())
 }
 
 /// Returns a boundary step as (first, last): last if it removes the boundary, otherwise first.
-fn split(step: Option<Step>, wanted: &str) -> (Option<Step>, Option<Step>) {
+fn order_boundary_step(step: Option<Step>, wanted: &str) -> (Option<Step>, Option<Step>) {
     if wanted.is_empty() { (None, step) } else { (step, None) }
 }
 
-fn bounding(name: &str) -> Option<Entity> {
+fn boundary_policy(name: &str) -> Option<Entity> {
     (!name.is_empty()).then(|| Entity::new(Kind::Policy, name))
 }
 
-fn at_path(path: &IamPath) -> String {
+fn path_detail(path: &IamPath) -> String {
     if *path == IamPath::default() { String::new() } else { format!("path {}", path.as_str()) }
 }
 
-fn described(description: &str) -> String {
+fn description_detail(description: &str) -> String {
     if description.is_empty() { String::new() } else { format!("{description:?}") }
 }
 
-fn bounded(boundary: &str) -> String {
+fn boundary_detail(boundary: &str) -> String {
     if boundary.is_empty() { String::new() } else { format!("boundary {boundary}") }
 }
 
-fn tagged(tags: &std::collections::BTreeMap<String, String>) -> String {
+fn tags_detail(tags: &std::collections::BTreeMap<String, String>) -> String {
     if tags.is_empty() { String::new() } else { format!("tags {}", tag_text(tags.iter())) }
 }
 
-fn sentence(parts: Vec<String>) -> String {
+fn join_details(parts: Vec<String>) -> String {
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ")
 }

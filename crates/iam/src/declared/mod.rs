@@ -52,13 +52,13 @@ pub use keystead_admin_api::proto::DeclaredState;
 pub use keystead_admin_api::proto::DeclaredUser;
 
 /// The most problems in one error, so that the error fits in a header.
-const TOLD_PROBLEMS: usize = 20;
+const MAX_REPORTED_PROBLEMS: usize = 20;
 
 /// The most characters that are reported for one problem.
-const TOLD_CHARACTERS: usize = 300;
+const MAX_PROBLEM_CHARS: usize = 300;
 
 /// Timeout for the barrier that gets the latest View.
-const BARRIER_TIME: Duration = Duration::from_secs(5);
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Problems found in declared state. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,14 +67,14 @@ pub struct Problems(Vec<String>);
 impl fmt::Display for Problems {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "what is declared cannot be; nothing was changed:")?;
-        for problem in self.0.iter().take(TOLD_PROBLEMS) {
+        for problem in self.0.iter().take(MAX_REPORTED_PROBLEMS) {
             // An invalid name may contain control characters.
             let shown = problem.replace(char::is_control, "\u{fffd}");
-            let told: String = shown.chars().take(TOLD_CHARACTERS).collect();
-            let cut = if told.len() < shown.len() { "…" } else { "" };
-            write!(f, "\n  {told}{cut}")?;
+            let truncated: String = shown.chars().take(MAX_PROBLEM_CHARS).collect();
+            let cut = if truncated.len() < shown.len() { "…" } else { "" };
+            write!(f, "\n  {truncated}{cut}")?;
         }
-        match self.0.len().saturating_sub(TOLD_PROBLEMS) {
+        match self.0.len().saturating_sub(MAX_REPORTED_PROBLEMS) {
             0 => Ok(()),
             more => write!(f, "\n  and {more} more"),
         }
@@ -106,7 +106,7 @@ impl Plan {
     ) -> Result<Self, Problems> {
         let steps = Planner::new(view, prune).plan(wanted).map_err(Problems)?;
         let (steps, after) =
-            trial::in_order(region, view, steps).map_err(|problem| Problems(vec![problem]))?;
+            trial::order_steps(region, view, steps).map_err(|problem| Problems(vec![problem]))?;
         let accounts: Vec<AccountId> =
             wanted.accounts.iter().filter_map(|account| account.id.parse().ok()).collect();
         let orphaned = accounts.iter().filter(|account| {
@@ -117,14 +117,14 @@ impl Plan {
         if !orphaned.is_empty() {
             return Err(Problems(orphaned));
         }
-        let entities = accounts.iter().map(|account| checks::entities(view, *account)).sum();
+        let entities = accounts.iter().map(|account| checks::count_entities(view, *account)).sum();
         let warnings = checks::unknown_actions(wanted);
         Ok(Self { steps, index: view.applied(), entities, warnings })
     }
 
     /// Converts the plan to its admin API message, with a fingerprint.
-    pub fn shown(&self) -> proto::PlanDeclaredResponse {
-        let steps = self.steps.iter().map(Step::shown).collect();
+    pub fn to_proto(&self) -> proto::PlanDeclaredResponse {
+        let steps = self.steps.iter().map(Step::to_proto).collect();
         let mut shown = proto::PlanDeclaredResponse {
             steps,
             fingerprint: String::new(),
@@ -166,11 +166,14 @@ pub fn check<'a>(
     region: &'a RegionServer,
     wanted: &'a DeclaredState,
 ) -> BoxFuture<'a, Result<(), DeclaredError>> {
-    Box::pin(async move { planned(region, wanted).await.map(drop) })
+    Box::pin(async move { plan_on_latest_view(region, wanted).await.map(drop) })
 }
 
-async fn planned(region: &RegionServer, wanted: &DeclaredState) -> Result<Plan, DeclaredError> {
-    let newest = region.barrier(Instant::now() + BARRIER_TIME).await;
+async fn plan_on_latest_view(
+    region: &RegionServer,
+    wanted: &DeclaredState,
+) -> Result<Plan, DeclaredError> {
+    let newest = region.barrier(Instant::now() + BARRIER_TIMEOUT).await;
     let view = newest.map_err(|error| DeclaredError::Unavailable(error.to_string()))?;
     Ok(Plan::new(region, &view, wanted, false)?)
 }
@@ -186,7 +189,7 @@ pub fn apply_at_start<'a>(
     wanted: &'a DeclaredState,
 ) -> BoxFuture<'a, Result<Vec<NewAccount>, DeclaredError>> {
     Box::pin(async move {
-        let plan = planned(region, wanted).await?;
+        let plan = plan_on_latest_view(region, wanted).await?;
         for warning in &plan.warnings {
             tracing::warn!(region = %region.name(), "{warning}");
         }

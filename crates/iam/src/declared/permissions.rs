@@ -12,7 +12,7 @@ use super::{document, requests};
 use crate::iam::documents;
 
 /// Returns a managed policy's name in declarations: the ARN for an AWS managed policy.
-fn declared_as(policy: &ManagedPolicy) -> String {
+fn declared_name(policy: &ManagedPolicy) -> String {
     match policy.account {
         AccountId::AWS => policy.arn().to_string(),
         _ => policy.name.to_string(),
@@ -40,12 +40,12 @@ impl AccountPlanner<'_, '_, '_> {
         }
         for id in &now.attached {
             let Some(policy) = self.view.managed_policy(id) else { continue };
-            let name = declared_as(policy);
+            let name = declared_name(policy);
             if !attached.contains(name.as_str()) {
                 let request = requests::detach(entity, policy.arn().to_string());
                 let step = self.change(entity, request).about("attached policy");
                 let other = Some(Entity::new(Kind::Policy, &name));
-                self.push(step.before(name).with(other));
+                self.push(step.before(name).depends_on(other));
             }
         }
     }
@@ -61,7 +61,7 @@ impl AccountPlanner<'_, '_, '_> {
             if !seen.insert(name) {
                 self.problem(entity, format_args!("inline policy {name} is declared twice"));
             }
-            if let Err(fault) = documents::checked(&policy.document) {
+            if let Err(fault) = documents::validate_identity(&policy.document) {
                 self.problem(entity, format_args!("inline policy {name}: {}", fault.message()));
                 continue;
             }
@@ -91,7 +91,7 @@ impl AccountPlanner<'_, '_, '_> {
             .attached
             .iter()
             .filter_map(|id| self.view.managed_policy(id))
-            .map(|policy| declared_as(policy))
+            .map(|policy| declared_name(policy))
             .collect();
         let mut seen = BTreeSet::new();
         for name in &wanted.attached {
@@ -102,7 +102,7 @@ impl AccountPlanner<'_, '_, '_> {
             if !held.contains(name) {
                 let step = self.change(entity, requests::attach(entity, arn));
                 let other = Some(Entity::new(Kind::Policy, name));
-                self.push(step.about("attached policy").after(name).with(other));
+                self.push(step.about("attached policy").after(name).depends_on(other));
             }
         }
         seen
@@ -122,7 +122,7 @@ impl AccountPlanner<'_, '_, '_> {
     ) -> Option<Step> {
         let arn = self.boundary_arn(entity, wanted);
         let now = now.and_then(|id| self.view.managed_policy(&id));
-        let old = now.map(|policy| declared_as(policy)).unwrap_or_default();
+        let old = now.map(|policy| declared_name(policy)).unwrap_or_default();
         if old == wanted {
             return None;
         }
@@ -130,7 +130,7 @@ impl AccountPlanner<'_, '_, '_> {
             Some(arn) => self
                 .change(entity, requests::put_boundary(entity, arn))
                 .after(wanted)
-                .with(Some(Entity::new(Kind::Policy, wanted))),
+                .depends_on(Some(Entity::new(Kind::Policy, wanted))),
             // `boundary_arn` has already reported the invalid name.
             None if !wanted.is_empty() => return None,
             None => self.change(entity, requests::delete_boundary(entity)),
@@ -140,7 +140,7 @@ impl AccountPlanner<'_, '_, '_> {
     }
 
     /// Reports a declared name that differs only in case from the existing entity's name.
-    pub(super) fn refuse_other_name(&mut self, entity: &Entity, arn: &IamArn) {
+    pub(super) fn reject_case_mismatch(&mut self, entity: &Entity, arn: &IamArn) {
         let friendly = arn.friendly_name();
         let name = friendly.rsplit('/').next().unwrap_or_default();
         if name != entity.name {

@@ -67,12 +67,12 @@ impl<'v> Planner<'v> {
 impl AccountPlanner<'_, '_, '_> {
     fn plan(&mut self) {
         let wanted = self.wanted;
-        self.refuse_twice(Kind::Policy, wanted.policies.iter().map(|policy| &policy.name));
-        self.refuse_twice(Kind::Group, wanted.groups.iter().map(|group| &group.name));
-        self.refuse_twice(Kind::User, wanted.users.iter().map(|user| &user.name));
-        self.refuse_twice(Kind::Role, wanted.roles.iter().map(|role| &role.name));
+        self.reject_duplicates(Kind::Policy, wanted.policies.iter().map(|policy| &policy.name));
+        self.reject_duplicates(Kind::Group, wanted.groups.iter().map(|group| &group.name));
+        self.reject_duplicates(Kind::User, wanted.users.iter().map(|user| &user.name));
+        self.reject_duplicates(Kind::Role, wanted.roles.iter().map(|role| &role.name));
         let urls = wanted.providers.iter().map(|provider| &provider.url);
-        self.refuse_twice(Kind::Provider, urls);
+        self.reject_duplicates(Kind::Provider, urls);
         wanted.providers.iter().for_each(|provider| self.provider(provider));
         wanted.policies.iter().for_each(|policy| self.policy(policy));
         wanted.groups.iter().for_each(|group| self.group(group));
@@ -83,7 +83,7 @@ impl AccountPlanner<'_, '_, '_> {
         }
     }
 
-    fn refuse_twice<'n>(&mut self, kind: Kind, names: impl Iterator<Item = &'n String>) {
+    fn reject_duplicates<'n>(&mut self, kind: Kind, names: impl Iterator<Item = &'n String>) {
         let mut seen = BTreeSet::new();
         for name in names {
             if !seen.insert(name.to_ascii_lowercase()) {
@@ -98,7 +98,11 @@ impl AccountPlanner<'_, '_, '_> {
     }
 
     /// Returns the value of a check, or records its error as a problem with the entity.
-    pub(super) fn checked<T>(&mut self, entity: &Entity, checked: Result<T, Fault>) -> Option<T> {
+    pub(super) fn ok_or_report<T>(
+        &mut self,
+        entity: &Entity,
+        checked: Result<T, Fault>,
+    ) -> Option<T> {
         checked.map_err(|fault| self.problem(entity, fault.message())).ok()
     }
 
@@ -124,7 +128,7 @@ impl AccountPlanner<'_, '_, '_> {
     }
 
     /// Records a problem if an immutable attribute differs from its declared value.
-    pub(super) fn refuse_change(&mut self, entity: &Entity, what: &str, now: &str, wanted: &str) {
+    pub(super) fn reject_change(&mut self, entity: &Entity, what: &str, now: &str, wanted: &str) {
         if now != wanted {
             let problem = format!(
                 "its {what} is {now:?} and never changes; declare it so, not as {wanted:?}, or \
@@ -179,12 +183,18 @@ impl AccountPlanner<'_, '_, '_> {
         }
         let found = self.view.managed_policy_named(self.account, &parsed);
         let arn = found.filter(|policy| policy.name == parsed).map(|policy| policy.arn());
-        self.stays(entity, Kind::Policy, name, arn.is_some());
+        self.check_reference(entity, Kind::Policy, name, arn.is_some());
         arn.map(|arn| arn.to_string())
     }
 
     /// Records a problem if an undeclared entity that `entity` uses is missing or to be pruned.
-    pub(super) fn stays(&mut self, entity: &Entity, kind: Kind, name: &str, exists: bool) {
+    pub(super) fn check_reference(
+        &mut self,
+        entity: &Entity,
+        kind: Kind,
+        name: &str,
+        exists: bool,
+    ) {
         if !exists {
             self.problem(entity, format_args!("there is no {kind} {name}, nor is one declared"));
         } else if self.planner.prune {

@@ -3,7 +3,7 @@
 use keystead_api::iam;
 use keystead_state::{Permissions, User};
 
-use super::entities::leave;
+use super::entities::leave_group;
 use super::planner::AccountPlanner;
 use super::requests;
 use super::step::{Entity, Kind};
@@ -14,19 +14,19 @@ impl AccountPlanner<'_, '_, '_> {
     pub(super) fn prune(&mut self) {
         let (view, account, wanted) = (self.view, self.account, self.wanted);
         for user in view.users_of(account, None) {
-            if !declared(wanted.users.iter().map(|user| &user.name), user.name.as_str()) {
+            if !is_declared(wanted.users.iter().map(|user| &user.name), user.name.as_str()) {
                 self.prune_user(user);
             }
         }
         for role in view.roles_of(account, None) {
-            if !declared(wanted.roles.iter().map(|role| &role.name), role.name.as_str()) {
+            if !is_declared(wanted.roles.iter().map(|role| &role.name), role.name.as_str()) {
                 let entity = Entity::new(Kind::Role, &role.name);
                 self.prune_permissions(&entity, &role.permissions);
                 self.push(self.delete(&entity, requests::delete(&entity)));
             }
         }
         for group in view.groups_of(account, None) {
-            if !declared(wanted.groups.iter().map(|group| &group.name), group.name.as_str()) {
+            if !is_declared(wanted.groups.iter().map(|group| &group.name), group.name.as_str()) {
                 let entity = Entity::new(Kind::Group, &group.name);
                 self.prune_permissions(&entity, &group.permissions);
                 self.push(self.delete(&entity, requests::delete(&entity)));
@@ -34,7 +34,8 @@ impl AccountPlanner<'_, '_, '_> {
         }
         self.prune_providers();
         for policy in view.managed_policies_of(account, None) {
-            if declared(wanted.policies.iter().map(|policy| &policy.name), policy.name.as_str()) {
+            if is_declared(wanted.policies.iter().map(|policy| &policy.name), policy.name.as_str())
+            {
                 continue;
             }
             let entity = Entity::new(Kind::Policy, &policy.name);
@@ -61,9 +62,10 @@ impl AccountPlanner<'_, '_, '_> {
             self.push(step.before(key.id.to_string()));
         }
         for group in user.groups.iter().filter_map(|id| self.view.group(id)) {
-            let step = self.delete(&entity, leave(&entity, group.name.as_str())).about("group");
+            let step =
+                self.delete(&entity, leave_group(&entity, group.name.as_str())).about("group");
             let other = Some(Entity::new(Kind::Group, &group.name));
-            self.push(step.before(group.name.as_str()).with(other));
+            self.push(step.before(group.name.as_str()).depends_on(other));
         }
         self.prune_permissions(&entity, &user.permissions);
         self.push(self.delete(&entity, requests::delete(&entity)));
@@ -78,12 +80,12 @@ impl AccountPlanner<'_, '_, '_> {
             let request = requests::detach(entity, policy.arn().to_string());
             let step = self.delete(entity, request).about("attached policy");
             let other = Some(Entity::new(Kind::Policy, &policy.name));
-            self.push(step.before(policy.name.as_str()).with(other));
+            self.push(step.before(policy.name.as_str()).depends_on(other));
         }
     }
 }
 
 /// Whether `name` is among the declared names, ignoring case.
-fn declared<'n>(mut names: impl Iterator<Item = &'n String>, name: &str) -> bool {
+fn is_declared<'n>(mut names: impl Iterator<Item = &'n String>, name: &str) -> bool {
     names.any(|declared| declared.eq_ignore_ascii_case(name))
 }

@@ -10,7 +10,7 @@ use crate::iam::Proposal;
 type Request = Box<dyn Proposal>;
 
 /// Builds the user, group or role variant of a request. Other kinds get the user variant.
-macro_rules! of_holder {
+macro_rules! entity_request {
     ($entity:expr; $user:ident $group:ident $role:ident { $($member:ident: $value:expr),* }) => {{
         let name = Some($entity.name.clone());
         match $entity.kind {
@@ -24,7 +24,7 @@ macro_rules! of_holder {
 }
 
 /// Builds the user or role variant of a request.
-macro_rules! of_bounded {
+macro_rules! user_or_role {
     ($entity:expr; $user:ident $role:ident { $($member:ident: $value:expr),* }) => {{
         let name = Some($entity.name.clone());
         match $entity.kind {
@@ -35,38 +35,38 @@ macro_rules! of_bounded {
 }
 
 pub(super) fn put_inline(of: &Entity, name: &str, document: &str) -> Request {
-    of_holder!(of; PutUserPolicyRequest PutGroupPolicyRequest PutRolePolicyRequest {
+    entity_request!(of; PutUserPolicyRequest PutGroupPolicyRequest PutRolePolicyRequest {
         policy_name: Some(name.to_owned()),
         policy_document: Some(document.to_owned())
     })
 }
 
 pub(super) fn delete_inline(of: &Entity, name: &str) -> Request {
-    of_holder!(of; DeleteUserPolicyRequest DeleteGroupPolicyRequest DeleteRolePolicyRequest {
+    entity_request!(of; DeleteUserPolicyRequest DeleteGroupPolicyRequest DeleteRolePolicyRequest {
         policy_name: Some(name.to_owned())
     })
 }
 
 pub(super) fn attach(to: &Entity, policy_arn: String) -> Request {
-    of_holder!(to; AttachUserPolicyRequest AttachGroupPolicyRequest AttachRolePolicyRequest {
+    entity_request!(to; AttachUserPolicyRequest AttachGroupPolicyRequest AttachRolePolicyRequest {
         policy_arn: Some(policy_arn.clone())
     })
 }
 
 pub(super) fn detach(from: &Entity, policy_arn: String) -> Request {
-    of_holder!(from; DetachUserPolicyRequest DetachGroupPolicyRequest DetachRolePolicyRequest {
+    entity_request!(from; DetachUserPolicyRequest DetachGroupPolicyRequest DetachRolePolicyRequest {
         policy_arn: Some(policy_arn.clone())
     })
 }
 
 pub(super) fn put_boundary(of: &Entity, policy_arn: String) -> Request {
-    of_bounded!(of; PutUserPermissionsBoundaryRequest PutRolePermissionsBoundaryRequest {
+    user_or_role!(of; PutUserPermissionsBoundaryRequest PutRolePermissionsBoundaryRequest {
         permissions_boundary: Some(policy_arn)
     })
 }
 
 pub(super) fn delete_boundary(of: &Entity) -> Request {
-    of_bounded!(of; DeleteUserPermissionsBoundaryRequest DeleteRolePermissionsBoundaryRequest {})
+    user_or_role!(of; DeleteUserPermissionsBoundaryRequest DeleteRolePermissionsBoundaryRequest {})
 }
 
 /// Builds the request that tags a user, a role or, by ARN, a managed policy or a provider.
@@ -78,7 +78,7 @@ pub(super) fn tag(entity: &Entity, arn: Option<String>, set: &BTreeMap<String, S
             Box::new(iam::TagOpenIdConnectProviderRequest { open_id_connect_provider_arn, tags })
         }
         Some(_) => Box::new(iam::TagPolicyRequest { policy_arn: arn, tags }),
-        None => of_bounded!(entity; TagUserRequest TagRoleRequest { tags: tags }),
+        None => user_or_role!(entity; TagUserRequest TagRoleRequest { tags: tags }),
     }
 }
 
@@ -92,12 +92,12 @@ pub(super) fn untag(entity: &Entity, arn: Option<String>, tag_keys: Vec<String>)
             Box::new(request)
         }
         Some(_) => Box::new(iam::UntagPolicyRequest { policy_arn: arn, tag_keys }),
-        None => of_bounded!(entity; UntagUserRequest UntagRoleRequest { tag_keys: tag_keys }),
+        None => user_or_role!(entity; UntagUserRequest UntagRoleRequest { tag_keys: tag_keys }),
     }
 }
 
 pub(super) fn delete(entity: &Entity) -> Request {
-    of_holder!(entity; DeleteUserRequest DeleteGroupRequest DeleteRoleRequest {})
+    entity_request!(entity; DeleteUserRequest DeleteGroupRequest DeleteRoleRequest {})
 }
 
 /// Converts tags to their form in requests.

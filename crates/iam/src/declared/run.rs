@@ -33,7 +33,7 @@ pub enum StepError {
     Unacknowledged(String, String),
 }
 
-pub struct Taken {
+pub struct AppliedStep {
     /// The step's position in the plan, starting at 1.
     pub number: u32,
     /// The account that the step created.
@@ -48,7 +48,7 @@ pub struct Run {
     plan: Plan,
     taken: usize,
     /// The log index at which a step of this plan last changed each entity.
-    own: HashMap<(AccountId, Entity), u64>,
+    changed_at: HashMap<(AccountId, Entity), u64>,
 }
 
 impl Run {
@@ -58,32 +58,32 @@ impl Run {
         audit: Arc<AuditTrail>,
         operator: Operator,
     ) -> Self {
-        Self { region, audit, operator, plan, taken: 0, own: HashMap::new() }
+        Self { region, audit, operator, plan, taken: 0, changed_at: HashMap::new() }
     }
 
     /// Applies the next step, if there is one.
     ///
     /// # Errors
     /// See [`StepError`].
-    pub async fn next(&mut self) -> Result<Option<Taken>, StepError> {
+    pub async fn next(&mut self) -> Result<Option<AppliedStep>, StepError> {
         let Some(step) = self.plan.steps.get(self.taken) else { return Ok(None) };
-        self.note(step)?;
+        self.audit_step(step)?;
         let (created, index) = match &step.action {
             Action::CreateAccount => (Some(self.create_account(step).await?), None),
             Action::Request(request) => (None, Some(self.request(step, &**request).await?)),
         };
         if let Some(index) = index {
-            let entities = std::iter::once(&step.entity).chain(&step.other);
-            let own = entities.map(|entity| ((step.account, entity.clone()), index));
-            self.own.extend(own.collect::<Vec<_>>());
+            let entities = std::iter::once(&step.entity).chain(&step.dependency);
+            let changed_at = entities.map(|entity| ((step.account, entity.clone()), index));
+            self.changed_at.extend(changed_at.collect::<Vec<_>>());
         }
         self.taken += 1;
         let number = u32::try_from(self.taken).unwrap_or(u32::MAX);
-        Ok(Some(Taken { number, created }))
+        Ok(Some(AppliedStep { number, created }))
     }
 
     /// Audits a step before it is applied, like every other call of an operator.
-    fn note(&self, step: &Step) -> Result<(), StepError> {
+    fn audit_step(&self, step: &Step) -> Result<(), StepError> {
         let failed = || StepError::Audit(step.to_string());
         let id = RequestId::from_random(random::bytes().map_err(|_| failed())?);
         let record = OperatorRecord::new(&self.operator, step.operation(), id, clock::now());
@@ -112,7 +112,7 @@ impl Run {
             .map_err(|fault| refusal(fault.message().to_owned()))?;
         let request_id = random::bytes().map_err(|error| refusal(error.to_string()))?;
         let operator = self.operator.principal_id();
-        let command = operation.by_operator(operator, request_id, self.seen(step));
+        let command = operation.by_operator(operator, request_id, self.known_index(step));
         let applied = self.region.propose(command).await;
         let applied = applied
             .map_err(|error| StepError::Unacknowledged(step.to_string(), error.to_string()))?;
@@ -125,9 +125,10 @@ impl Run {
 
     /// Returns the log index up to which the plan knows the step's entities: the index of the
     /// plan's View, or of the plan's own latest change to them.
-    fn seen(&self, step: &Step) -> u64 {
-        let entities = std::iter::once(&step.entity).chain(&step.other);
-        let own = entities.filter_map(|entity| self.own.get(&(step.account, entity.clone())));
-        own.copied().fold(self.plan.index, u64::max)
+    fn known_index(&self, step: &Step) -> u64 {
+        let entities = std::iter::once(&step.entity).chain(&step.dependency);
+        let changed_at =
+            entities.filter_map(|entity| self.changed_at.get(&(step.account, entity.clone())));
+        changed_at.copied().fold(self.plan.index, u64::max)
     }
 }

@@ -62,7 +62,7 @@ pub(super) struct Step {
     pub(super) account: AccountId,
     pub(super) entity: Entity,
     /// Another entity of the same account that the step depends on.
-    pub(super) other: Option<Entity>,
+    pub(super) dependency: Option<Entity>,
     pub(super) action: Action,
     what: String,
     before: Option<String>,
@@ -85,8 +85,8 @@ impl Step {
     }
 
     fn of(kind: StepKind, account: AccountId, entity: Entity, action: Action) -> Self {
-        let (other, what, before, after) = (None, String::new(), None, None);
-        Self { kind, account, entity, other, action, what, before, after }
+        let (dependency, what, before, after) = (None, String::new(), None, None);
+        Self { kind, account, entity, dependency, action, what, before, after }
     }
 
     /// Sets which part of the entity the step affects.
@@ -95,8 +95,8 @@ impl Step {
     }
 
     /// Sets another entity that the step depends on.
-    pub(super) fn with(self, other: Option<Entity>) -> Self {
-        Self { other, ..self }
+    pub(super) fn depends_on(self, dependency: Option<Entity>) -> Self {
+        Self { dependency, ..self }
     }
 
     /// Sets the old value, which the step replaces or removes.
@@ -126,7 +126,7 @@ impl Step {
     }
 
     /// Converts the step to its admin API message.
-    pub(super) fn shown(&self) -> proto::PlannedStep {
+    pub(super) fn to_proto(&self) -> proto::PlannedStep {
         proto::PlannedStep {
             kind: self.kind.into(),
             account: self.account.to_string(),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use keystead_crypto::seal::Seal;
-use keystead_lifecycle::boot::{Place, Setup};
+use keystead_lifecycle::boot::{DataLocation, Setup};
 use keystead_region::audit::{AuditTrail, Operator};
 use keystead_region::region::RegionServer;
 use keystead_state::proto as state;
@@ -42,7 +42,7 @@ struct World {
 impl World {
     async fn new() -> Self {
         let (name, seals) = ("us-east-1".parse().unwrap(), [Seal::in_memory().unwrap()]);
-        let setup = Setup::alone(&name, &Place::Memory, &seals);
+        let setup = Setup::alone(&name, &DataLocation::Memory, &seals);
         let region = Arc::new(setup.open_or_initialise().await.unwrap());
         let folder = tempfile::tempdir().unwrap();
         let audit = Arc::new(AuditTrail::file(&folder.path().join("audit.json")).unwrap());
@@ -65,7 +65,7 @@ impl World {
         let entity = EntityRef { kind: EntityKind::User.into(), account, name: name.into() };
         let tags = [("team".to_owned(), "x".to_owned())].into();
         let tag = state::TagEntity { entity: Some(entity), tags };
-        self.region.carry_out(Operation::TagEntity(tag)).await.unwrap();
+        self.region.apply_system(Operation::TagEntity(tag)).await.unwrap();
     }
 }
 
@@ -96,7 +96,7 @@ async fn a_step_that_meets_a_change_fails_and_the_next_plan_goes_on() {
 #[tokio::test]
 async fn another_plan_has_another_fingerprint() {
     let world = World::new().await;
-    let fingerprint = |action| world.plan(action).shown().fingerprint;
+    let fingerprint = |action| world.plan(action).to_proto().fingerprint;
     let before = fingerprint("kms:Decrypt");
     assert_eq!(before, fingerprint("kms:Decrypt"));
     assert_ne!(before, fingerprint("kms:Sign"));

@@ -11,7 +11,7 @@ use super::step::{Action, Step};
 /// Orders the steps so that the state machine accepts all of them, and returns the resulting View
 /// too. A rejected step is retried after the others, because it may need an entity that they create
 /// or quota that they free. If no remaining step succeeds, returns the error of the first.
-pub(super) fn in_order(
+pub(super) fn order_steps(
     region: &RegionServer,
     view: &View,
     mut steps: Vec<Step>,

@@ -32,7 +32,7 @@ operation!(DeleteAccessKey: DeleteAccessKeyRequest => DeleteAccessKeyResponse, |
 // Authorised on `*`, because the key's owner is part of the response, not of the request.
 operation!(
     GetAccessKeyLastUsed: GetAccessKeyLastUsedRequest => GetAccessKeyLastUsedResponse,
-    |_this, call| call.on_anything()
+    |_this, call| call.on_wildcard()
 );
 
 impl Change for iam::CreateAccessKeyRequest {
@@ -91,7 +91,7 @@ impl Query for iam::ListAccessKeysRequest {
             status: Some(status(key).into()),
             create_date: time(key.created),
         };
-        Ok(paged!(listing.short(keys, |key| key.id.to_string(), show)?, access_key_metadata))
+        Ok(paged!(listing.sorted_page(keys, |key| key.id.to_string(), show)?, access_key_metadata))
     }
 }
 
@@ -102,14 +102,14 @@ impl Change for iam::UpdateAccessKeyRequest {
             iam::StatusType::Inactive => false,
             _ => return Err(messages::invalid_status(self.status().as_text())),
         };
-        let (account, user, access_key_id) = named(call, &self.user_name, self.access_key_id())?;
+        let (account, user, access_key_id) = key_ref(call, &self.user_name, self.access_key_id())?;
         Ok(proto::UpdateAccessKey { account, user, access_key_id, active }.into())
     }
 }
 
 impl Change for iam::DeleteAccessKeyRequest {
     fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
-        let (account, user, access_key_id) = named(call, &self.user_name, self.access_key_id())?;
+        let (account, user, access_key_id) = key_ref(call, &self.user_name, self.access_key_id())?;
         Ok(proto::DeleteAccessKey { account, user, access_key_id }.into())
     }
 }
@@ -144,7 +144,11 @@ fn status(credential: &Credential) -> iam::StatusType {
 }
 
 /// Returns the account, user name and key id that identify an access key in a command.
-fn named(call: Call<'_>, user: &Option<String>, id: &str) -> Result<(u64, String, String), Fault> {
+fn key_ref(
+    call: Call<'_>,
+    user: &Option<String>,
+    id: &str,
+) -> Result<(u64, String, String), Fault> {
     let id: AccessKeyId = id.parse().map_err(|_| messages::access_key_not_found(id))?;
     Ok((call.account().number(), call.owner_name(user.as_deref())?, id.to_string()))
 }

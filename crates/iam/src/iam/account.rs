@@ -16,17 +16,17 @@ use super::listing::Listing;
 use super::{Operation, Query, operation, tags};
 
 operation!(GetAccountSummary: GetAccountSummaryRequest => GetAccountSummaryResponse, |_this, call| {
-    call.on_anything()
+    call.on_wildcard()
 });
 
 operation!(
     GetAccountAuthorizationDetails:
     GetAccountAuthorizationDetailsRequest => GetAccountAuthorizationDetailsResponse,
-    |_this, call| call.on_anything()
+    |_this, call| call.on_wildcard()
 );
 
 /// Counts and quotas of unsupported features, which are always zero.
-const NONE: [&str; 14] = [
+const ALWAYS_ZERO: [&str; 14] = [
     "AccountMFAEnabled",
     "AccountPasswordPresent",
     "AccountSigningCertificatesPresent",
@@ -73,7 +73,7 @@ impl Query for iam::GetAccountSummaryRequest {
             ("Providers", view.oidc_providers_of(account).count()),
             ("GlobalEndpointTokenVersion", 2),
         ];
-        let none = NONE.iter().map(|name| (*name, 0));
+        let none = ALWAYS_ZERO.iter().map(|name| (*name, 0));
         let all = numbers.into_iter().chain(none);
         let summary_map = all.map(|(name, number)| (name.to_owned(), number.to_string())).collect();
         Ok(Self::Output { summary_map })
@@ -89,11 +89,11 @@ enum Detail<'v> {
 }
 
 /// The kind (one of `KINDS`, which is in list order) and the name of a page's last entity.
-struct Last(char, String);
+struct PageCursor(char, String);
 
 const KINDS: [char; 4] = ['u', 'g', 'r', 'p'];
 
-impl FromStr for Last {
+impl FromStr for PageCursor {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
@@ -102,9 +102,9 @@ impl FromStr for Last {
     }
 }
 
-impl Last {
+impl PageCursor {
     /// Returns where listing of `kind` resumes: after a name, at the start, or (`None`) not at all.
-    fn in_kind<T: FromStr>(after: Option<&Self>, kind: char) -> Option<Option<T>> {
+    fn resume_at<T: FromStr>(after: Option<&Self>, kind: char) -> Option<Option<T>> {
         let place = |of: char| KINDS.iter().position(|known| *known == of);
         match after {
             Some(Self(last, name)) if *last == kind => Some(name.parse().ok()),
@@ -152,18 +152,19 @@ impl Query for iam::GetAccountAuthorizationDetailsRequest {
     fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let listing =
             Listing::new(call, Self::OPERATION, "", self.marker.as_deref(), self.max_items);
-        let after: Option<Last> = listing.after()?;
+        let after: Option<PageCursor> = listing.after()?;
         let after = after.as_ref();
         let wanted =
             |kind: EntityType| self.filter.is_empty() || self.filter.contains(&i32::from(kind));
         let (view, account) = (call.view, call.account());
-        let users = Last::in_kind(after, 'u').filter(|_| wanted(EntityType::User));
+        let users = PageCursor::resume_at(after, 'u').filter(|_| wanted(EntityType::User));
         let users = users.iter().flat_map(|last| view.users_of(account, last.as_ref()));
-        let groups = Last::in_kind(after, 'g').filter(|_| wanted(EntityType::Group));
+        let groups = PageCursor::resume_at(after, 'g').filter(|_| wanted(EntityType::Group));
         let groups = groups.iter().flat_map(|last| view.groups_of(account, last.as_ref()));
-        let roles = Last::in_kind(after, 'r').filter(|_| wanted(EntityType::Role));
+        let roles = PageCursor::resume_at(after, 'r').filter(|_| wanted(EntityType::Role));
         let roles = roles.iter().flat_map(|last| view.roles_of(account, last.as_ref()));
-        let policies = Last::in_kind(after, 'p').filter(|_| wanted(EntityType::LocalManagedPolicy));
+        let policies =
+            PageCursor::resume_at(after, 'p').filter(|_| wanted(EntityType::LocalManagedPolicy));
         let policies =
             policies.iter().flat_map(|last| view.managed_policies_of(account, last.as_ref()));
         // The AWS managed policies that are in use are listed on the first page.
@@ -234,7 +235,7 @@ fn user_detail(call: Call<'_>, user: &User) -> iam::UserDetail {
         group_list: groups.map(|group| group.name.to_string()).collect(),
         attached_managed_policies: attached(call, &user.permissions),
         permissions_boundary: entities::boundary(call.view, user.boundary),
-        tags: tags::shown(&user.tags),
+        tags: tags::to_list(&user.tags),
     }
 }
 
@@ -251,7 +252,7 @@ fn group_detail(call: Call<'_>, group: &Group) -> iam::GroupDetail {
 }
 
 fn role_detail(call: Call<'_>, role: &Role) -> iam::RoleDetail {
-    let trust = naming::shown(call.view, &role.trust_policy);
+    let trust = naming::policy_with_current_names(call.view, &role.trust_policy);
     iam::RoleDetail {
         path: Some(role.path.to_string()),
         role_name: Some(role.name.to_string()),
@@ -263,7 +264,7 @@ fn role_detail(call: Call<'_>, role: &Role) -> iam::RoleDetail {
         role_policy_list: inline(&role.permissions),
         attached_managed_policies: attached(call, &role.permissions),
         permissions_boundary: entities::boundary(call.view, role.boundary),
-        tags: tags::shown(&role.tags),
+        tags: tags::to_list(&role.tags),
         role_last_used: Some(entities::last_used(call, role)),
     }
 }

@@ -6,18 +6,18 @@ use keystead_api::iam;
 use keystead_api::query::{Fault, messages};
 use keystead_state::{ManagedPolicy, Permissions, proto};
 
-use super::call::{Call, Described};
+use super::call::{Call, ResourceExt};
 use super::listing::{Listing, paged};
-use super::policies::listed_as;
+use super::policies::marker_key;
 use super::{Change, Operation, Query, entities, operation};
 
 operation!(AttachUserPolicy: AttachUserPolicyRequest => AttachUserPolicyResponse, |this, call| {
-    let arn = call.policy_fact(this.policy_arn());
+    let arn = call.canonical_policy_arn(this.policy_arn());
     call.on_bounded_user(this.user_name()).fact("iam:PolicyARN", arn)
 });
 
 operation!(DetachUserPolicy: DetachUserPolicyRequest => DetachUserPolicyResponse, |this, call| {
-    let arn = call.policy_fact(this.policy_arn());
+    let arn = call.canonical_policy_arn(this.policy_arn());
     call.on_bounded_user(this.user_name()).fact("iam:PolicyARN", arn)
 });
 
@@ -27,12 +27,12 @@ operation!(
 );
 
 operation!(AttachGroupPolicy: AttachGroupPolicyRequest => AttachGroupPolicyResponse, |this, call| {
-    let arn = call.policy_fact(this.policy_arn());
+    let arn = call.canonical_policy_arn(this.policy_arn());
     call.on_group(this.group_name()).fact("iam:PolicyARN", arn)
 });
 
 operation!(DetachGroupPolicy: DetachGroupPolicyRequest => DetachGroupPolicyResponse, |this, call| {
-    let arn = call.policy_fact(this.policy_arn());
+    let arn = call.canonical_policy_arn(this.policy_arn());
     call.on_group(this.group_name()).fact("iam:PolicyARN", arn)
 });
 
@@ -43,12 +43,12 @@ operation!(
 );
 
 operation!(AttachRolePolicy: AttachRolePolicyRequest => AttachRolePolicyResponse, |this, call| {
-    let arn = call.policy_fact(this.policy_arn());
+    let arn = call.canonical_policy_arn(this.policy_arn());
     call.on_bounded_role(this.role_name()).fact("iam:PolicyARN", arn)
 });
 
 operation!(DetachRolePolicy: DetachRolePolicyRequest => DetachRolePolicyResponse, |this, call| {
-    let arn = call.policy_fact(this.policy_arn());
+    let arn = call.canonical_policy_arn(this.policy_arn());
     call.on_bounded_role(this.role_name()).fact("iam:PolicyARN", arn)
 });
 
@@ -89,9 +89,9 @@ macro_rules! attachments {
                 let listing = Listing::new(call, Self::OPERATION, entity.id, marker, max_items);
                 let policies = attached(call, &entity.permissions)
                     .filter(|policy| policy.path.as_str().starts_with(self.path_prefix()));
-                let page = listing.short(
+                let page = listing.sorted_page(
                     policies,
-                    |policy| listed_as(policy),
+                    |policy| marker_key(policy),
                     |policy| entities::attached(policy),
                 )?;
                 Ok(paged!(page, attached_policies))

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use keystead_access::facts::Facts;
-use keystead_access::resource::{Named, RequestedName, ResolvedTarget, Resource};
+use keystead_access::resource::{IamEntity, RequestedName, ResolvedTarget, Resource};
 use keystead_api::iam::Tag;
 use keystead_api::query::{Fault, messages};
 use keystead_region::region::RegionServer;
@@ -191,7 +191,7 @@ impl<'a> Call<'a> {
 
     fn bounded(&self, mut resource: Resource<'a>, boundary: Option<PolicyId>) -> Resource<'a> {
         if let Some(policy) = boundary.and_then(|id| self.view.managed_policy(&id))
-            && let ResolvedTarget::Named(named) = &mut resource.found
+            && let ResolvedTarget::IamEntity(named) = &mut resource.resolved
         {
             named.facts.push(("iam:PermissionsBoundary".into(), policy.arn().to_string()));
         }
@@ -274,12 +274,12 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the resource `*`.
-    pub(super) fn on_anything(&self) -> Resource<'a> {
+    pub(super) fn on_wildcard(&self) -> Resource<'a> {
         self.resource("*".to_owned(), None, Vec::new())
     }
 
     /// Returns a policy's stored ARN for condition keys. The request may have used another case.
-    pub(super) fn policy_fact(&self, arn: &str) -> String {
+    pub(super) fn canonical_policy_arn(&self, arn: &str) -> String {
         self.find_policy(arn).map_or_else(|| arn.to_owned(), |policy| policy.arn().to_string())
     }
 
@@ -300,15 +300,15 @@ impl<'a> Call<'a> {
             facts: Facts::default(),
             by_grant: None,
             unused_days: None,
-            asked: RequestedName::Named(shown),
+            requested: RequestedName::IamEntity(shown),
             owner: Some(self.account()),
-            found: ResolvedTarget::Named(Named { arn, facts }),
+            resolved: ResolvedTarget::IamEntity(IamEntity { arn, facts }),
         }
     }
 }
 
 /// Adds a request's condition keys to the resource that it is authorised on.
-pub(super) trait Described<'a>: Sized {
+pub(super) trait ResourceExt<'a>: Sized {
     /// Adds a value for a condition key. An empty value is ignored.
     fn fact(self, key: &'static str, value: impl Into<Cow<'a, str>>) -> Self;
     /// Adds the tags that the request sets.
@@ -316,10 +316,10 @@ pub(super) trait Described<'a>: Sized {
     /// Adds the tag keys that the request removes.
     fn tag_keys(self, keys: &'a [String]) -> Self;
     /// Authorises this resource with `action` instead of the operation's action.
-    fn by(self, action: &'static str) -> Self;
+    fn with_action(self, action: &'static str) -> Self;
 }
 
-impl<'a> Described<'a> for Resource<'a> {
+impl<'a> ResourceExt<'a> for Resource<'a> {
     fn fact(mut self, key: &'static str, value: impl Into<Cow<'a, str>>) -> Self {
         self.facts.add(key, value);
         self
@@ -335,7 +335,7 @@ impl<'a> Described<'a> for Resource<'a> {
         self
     }
 
-    fn by(self, action: &'static str) -> Self {
+    fn with_action(self, action: &'static str) -> Self {
         Self { action, ..self }
     }
 }

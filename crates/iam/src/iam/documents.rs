@@ -9,22 +9,22 @@ use keystead_state::policy_size;
 ///
 /// # Errors
 /// `MalformedPolicyDocument`, with the location of the error.
-pub fn checked(text: &str) -> Result<String, Fault> {
-    parsed(Kind::Identity, text)
+pub fn validate_identity(text: &str) -> Result<String, Fault> {
+    validate(Kind::Identity, text)
 }
 
 /// Validates a trust policy. The state machine checks the principals that it names.
 ///
 /// # Errors
 /// `MalformedPolicyDocument`, with the location of the error, or `LimitExceeded`.
-pub fn trust(text: &str) -> Result<String, Fault> {
+pub fn validate_trust(text: &str) -> Result<String, Fault> {
     if policy_size(text) > MAX_TRUST_POLICY_BYTES {
         return Err(messages::quota_exceeded("ACLSizePerRole", MAX_TRUST_POLICY_BYTES));
     }
-    parsed(Kind::Trust, text)
+    validate(Kind::Trust, text)
 }
 
-fn parsed(kind: Kind, text: &str) -> Result<String, Fault> {
+fn validate(kind: Kind, text: &str) -> Result<String, Fault> {
     match Document::parse(kind, text) {
         Ok(_) => Ok(text.to_owned()),
         Err(error) => Err(messages::malformed_policy(error)),
@@ -35,9 +35,9 @@ fn parsed(kind: Kind, text: &str) -> Result<String, Fault> {
 ///
 /// # Errors
 /// `MalformedPolicyDocument` or `LimitExceeded`.
-pub fn managed(text: &str) -> Result<String, Fault> {
+pub fn validate_managed(text: &str) -> Result<String, Fault> {
     if policy_size(text) > MANAGED_POLICY_SIZE {
         return Err(messages::quota_exceeded("PolicySize", MANAGED_POLICY_SIZE));
     }
-    checked(text)
+    validate_identity(text)
 }

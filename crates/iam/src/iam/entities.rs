@@ -30,7 +30,7 @@ pub(super) fn user(user: &User) -> iam::User {
 pub(super) fn whole_user(view: &View, shown: &User) -> iam::User {
     iam::User {
         permissions_boundary: boundary(view, shown.boundary),
-        tags: tags::shown(&shown.tags),
+        tags: tags::to_list(&shown.tags),
         ..user(shown)
     }
 }
@@ -43,7 +43,7 @@ pub(super) fn role(view: &View, role: &Role) -> iam::Role {
         role_id: Some(role.id.to_string()),
         arn: Some(role.arn().to_string()),
         create_date: time(role.created),
-        assume_role_policy_document: Some(encode_document(&naming::shown(
+        assume_role_policy_document: Some(encode_document(&naming::policy_with_current_names(
             view,
             &role.trust_policy,
         ))),
@@ -57,7 +57,7 @@ pub(super) fn role(view: &View, role: &Role) -> iam::Role {
 pub(super) fn whole_role(view: &View, shown: &Role) -> iam::Role {
     iam::Role {
         permissions_boundary: boundary(view, shown.boundary),
-        tags: tags::shown(&shown.tags),
+        tags: tags::to_list(&shown.tags),
         ..role(view, shown)
     }
 }
@@ -118,7 +118,7 @@ pub(super) fn policy(call: Call<'_>, policy: &ManagedPolicy) -> iam::Policy {
 /// Converts a managed policy, including its description and its tags.
 pub(super) fn whole_policy(call: Call<'_>, shown: &ManagedPolicy) -> iam::Policy {
     let description = Some(shown.description.to_string()).filter(|text| !text.is_empty());
-    iam::Policy { description, tags: tags::shown(&shown.tags), ..policy(call, shown) }
+    iam::Policy { description, tags: tags::to_list(&shown.tags), ..policy(call, shown) }
 }
 
 /// Converts a policy version, without its document.

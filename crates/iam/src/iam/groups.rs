@@ -80,7 +80,7 @@ impl Query for iam::GetGroupRequest {
         let listing =
             Listing::new(call, Self::OPERATION, group.id, self.marker.as_deref(), self.max_items);
         let members = call.view.members_of(&group.id);
-        let page = listing.short(
+        let page = listing.sorted_page(
             members,
             |user| user.name.folded().to_string(),
             |user| entities::user(user),
@@ -116,7 +116,7 @@ impl Query for iam::ListGroupsForUserRequest {
         let listing =
             Listing::new(call, Self::OPERATION, user.id, self.marker.as_deref(), self.max_items);
         let groups = user.groups.iter().filter_map(|id| call.view.group(id));
-        let page = listing.short(
+        let page = listing.sorted_page(
             groups,
             |group| group.name.folded().to_string(),
             |group| entities::group(group),
@@ -129,7 +129,7 @@ impl Change for iam::UpdateGroupRequest {
     fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
         let entity = call.group_ref(self.group_name())?;
         let name = self.new_group_name.as_deref();
-        names::renamed::<GroupName>(entity, name, "newGroupName", self.new_path.as_deref())
+        names::rename_command::<GroupName>(entity, name, "newGroupName", self.new_path.as_deref())
     }
 }
 

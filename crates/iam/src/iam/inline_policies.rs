@@ -66,7 +66,7 @@ macro_rules! inline_policies {
         impl Change for iam::$put {
             fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
                 let entity = Some(call.$reference(self.$name())?);
-                let document = documents::checked(self.policy_document())?;
+                let document = documents::validate_identity(self.policy_document())?;
                 let name = names::name::<PolicyName>(self.policy_name(), "policyName")?;
                 Ok(proto::PutInlinePolicy { entity, name, document }.into())
             }
@@ -91,7 +91,7 @@ macro_rules! inline_policies {
                 let (marker, max_items) = (self.marker.as_deref(), self.max_items);
                 let listing = Listing::new(call, Self::OPERATION, entity.id, marker, max_items);
                 let names = entity.permissions.inline.keys().map(ToString::to_string);
-                Ok(paged!(listing.short(names, Clone::clone, |name| name)?, policy_names))
+                Ok(paged!(listing.sorted_page(names, Clone::clone, |name| name)?, policy_names))
             }
         }
 

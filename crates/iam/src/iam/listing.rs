@@ -6,9 +6,9 @@ use serde::Serialize;
 
 use super::call::Call;
 
-const DEFAULT: usize = 100;
+const DEFAULT_PAGE_SIZE: usize = 100;
 
-const MAXIMUM: usize = 1000;
+const MAX_PAGE_SIZE: usize = 1000;
 
 /// A request for one page of a list.
 pub(super) struct Listing<'a> {
@@ -28,7 +28,7 @@ impl<'a> Listing<'a> {
     ) -> Self {
         let entity = entity.to_string();
         let list = List::new(call.region.keyring(), operation, call.account(), &[Some(&entity)]);
-        Self { list, marker, limit: paging::limit(max_items, DEFAULT, MAXIMUM) }
+        Self { list, marker, limit: paging::limit(max_items, DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE) }
     }
 
     /// Returns the id of the previous page's last item.
@@ -69,7 +69,7 @@ impl<'a> Listing<'a> {
     ///
     /// # Errors
     /// The marker does not belong to this list.
-    pub(super) fn short<S, T>(
+    pub(super) fn sorted_page<S, T>(
         &self,
         items: impl Iterator<Item = S>,
         id: impl Fn(&S) -> String,

@@ -31,7 +31,7 @@ pub(super) fn path(path: Option<&str>) -> Result<IamPath, Fault> {
 ///
 /// # Errors
 /// The errors of [`name`] and [`path`].
-pub(super) fn renamed<T: FromStr + Display>(
+pub(super) fn rename_command<T: FromStr + Display>(
     entity: EntityRef,
     new_name: Option<&str>,
     member: &str,

@@ -7,11 +7,11 @@ use keystead_region::audit::Parameters;
 use keystead_state::proto::{self, outcome};
 use keystead_types::{Issuer, OidcProviderArn, OidcProviderId};
 
-use super::call::{Call, Described};
+use super::call::{Call, ResourceExt};
 use super::{Change, Query, entities, operation, tags};
 
 /// The most thumbprints per provider.
-const THUMBPRINTS: usize = 5;
+const MAX_THUMBPRINTS: usize = 5;
 
 operation!(
     CreateOpenIDConnectProvider:
@@ -23,7 +23,7 @@ operation!(
         let issuer = issuer(this.url()).ok()?;
         let provider = call.on_new("oidc-provider", "/", issuer.as_str());
         (!this.tags.is_empty())
-            .then(|| provider.request_tags(&this.tags).by("iam:TagOpenIDConnectProvider"))
+            .then(|| provider.request_tags(&this.tags).with_action("iam:TagOpenIDConnectProvider"))
     }
 );
 
@@ -36,7 +36,7 @@ operation!(
 operation!(
     ListOpenIDConnectProviders:
     ListOpenIdConnectProvidersRequest => ListOpenIdConnectProvidersResponse,
-    |_this, call| call.on_anything()
+    |_this, call| call.on_wildcard()
 );
 
 operation!(
@@ -73,7 +73,7 @@ impl Change for iam::CreateOpenIdConnectProviderRequest {
             issuer: issuer(self.url())?.to_string(),
             client_ids: self.client_id_list.clone(),
             thumbprints: thumbprints(&self.thumbprint_list)?,
-            tags: tags::to_map(&self.tags, tags::Case::Kept)?,
+            tags: tags::to_map(&self.tags, tags::Case::Sensitive)?,
         }
         .into())
     }
@@ -83,7 +83,7 @@ impl Change for iam::CreateOpenIdConnectProviderRequest {
         let provider = call.oidc_provider(&arn.to_string())?;
         Ok(Self::Output {
             open_id_connect_provider_arn: Some(arn.to_string()),
-            tags: tags::shown(&provider.tags),
+            tags: tags::to_list(&provider.tags),
         })
     }
 
@@ -100,7 +100,7 @@ impl Query for iam::GetOpenIdConnectProviderRequest {
             client_id_list: provider.client_ids.clone(),
             thumbprint_list: provider.thumbprints.clone(),
             create_date: entities::time(provider.created),
-            tags: tags::shown(&provider.tags),
+            tags: tags::to_list(&provider.tags),
         })
     }
 }
@@ -156,7 +156,7 @@ fn issuer(url: &str) -> Result<Issuer, Fault> {
 
 fn thumbprints(given: &[String]) -> Result<Vec<String>, Fault> {
     let digest = |text: &String| text.bytes().all(|b| b.is_ascii_hexdigit());
-    if given.len() > THUMBPRINTS || !given.iter().all(digest) {
+    if given.len() > MAX_THUMBPRINTS || !given.iter().all(digest) {
         return Err(messages::invalid_thumbprints());
     }
     Ok(given.to_vec())

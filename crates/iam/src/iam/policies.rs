@@ -12,7 +12,7 @@ use keystead_state::proto::{self, outcome};
 use keystead_state::{ManagedPolicy, PolicyUse};
 use keystead_types::{AccountId, InvalidIdentifier, PolicyId, PolicyName};
 
-use super::call::{Call, Described};
+use super::call::{Call, ResourceExt};
 use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, documents, entities, names, operation, tags};
 
@@ -22,7 +22,7 @@ operation!(CreatePolicy: CreatePolicyRequest => CreatePolicyResponse, |this, cal
 }, also |this, call| {
     let path = names::path(this.path.as_deref()).ok()?;
     let policy = call.on_new("policy", path.as_str(), this.policy_name());
-    (!this.tags.is_empty()).then(|| policy.request_tags(&this.tags).by("iam:TagPolicy"))
+    (!this.tags.is_empty()).then(|| policy.request_tags(&this.tags).with_action("iam:TagPolicy"))
 });
 
 operation!(GetPolicy: GetPolicyRequest => GetPolicyResponse, |this, call| {
@@ -51,8 +51,8 @@ impl Change for iam::CreatePolicyRequest {
             path: names::path(self.path.as_deref())?.to_string(),
             name: names::name::<PolicyName>(self.policy_name(), "policyName")?,
             description: self.description().to_owned(),
-            document: documents::managed(self.policy_document())?,
-            tags: tags::to_map(&self.tags, tags::Case::Kept)?,
+            document: documents::validate_managed(self.policy_document())?,
+            tags: tags::to_map(&self.tags, tags::Case::Sensitive)?,
         }
         .into())
     }
@@ -80,16 +80,16 @@ impl Query for iam::ListPoliciesRequest {
     fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let listing =
             Listing::new(call, Self::OPERATION, "", self.marker.as_deref(), self.max_items);
-        let after: Option<Listed> = listing.after()?;
+        let after: Option<PolicyCursor> = listing.after()?;
         let wanted = |used: PolicyUse| matches_filter(used, self.policy_usage_filter());
         let filtered = self.only_attached() || self.policy_usage_filter.is_some();
         let is_later = |policy: &&Arc<ManagedPolicy>| match &after {
             None => true,
-            Some(Listed::Aws(last)) => policy.name.folded() > last.folded(),
-            Some(Listed::Own(_)) => false,
+            Some(PolicyCursor::Aws(last)) => policy.name.folded() > last.folded(),
+            Some(PolicyCursor::Own(_)) => false,
         };
         let own_after = match &after {
-            Some(Listed::Own(last)) => Some(last),
+            Some(PolicyCursor::Own(last)) => Some(last),
             _ => None,
         };
         let own = call.view.managed_policies_of(call.account(), own_after);
@@ -103,7 +103,7 @@ impl Query for iam::ListPoliciesRequest {
             });
         let page = listing.page(
             policies,
-            |policy| listed_as(policy),
+            |policy| marker_key(policy),
             |policy| entities::policy(call, policy),
         )?;
         Ok(paged!(page, policies))
@@ -111,7 +111,7 @@ impl Query for iam::ListPoliciesRequest {
 }
 
 /// The last policy of a page. AWS managed policies are listed before the account's own.
-enum Listed {
+enum PolicyCursor {
     Aws(PolicyName),
     Own(PolicyName),
 }
@@ -119,12 +119,12 @@ enum Listed {
 const AWS: &str = "aws:";
 
 /// Returns a policy's key in markers. The prefix is unambiguous, because names have no colon.
-pub(super) fn listed_as(policy: &ManagedPolicy) -> String {
+pub(super) fn marker_key(policy: &ManagedPolicy) -> String {
     let prefix = if policy.account == AccountId::AWS { AWS } else { "" };
     format!("{prefix}{}", policy.name)
 }
 
-impl FromStr for Listed {
+impl FromStr for PolicyCursor {
     type Err = InvalidIdentifier;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -143,7 +143,7 @@ impl Change for iam::DeletePolicyRequest {
 }
 
 /// An entity that uses a policy.
-enum Holder {
+enum PolicyEntity {
     User(iam::PolicyUser),
     Group(iam::PolicyGroup),
     Role(iam::PolicyRole),
@@ -157,9 +157,10 @@ impl Query for iam::ListEntitiesForPolicyRequest {
         let uses = call.view.entities_in(call.account(), &policy.id);
         let uses = uses.filter(|used| matches_filter(*used, self.policy_usage_filter()));
         // A user or a role is one entity, even if the policy is its boundary too.
-        let holders: BTreeMap<_, _> = uses.filter_map(|used| self.holder(call, used)).collect();
+        let holders: BTreeMap<_, _> =
+            uses.filter_map(|used| self.matching_entity(call, used)).collect();
         let page =
-            listing.short(holders.into_iter(), |(id, _)| id.clone(), |(_, holder)| holder)?;
+            listing.sorted_page(holders.into_iter(), |(id, _)| id.clone(), |(_, holder)| holder)?;
         let mut output = Self::Output {
             is_truncated: Some(page.next_marker.is_some()),
             marker: page.next_marker,
@@ -167,22 +168,22 @@ impl Query for iam::ListEntitiesForPolicyRequest {
         };
         for holder in page.items {
             match holder {
-                Holder::User(user) => output.policy_users.push(user),
-                Holder::Group(group) => output.policy_groups.push(group),
-                Holder::Role(role) => output.policy_roles.push(role),
+                PolicyEntity::User(user) => output.policy_users.push(user),
+                PolicyEntity::Group(group) => output.policy_groups.push(group),
+                PolicyEntity::Role(role) => output.policy_roles.push(role),
             }
         }
         Ok(output)
     }
 }
 
-trait Holders {
+trait EntityFilter {
     /// Returns the unique id and the entity behind `used`, if it passes the request's filters.
-    fn holder(&self, call: Call<'_>, used: PolicyUse) -> Option<(String, Holder)>;
+    fn matching_entity(&self, call: Call<'_>, used: PolicyUse) -> Option<(String, PolicyEntity)>;
 }
 
-impl Holders for iam::ListEntitiesForPolicyRequest {
-    fn holder(&self, call: Call<'_>, used: PolicyUse) -> Option<(String, Holder)> {
+impl EntityFilter for iam::ListEntitiesForPolicyRequest {
+    fn matching_entity(&self, call: Call<'_>, used: PolicyUse) -> Option<(String, PolicyEntity)> {
         let wanted = |kind, path: &str| {
             let filter = self.entity_filter();
             (filter == EntityType::Unspecified || filter == kind)
@@ -196,7 +197,7 @@ impl Holders for iam::ListEntitiesForPolicyRequest {
                     user_id: Some(id.to_string()),
                 };
                 wanted(EntityType::User, user.path.as_str())
-                    .then(|| (id.to_string(), Holder::User(shown)))
+                    .then(|| (id.to_string(), PolicyEntity::User(shown)))
             }
             PolicyUse::Group(id) => {
                 let group = call.view.group(&id)?;
@@ -205,7 +206,7 @@ impl Holders for iam::ListEntitiesForPolicyRequest {
                     group_id: Some(id.to_string()),
                 };
                 wanted(EntityType::Group, group.path.as_str())
-                    .then(|| (id.to_string(), Holder::Group(shown)))
+                    .then(|| (id.to_string(), PolicyEntity::Group(shown)))
             }
             PolicyUse::Role(id) | PolicyUse::RoleBoundary(id) => {
                 let role = call.view.role(&id)?;
@@ -214,7 +215,7 @@ impl Holders for iam::ListEntitiesForPolicyRequest {
                     role_id: Some(id.to_string()),
                 };
                 wanted(EntityType::Role, role.path.as_str())
-                    .then(|| (id.to_string(), Holder::Role(shown)))
+                    .then(|| (id.to_string(), PolicyEntity::Role(shown)))
             }
         }
     }

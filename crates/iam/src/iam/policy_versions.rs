@@ -40,7 +40,7 @@ impl Change for iam::CreatePolicyVersionRequest {
         Ok(proto::CreatePolicyVersion {
             account: policy.account,
             policy: policy.name,
-            document: documents::managed(self.policy_document())?,
+            document: documents::validate_managed(self.policy_document())?,
             set_as_default: self.set_as_default(),
         }
         .into())
@@ -81,9 +81,9 @@ impl Query for iam::ListPolicyVersionsRequest {
         let listing =
             Listing::new(call, Self::OPERATION, policy.id, self.marker.as_deref(), self.max_items);
         // This key sorts the newest version first.
-        let place = |version: &&PolicyVersion| format!("{:010}", u32::MAX - version.number);
+        let sort_key = |version: &&PolicyVersion| format!("{:010}", u32::MAX - version.number);
         let show = |version: &PolicyVersion| entities::version(policy, version);
-        Ok(paged!(listing.short(policy.versions.iter(), place, show)?, versions))
+        Ok(paged!(listing.sorted_page(policy.versions.iter(), sort_key, show)?, versions))
     }
 }
 

@@ -8,18 +8,18 @@ use keystead_state::limits::ROLE_SESSION_SECONDS;
 use keystead_state::proto::{self, outcome};
 use keystead_types::{RoleId, RoleName};
 
-use super::call::{Call, Described};
+use super::call::{Call, ResourceExt};
 use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, documents, entities, names, operation, tags};
 
 operation!(CreateRole: CreateRoleRequest => CreateRoleResponse, |this, call| {
     let role = call.on_new("role", names::path(this.path.as_deref())?.as_str(), this.role_name());
-    let boundary = call.policy_fact(this.permissions_boundary());
+    let boundary = call.canonical_policy_arn(this.permissions_boundary());
     role.request_tags(&this.tags).fact("iam:PermissionsBoundary", boundary)
 }, also |this, call| {
     let path = names::path(this.path.as_deref()).ok()?;
     let role = call.on_new("role", path.as_str(), this.role_name());
-    (!this.tags.is_empty()).then(|| role.request_tags(&this.tags).by("iam:TagRole"))
+    (!this.tags.is_empty()).then(|| role.request_tags(&this.tags).with_action("iam:TagRole"))
 });
 
 operation!(GetRole: GetRoleRequest => GetRoleResponse, |this, call| {
@@ -52,7 +52,7 @@ operation!(
     PutRolePermissionsBoundary:
     PutRolePermissionsBoundaryRequest => PutRolePermissionsBoundaryResponse,
     |this, call| {
-        let boundary = call.policy_fact(this.permissions_boundary());
+        let boundary = call.canonical_policy_arn(this.permissions_boundary());
         call.on_role(this.role_name()).fact("iam:PermissionsBoundary", boundary)
     }
 );
@@ -75,7 +75,7 @@ impl Change for iam::CreateRoleRequest {
             description: self.description().to_owned(),
             max_session_seconds: seconds(self.max_session_duration)
                 .unwrap_or(*ROLE_SESSION_SECONDS.start()),
-            trust_policy: documents::trust(self.assume_role_policy_document())?,
+            trust_policy: documents::validate_trust(self.assume_role_policy_document())?,
             tags: tags::to_map(&self.tags, tags::Case::Ignored)?,
             boundary: boundary.map(|arn| call.boundary_name(arn)).transpose()?.unwrap_or_default(),
         }
@@ -152,7 +152,7 @@ impl Change for iam::UpdateAssumeRolePolicyRequest {
     fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
         let role = call.role_ref(self.role_name())?;
         let (account, role) = (role.account, role.name);
-        let trust_policy = documents::trust(self.policy_document())?;
+        let trust_policy = documents::validate_trust(self.policy_document())?;
         Ok(proto::UpdateAssumeRolePolicy { account, role, trust_policy }.into())
     }
 }

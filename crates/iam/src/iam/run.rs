@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use keystead_access::author::Author;
 use keystead_access::authorise::Authoriser;
-use keystead_access::conditions::{Circumstances, Sent};
+use keystead_access::conditions::{ConditionContext, RequestSource};
 use keystead_access::pipeline::Failure;
 use keystead_access::record::Record;
 use keystead_access::resource::Resource;
@@ -15,15 +15,15 @@ use keystead_state::proto::outcome;
 
 use super::call::Call;
 use super::{Change, Operation, Query, refusals};
-use crate::query_call::{Attempted, QueryCall};
+use crate::query_call::{AttemptResult, QueryCall};
 
 /// Answers a query.
 pub(super) fn query<'a, O: Query>(
     request: &'a QueryCall<'a>,
     record: &'a mut Record,
-) -> BoxFuture<'a, Attempted> {
+) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
-        let input: O = admit(request, record)?;
+        let input: O = decode_and_authorise(request, record)?;
         let output = input.answer(call(request, &request.view))?;
         Ok(encode::<O>(request, &output))
     })
@@ -33,15 +33,15 @@ pub(super) fn query<'a, O: Query>(
 pub(super) fn change<'a, O: Change>(
     request: &'a QueryCall<'a>,
     record: &'a mut Record,
-) -> BoxFuture<'a, Attempted> {
+) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
         record.read_only(false);
-        let input: O = admit(request, record)?;
+        let input: O = decode_and_authorise(request, record)?;
         let operation = input.command(call(request, &request.view))?;
         let principal = &request.caller.principal;
         let author = Author { caller: &request.caller, view: &request.view };
         let request_id =
-            request.request.idempotency(principal, O::OPERATION).map_err(Fault::from)?;
+            request.request.idempotency_key(principal, O::OPERATION).map_err(Fault::from)?;
         let command = author.command(request_id, operation);
         let _step = request.request.trace.step("commit");
         let applied = request.region.propose(command).await.map_err(Fault::from)?;
@@ -63,7 +63,10 @@ pub(super) fn change<'a, O: Change>(
 }
 
 /// Decodes, validates and authorises a request.
-fn admit<O: Operation>(request: &QueryCall<'_>, record: &mut Record) -> Result<O, Fault> {
+fn decode_and_authorise<O: Operation>(
+    request: &QueryCall<'_>,
+    record: &mut Record,
+) -> Result<O, Fault> {
     let input: O = wire::decode(request.form)?;
     record.parameters(Parameters::of(&input));
     let call = call(request, &request.view);
@@ -86,14 +89,14 @@ pub fn authorise(
             resource.action = action;
         }
     }
-    let circumstances = Circumstances {
+    let condition_context = ConditionContext {
         view: &request.view,
         region: request.region.name(),
         principal: Some(&request.caller.principal),
         session: request.caller.session.as_ref(),
-        sent: Sent::Request(request.request),
+        source: RequestSource::Request(request.request),
     };
-    Authoriser::new(&request.caller.principal, circumstances).check(resources, record)?;
+    Authoriser::new(&request.caller.principal, condition_context).check(resources, record)?;
     Ok(())
 }
 
@@ -109,7 +112,7 @@ pub fn authorise_by_parameters(
     let resource = match (user, role) {
         (Some(name), _) => call.on_user(name),
         (None, Some(name)) => call.on_role(name),
-        (None, None) => call.on_anything(),
+        (None, None) => call.on_wildcard(),
     };
     authorise(request, &mut [resource], action, record)?;
     user.map(|name| call.user(name)).transpose()?;

@@ -13,7 +13,7 @@ use keystead_policy::{
     explain,
 };
 use keystead_region::paging::{self, PageSize};
-use keystead_state::{NamedPolicy, OwnPolicies};
+use keystead_state::{NamedPolicy, PrincipalPolicies};
 use keystead_types::{AccountId, IamArn, IamResource, PrincipalArn};
 
 use super::call::Call;
@@ -30,7 +30,7 @@ operation!(
 
 operation!(
     SimulateCustomPolicy: SimulateCustomPolicyRequest => SimulateCustomPolicyResponse,
-    |_this, call| call.on_anything()
+    |_this, call| call.on_wildcard()
 );
 
 operation!(
@@ -42,12 +42,12 @@ operation!(
 operation!(
     GetContextKeysForCustomPolicy:
     GetContextKeysForCustomPolicyRequest => GetContextKeysForCustomPolicyResponse,
-    |_this, call| call.on_anything()
+    |_this, call| call.on_wildcard()
 );
 
 impl Query for iam::SimulatePrincipalPolicyRequest {
     fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
-        let source = Holder::find(call, self.policy_source_arn())?;
+        let source = PolicySource::find(call, self.policy_source_arn())?;
         let simulation = Simulation {
             own: source.own,
             given: documents(&self.policy_input_list)?,
@@ -70,7 +70,7 @@ impl Query for iam::SimulateCustomPolicyRequest {
             return Err(messages::unsupported("organisations with policies of their own"));
         }
         let simulation = Simulation {
-            own: OwnPolicies::default(),
+            own: PrincipalPolicies::default(),
             given: documents(&self.policy_input_list)?,
             boundary: documents(&self.permissions_boundary_policy_input_list)?,
             resource: resource_policy(self.resource_policy.as_deref())?,
@@ -88,7 +88,7 @@ impl Query for iam::SimulateCustomPolicyRequest {
 
 impl Query for iam::GetContextKeysForPrincipalPolicyRequest {
     fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
-        let source = Holder::find(call, self.policy_source_arn())?;
+        let source = PolicySource::find(call, self.policy_source_arn())?;
         let given = documents(&self.policy_input_list)?;
         let own = source.own.identity.iter().map(|policy| &policy.policy.document);
         Ok(Self::Output { context_key_names: keys(own.chain(&given)) })
@@ -103,12 +103,12 @@ impl Query for iam::GetContextKeysForCustomPolicyRequest {
 }
 
 /// A user, a group or a role, with its policies.
-struct Holder {
+struct PolicySource {
     caller: Caller,
-    own: OwnPolicies,
+    own: PrincipalPolicies,
 }
 
-impl Holder {
+impl PolicySource {
     fn find(call: Call<'_>, arn: &str) -> Result<Self, Fault> {
         let parsed: IamArn = arn.parse().map_err(|_| messages::invalid_arn(arn))?;
         let account = parsed.account;
@@ -117,16 +117,19 @@ impl Holder {
             IamResource::User(name) if account == call.account() => {
                 let user = call.user(name.as_str())?;
                 let caller = Caller::user(account, &user.arn().friendly_name());
-                (caller, call.view.own_policies(&user.id.to_string()))
+                (caller, call.view.principal_policies(&user.id.to_string()))
             }
             IamResource::Role(name) if account == call.account() => {
                 let role = call.role(name.as_str())?;
                 let caller = Caller::role(account, &role.arn().friendly_name());
-                (caller, call.view.own_policies(&role.id.to_string()))
+                (caller, call.view.principal_policies(&role.id.to_string()))
             }
             IamResource::Group(name) if account == call.account() => {
                 let identity = call.view.group_policies(call.group(name.as_str())?);
-                (Caller::user(account, "member"), Some(OwnPolicies { identity, boundary: None }))
+                (
+                    Caller::user(account, "member"),
+                    Some(PrincipalPolicies { identity, boundary: None }),
+                )
             }
             IamResource::Policy(_) => return Err(messages::invalid_arn(arn)),
             _ => return Err(messages::user_not_found(name)),
@@ -137,7 +140,7 @@ impl Holder {
 
 /// The caller, context and policies of a simulation.
 struct Simulation {
-    own: OwnPolicies,
+    own: PrincipalPolicies,
     given: Vec<Document>,
     boundary: Vec<Document>,
     resource: Option<Document>,
@@ -189,18 +192,22 @@ impl Simulation {
             };
             steps +=
                 decision_steps(&question, &policies).ok_or_else(|| too_much_work(&question))?;
-            let result = judge(&question, &policies, &missing);
+            let result = evaluate(&question, &policies, &missing);
             let is_full = size.add(&result) || steps >= PAGE_STEPS;
             Ok((result, is_full))
         })
     }
 }
 
-fn judge(question: &Question<'_>, policies: &Policies<'_>, missing: &[String]) -> EvaluationResult {
+fn evaluate(
+    question: &Question<'_>,
+    policies: &Policies<'_>,
+    missing: &[String],
+) -> EvaluationResult {
     let (verdict, steps) = explain(question, policies);
     let matched =
         steps.iter().filter(|step| step.miss.is_none()).filter_map(|step| match step.by {
-            By::Statement(statement) => Some(shown(&statement)),
+            By::Statement(statement) => Some(matched_statement(&statement)),
             _ => None,
         });
     EvaluationResult {
@@ -243,7 +250,7 @@ fn is_by_boundary(verdict: &Verdict<'_>) -> bool {
     }
 }
 
-fn shown(statement: &StatementRef<'_>) -> iam::Statement {
+fn matched_statement(statement: &StatementRef<'_>) -> iam::Statement {
     let kind = match (statement.source, statement.document.split('/').next()) {
         (Source::Key | Source::Trust, _) => PolicySourceType::Resource,
         (_, Some("user")) => PolicySourceType::User,

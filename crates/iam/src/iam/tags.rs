@@ -8,7 +8,7 @@ use keystead_api::query::{Fault, messages};
 use keystead_crypto::digest::sha256;
 use keystead_state::proto;
 
-use super::call::{Call, Described};
+use super::call::{Call, ResourceExt};
 use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, operation};
 
@@ -92,7 +92,8 @@ macro_rules! tags {
                 let entity = call.$find(self.$name())?;
                 let (marker, max_items) = (self.marker.as_deref(), self.max_items);
                 let listing = Listing::new(call, Self::OPERATION, entity.id, marker, max_items);
-                let page = listing.short(entity.tags.iter(), |(key, _)| place(key), tag)?;
+                let page =
+                    listing.sorted_page(entity.tags.iter(), |(key, _)| sort_key(key), tag)?;
                 Ok(paged!(page, tags))
             }
         }
@@ -104,12 +105,12 @@ tags!(user_name, user_ref, user, Case::Ignored; TagUserRequest UntagUserRequest 
 tags!(role_name, role_ref, role, Case::Ignored; TagRoleRequest UntagRoleRequest ListRoleTagsRequest);
 
 tags!(
-    policy_arn, policy_ref, policy, Case::Kept;
+    policy_arn, policy_ref, policy, Case::Sensitive;
     TagPolicyRequest UntagPolicyRequest ListPolicyTagsRequest
 );
 
 tags!(
-    open_id_connect_provider_arn, oidc_provider_ref, oidc_provider, Case::Kept;
+    open_id_connect_provider_arn, oidc_provider_ref, oidc_provider, Case::Sensitive;
     TagOpenIdConnectProviderRequest
     UntagOpenIdConnectProviderRequest
     ListOpenIdConnectProviderTagsRequest
@@ -117,7 +118,7 @@ tags!(
 
 /// Returns the form of a tag key that is sorted and stored in a marker. An IAM marker has at most
 /// 320 characters and a key up to 512 bytes, so a digest replaces the end of a long key.
-fn place(key: &str) -> String {
+fn sort_key(key: &str) -> String {
     const WHOLE: usize = 64;
     if key.len() <= WHOLE {
         return key.to_owned();
@@ -132,7 +133,7 @@ pub(super) enum Case {
     /// For users and roles.
     Ignored,
     /// For policies and OIDC providers.
-    Kept,
+    Sensitive,
 }
 
 /// Converts a request's tags to a map. Rejects reserved and duplicate keys.
@@ -150,11 +151,11 @@ pub(super) fn to_map(tags: &[Tag], case: Case) -> Result<BTreeMap<String, String
 }
 
 fn name(name: &str, case: Case) -> Cow<'_, str> {
-    if case == Case::Kept { name.into() } else { name.to_ascii_lowercase().into() }
+    if case == Case::Sensitive { name.into() } else { name.to_ascii_lowercase().into() }
 }
 
 /// Converts tags to their form in responses.
-pub(super) fn shown(tags: &BTreeMap<String, String>) -> Vec<Tag> {
+pub(super) fn to_list(tags: &BTreeMap<String, String>) -> Vec<Tag> {
     tags.iter().map(tag).collect()
 }
 

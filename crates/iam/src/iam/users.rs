@@ -7,19 +7,19 @@ use keystead_region::audit::Parameters;
 use keystead_state::proto::{self, outcome};
 use keystead_types::{UserId, UserName};
 
-use super::call::{Call, Described};
+use super::call::{Call, ResourceExt};
 use super::entities::{self, time};
 use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, names, operation, tags};
 
 operation!(CreateUser: CreateUserRequest => CreateUserResponse, |this, call| {
     let user = call.on_new("user", names::path(this.path.as_deref())?.as_str(), this.user_name());
-    let boundary = call.policy_fact(this.permissions_boundary());
+    let boundary = call.canonical_policy_arn(this.permissions_boundary());
     user.request_tags(&this.tags).fact("iam:PermissionsBoundary", boundary)
 }, also |this, call| {
     let path = names::path(this.path.as_deref()).ok()?;
     let user = call.on_new("user", path.as_str(), this.user_name());
-    (!this.tags.is_empty()).then(|| user.request_tags(&this.tags).by("iam:TagUser"))
+    (!this.tags.is_empty()).then(|| user.request_tags(&this.tags).with_action("iam:TagUser"))
 });
 
 operation!(GetUser: GetUserRequest => GetUserResponse, |this, call| {
@@ -49,7 +49,7 @@ operation!(
     PutUserPermissionsBoundary:
     PutUserPermissionsBoundaryRequest => PutUserPermissionsBoundaryResponse,
     |this, call| {
-        let boundary = call.policy_fact(this.permissions_boundary());
+        let boundary = call.canonical_policy_arn(this.permissions_boundary());
         call.on_user(this.user_name()).fact("iam:PermissionsBoundary", boundary)
     }
 );
@@ -126,7 +126,7 @@ impl Change for iam::UpdateUserRequest {
     fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {
         let entity = call.user_ref(self.user_name())?;
         let name = self.new_user_name.as_deref();
-        names::renamed::<UserName>(entity, name, "newUserName", self.new_path.as_deref())
+        names::rename_command::<UserName>(entity, name, "newUserName", self.new_path.as_deref())
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use keystead_access::authorise::Authoriser;
 use keystead_access::caller::Caller;
-use keystead_access::conditions::{Circumstances, Sent};
+use keystead_access::conditions::{ConditionContext, RequestSource};
 use keystead_access::record::Record;
 use keystead_access::resource::{self, ResolvedTarget, Resource};
 use keystead_access::role_session::*;
@@ -16,12 +16,12 @@ use keystead_region::audit::Parameters;
 use keystead_state::Role;
 use keystead_types::{IamArn, Principal};
 
-use super::{Operation, issue, refuse_second_factor, shown};
+use super::{Operation, issue, refuse_second_factor, without_secrets};
 use crate::query_call::QueryCall;
-use crate::sts::beginning;
+use crate::sts::begin_session;
 
 /// The longest session that role chaining can create.
-const CHAINED_SECONDS: i32 = 3600;
+const MAX_CHAINED_SECONDS: i32 = 3600;
 
 const ASSUME: &str = "sts:AssumeRole";
 
@@ -43,13 +43,13 @@ impl Operation for sts::AssumeRoleRequest {
         let arn: IamArn = self.role_arn().parse().map_err(|_| invalid())?;
         arn.role_name().ok_or_else(invalid)?;
         if matches!(call.caller.principal, Principal::Root(_) | Principal::Federated { .. }) {
-            return Err(messages::root_takes_no_role());
+            return Err(messages::root_cannot_assume_role());
         }
         if !self.provided_contexts.is_empty() {
             return Err(messages::unsupported("services that tell about its callers"));
         }
         refuse_second_factor(self.serial_number.as_deref(), self.token_code.as_deref())?;
-        let asked = Asked {
+        let asked = AssumeRoleCall {
             call,
             request: self,
             tags: session_tags(self, call.caller.session.as_ref())?,
@@ -70,21 +70,21 @@ impl Operation for sts::AssumeRoleRequest {
             packed_policy_size,
             source_identity: Some(session.source_identity).filter(|text| !text.is_empty()),
         };
-        let credentials = output.credentials.as_ref().map(shown);
+        let credentials = output.credentials.as_ref().map(without_secrets);
         record.response(Parameters::of(&Self::Output { credentials, ..output.clone() }));
         Ok(output)
     }
 }
 
 /// A request, with the new session's tags and source identity, which may be inherited.
-struct Asked<'a> {
+struct AssumeRoleCall<'a> {
     call: &'a QueryCall<'a>,
     request: &'a sts::AssumeRoleRequest,
     tags: BTreeMap<String, SessionTag>,
     source_identity: String,
 }
 
-impl Asked<'_> {
+impl AssumeRoleCall<'_> {
     /// Returns the role if the caller may assume it as requested. A missing role gets the same
     /// denial as an existing one.
     fn authorise(&self, arn: &IamArn, record: &mut Record) -> Result<Arc<Role>, Fault> {
@@ -99,27 +99,27 @@ impl Asked<'_> {
             facts: facts(self.request, &self.source_identity),
             by_grant: None,
             unused_days: None,
-            asked: resource::RequestedName::Role(shown.clone()),
+            requested: resource::RequestedName::Role(shown.clone()),
             owner: Some(arn.account),
-            found: role
+            resolved: role
                 .cloned()
-                .map_or_else(|| ResolvedTarget::Absent(denied()), ResolvedTarget::Role),
+                .map_or_else(|| ResolvedTarget::NotFound(denied()), ResolvedTarget::Role),
         };
         let actions = [
             (ASSUME, true),
-            (TAG, !self.tags.is_empty()),
-            (SET_SOURCE, !self.source_identity.is_empty()),
+            (TAG_SESSION, !self.tags.is_empty()),
+            (SET_SOURCE_IDENTITY, !self.source_identity.is_empty()),
         ];
         let wanted = actions.into_iter().filter(|(_, wanted)| *wanted);
         let mut resources: Vec<_> = wanted.map(|(action, _)| resource(action)).collect();
-        let circumstances = Circumstances {
+        let condition_context = ConditionContext {
             view,
             region: self.call.region.name(),
             principal: Some(principal),
             session: session.as_ref(),
-            sent: Sent::Request(self.call.request),
+            source: RequestSource::Request(self.call.request),
         };
-        Authoriser::new(principal, circumstances).check(&mut resources, record)?;
+        Authoriser::new(principal, condition_context).check(&mut resources, record)?;
         role.cloned().ok_or_else(|| denied().into())
     }
 
@@ -128,7 +128,7 @@ impl Asked<'_> {
         let (holder, principal) = holder(role, self.request)?;
         let seconds = self.seconds(role)?;
         let from = self.call.caller.session.as_ref();
-        let beginning = beginning(self.call);
+        let beginning = begin_session(self.call);
         let session = Session {
             account: role.account,
             chained: self.call.caller.principal.role_id().is_some(),
@@ -137,7 +137,7 @@ impl Asked<'_> {
             provider: from.and_then(|session| session.provider.clone()),
             subject: from.map(|session| session.subject.clone()).unwrap_or_default(),
             policy: policy(self.request)?,
-            managed: managed_policies(&self.call.view, self.request, role.account)?,
+            managed_policies: managed_policies(&self.call.view, self.request, role.account)?,
             tags: self.tags.clone(),
             ..beginning.session(holder, role.sessions_valid_after, seconds.into())?
         };
@@ -146,7 +146,7 @@ impl Asked<'_> {
 
     fn seconds(&self, role: &Role) -> Result<u32, Fault> {
         let chained = self.call.caller.principal.role_id().is_some();
-        if chained && self.request.duration_seconds() > CHAINED_SECONDS {
+        if chained && self.request.duration_seconds() > MAX_CHAINED_SECONDS {
             return Err(messages::chained_session_too_long());
         }
         seconds(self.request, role)
@@ -162,7 +162,8 @@ fn source_identity(
     match request.source_identity.as_deref() {
         Some(asked) if !set.is_empty() && asked != set => {
             let principal = &call.caller.principal;
-            Err(errors::access_denied_role(principal, SET_SOURCE, request.role_arn()).into())
+            Err(errors::access_denied_role(principal, SET_SOURCE_IDENTITY, request.role_arn())
+                .into())
         }
         asked => Ok(asked.unwrap_or(set).to_owned()),
     }

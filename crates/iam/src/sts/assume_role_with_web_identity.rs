@@ -4,23 +4,23 @@
 use futures::future::BoxFuture;
 use keystead_access::record::Record;
 use keystead_access::role_session::*;
-use keystead_access::web_identity::{Identity, Place};
+use keystead_access::web_identity::{WebIdentity, WebIdentityContext};
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::{query as wire, sts};
 use keystead_region::audit::Parameters;
 use keystead_region::throttle::Class;
 use keystead_types::IamArn;
 
-use super::{issue, shown};
-use crate::query_call::{Attempted, OpenCall};
+use super::{issue, without_secrets};
+use crate::query_call::{AttemptResult, UnsignedCall};
 
 /// The name on the wire.
 pub(super) const OPERATION: &str = "AssumeRoleWithWebIdentity";
 
 pub(super) fn handle<'a>(
-    call: &'a OpenCall<'a>,
+    call: &'a UnsignedCall<'a>,
     record: &'a mut Record,
-) -> BoxFuture<'a, Attempted> {
+) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
         let mut input: sts::AssumeRoleWithWebIdentityRequest = wire::decode(call.form)?;
         // SDKs send the line break at the end of a token file, too.
@@ -29,14 +29,14 @@ pub(super) fn handle<'a>(
             web_identity_token: None,
             ..input.clone()
         }));
-        call.region.issuers.expect(input.web_identity_token()).await;
+        call.region.issuers.wait_for_key(input.web_identity_token()).await;
         let output = answer(call, &input, record)?;
         Ok(call.format.reply(OPERATION, STS_NAMESPACE, call.id, &output))
     })
 }
 
 fn answer(
-    call: &OpenCall<'_>,
+    call: &UnsignedCall<'_>,
     input: &sts::AssumeRoleWithWebIdentityRequest,
     record: &mut Record,
 ) -> Result<sts::AssumeRoleWithWebIdentityResponse, Fault> {
@@ -44,15 +44,16 @@ fn answer(
     let arn: IamArn = input.role_arn().parse().map_err(|_| invalid())?;
     arn.role_name().ok_or_else(invalid)?;
     if input.provider_id.is_some() {
-        return Err(messages::provider_id_not_taken());
+        return Err(messages::provider_id_not_supported());
     }
-    let at = Place { region: call.region, view: &call.view, request: call.request };
-    let identity = Identity::of(&at, input.web_identity_token(), &arn)?;
+    let at = WebIdentityContext { region: call.region, view: &call.view, request: call.request };
+    let identity = WebIdentity::verify(&at, input.web_identity_token(), &arn)?;
     record.web_identity(&identity.provider.arn(), &identity.audience, &identity.claims.subject);
     // The account to charge for the work is known only from here on.
     call.region.throttle.charge(arn.account, Class::Iam)?;
     let _admitted = call.region.throttle.admit(arn.account)?;
-    let (session, principal) = identity.takes_on(&at, input, &arn, |why| record.decision(why))?;
+    let (session, principal) =
+        identity.assume_role(&at, input, &arn, |why| record.decision(why))?;
     let packed_policy_size = packed_percent(&session)?;
     let issued = issue(call.region, &session, input.minimum_session_token_size)?;
     let output = sts::AssumeRoleWithWebIdentityResponse {
@@ -69,7 +70,7 @@ fn answer(
         audience: Some(identity.audience),
         source_identity: Some(session.source_identity).filter(|text| !text.is_empty()),
     };
-    let credentials = output.credentials.as_ref().map(shown);
+    let credentials = output.credentials.as_ref().map(without_secrets);
     record.response(Parameters::of(&sts::AssumeRoleWithWebIdentityResponse {
         credentials,
         ..output.clone()

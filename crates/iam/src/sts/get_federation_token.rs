@@ -3,7 +3,7 @@
 
 use keystead_access::facts::Facts;
 use keystead_access::record::Record;
-use keystead_access::resource::{Named, RequestedName, ResolvedTarget, Resource};
+use keystead_access::resource::{IamEntity, RequestedName, ResolvedTarget, Resource};
 use keystead_access::role_session::{managed_policies, packed_percent, policy, session_tags};
 use keystead_access::sessions::{Holder, Session};
 use keystead_api::query::{Fault, messages};
@@ -11,7 +11,7 @@ use keystead_api::sts;
 use keystead_region::audit::Parameters;
 use keystead_types::Principal;
 
-use super::{Operation, beginning, issue, shown};
+use super::{Operation, begin_session, issue, without_secrets};
 use crate::iam::authorise;
 use crate::query_call::QueryCall;
 
@@ -48,9 +48,9 @@ impl Operation for sts::GetFederationTokenRequest {
             facts,
             by_grant: None,
             unused_days: None,
-            asked: RequestedName::Named(arn.clone()),
+            requested: RequestedName::IamEntity(arn.clone()),
             owner: Some(*account),
-            found: ResolvedTarget::Named(Named { arn: arn.clone(), facts: Vec::new() }),
+            resolved: ResolvedTarget::IamEntity(IamEntity { arn: arn.clone(), facts: Vec::new() }),
         };
         authorise(call, &mut [resource], "sts:GetFederationToken", record)?;
 
@@ -69,9 +69,9 @@ impl Operation for sts::GetFederationTokenRequest {
         let holder = Holder::Federated { id, name };
         let session = Session {
             policy: policy(&asked)?,
-            managed: managed_policies(&call.view, &asked, *account)?,
+            managed_policies: managed_policies(&call.view, &asked, *account)?,
             tags: session_tags(&asked, None)?,
-            ..beginning(call).session(holder, user.sessions_valid_after, seconds)?
+            ..begin_session(call).session(holder, user.sessions_valid_after, seconds)?
         };
         let issued = issue(call.region, &session, self.minimum_session_token_size)?;
         let output = Self::Output {
@@ -84,7 +84,7 @@ impl Operation for sts::GetFederationTokenRequest {
             }),
             packed_policy_size: packed_percent(&session)?,
         };
-        let credentials = output.credentials.as_ref().map(shown);
+        let credentials = output.credentials.as_ref().map(without_secrets);
         record.response(Parameters::of(&Self::Output { credentials, ..output.clone() }));
         Ok(output)
     }

@@ -8,7 +8,7 @@
 
 use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderName, HeaderValue};
-use keystead_access::authenticate::{self, Denied, Forwarded};
+use keystead_access::authenticate::{self, AuthenticationError, Forwarded};
 use keystead_access::author::Author;
 use keystead_access::caller::Caller;
 use keystead_access::pipeline::Failure;
@@ -24,9 +24,9 @@ use keystead_state::View;
 use keystead_state::proto::{self, Reason, outcome};
 use keystead_types::{Principal, ServiceName, UnixMillis};
 
-use super::{issue, shown};
-use crate::query_call::{Attempted, QueryCall};
-use crate::sts::beginning_by;
+use super::{issue, without_secrets};
+use crate::query_call::{AttemptResult, QueryCall};
+use crate::sts::begin_session_for;
 
 /// How long after the user's signature a service may act for the user, in milliseconds.
 const LIFETIME_MS: u64 = 15 * 60 * 1000;
@@ -34,13 +34,13 @@ const LIFETIME_MS: u64 = 15 * 60 * 1000;
 const OPERATION: &str = "GetForwardAccessToken";
 
 /// The parameters of a presigned URL that let others use it, in Signature Versions 4 and 2.
-const CREDENTIALS: [&str; 3] = ["X-Amz-Signature", "X-Amz-Security-Token", "Signature"];
+const SECRET_PARAMETERS: [&str; 3] = ["X-Amz-Signature", "X-Amz-Security-Token", "Signature"];
 
 /// No policy is checked here: the user's rights are checked when the service uses a key.
 pub(super) fn handle<'a>(
     call: &'a QueryCall<'a>,
     record: &'a mut Record,
-) -> BoxFuture<'a, Attempted> {
+) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
         let input: sts::GetForwardAccessTokenRequest = wire::decode(call.form)?;
         record.parameters(Parameters::of(&sts::GetForwardAccessTokenRequest {
@@ -53,8 +53,8 @@ pub(super) fn handle<'a>(
         };
         let (user, signed) = signer(&input, call, name)?;
         let output = answer(call, name, &user, signed)?;
-        count_once(call, record).await?;
-        let credentials = output.credentials.as_ref().map(shown);
+        prevent_replay(call, record).await?;
+        let credentials = output.credentials.as_ref().map(without_secrets);
         record.response(Parameters::of(&sts::GetForwardAccessTokenResponse {
             credentials,
             ..output.clone()
@@ -67,7 +67,9 @@ pub(super) fn handle<'a>(
 fn without_credentials(path: &str) -> String {
     let Some((path, query)) = path.split_once('?') else { return path.to_owned() };
     let recorded = |pair: &str| match pair.split_once('=') {
-        Some((name, _)) if CREDENTIALS.iter().any(|known| known.eq_ignore_ascii_case(name)) => {
+        Some((name, _))
+            if SECRET_PARAMETERS.iter().any(|known| known.eq_ignore_ascii_case(name)) =>
+        {
             format!("{name}=(hidden)")
         }
         _ => pair.to_owned(),
@@ -81,7 +83,7 @@ fn answer(
     user: &Caller,
     signed: UnixMillis,
 ) -> Result<sts::GetForwardAccessTokenResponse, Fault> {
-    let session = forwarded(call, service, user, signed.plus(LIFETIME_MS))?;
+    let session = forwarded_session(call, service, user, signed.plus(LIFETIME_MS))?;
     Ok(sts::GetForwardAccessTokenResponse {
         credentials: Some(issue(call.region, &session, None)?.credentials),
         caller: Some(sts::GetCallerIdentityResponse {
@@ -94,7 +96,7 @@ fn answer(
 
 /// Records the call in the state, so that no node accepts it again. The command has no request id,
 /// because a request id would make a replay return the first result.
-async fn count_once(call: &QueryCall<'_>, record: &mut Record) -> Result<(), Failure<Fault>> {
+async fn prevent_replay(call: &QueryCall<'_>, record: &mut Record) -> Result<(), Failure<Fault>> {
     let unsigned = |_| messages::internal();
     let (signature, at) = authenticate::signature(call.request).map_err(unsigned)?;
     let digest = sha256(signature.as_bytes()).to_vec();
@@ -113,7 +115,7 @@ async fn count_once(call: &QueryCall<'_>, record: &mut Record) -> Result<(), Fai
 
 fn refusal(reason: Reason) -> Fault {
     match reason {
-        Reason::AlreadyForwarded => messages::forwarded_before(),
+        Reason::AlreadyForwarded => messages::forwarded_request_replayed(),
         Reason::ForwardedLimit => keystead_api::messages::throttled().into(),
         _ => messages::internal(),
     }
@@ -136,10 +138,11 @@ fn signer(
         sigv4::Request { method, path, query, headers: &headers, authority, presigned: None, body };
     let forwarded = Forwarded { request, payload: asked.payload_hash.as_deref() };
     let time = call.request.time;
-    let known = authenticate::forwarded(&forwarded, service, call.region, &call.view, time);
+    let known =
+        authenticate::identify_forwarded(&forwarded, service, call.region, &call.view, time);
     known.map_err(|denied| match denied {
-        Denied::Rejected(rejection) => messages::forwarded_request(rejection),
-        Denied::Failed(error) => error.into(),
+        AuthenticationError::Rejected(rejection) => messages::forwarded_request(rejection),
+        AuthenticationError::Failed(error) => error.into(),
     })
 }
 
@@ -159,7 +162,7 @@ fn headers(given: &[sts::Header]) -> Result<HeaderMap, Fault> {
 
 /// Creates the session in which a service acts for a user. Whatever revokes or restricts the user's
 /// own session also applies to the new one.
-fn forwarded(
+fn forwarded_session(
     call: &QueryCall<'_>,
     service: &ServiceName,
     user: &Caller,
@@ -180,7 +183,7 @@ fn forwarded(
         }
         None => {
             let (holder, valid_after) = holder(user, &call.view)?;
-            beginning_by(call, user).session(holder, valid_after, LIFETIME_MS / 1000)?
+            begin_session_for(call, user).session(holder, valid_after, LIFETIME_MS / 1000)?
         }
     };
     Ok(Session { expires: session.expires.min(expires), via, ..session })

@@ -7,15 +7,15 @@ use keystead_api::sts;
 use keystead_region::audit::Parameters;
 use keystead_types::Principal;
 
-use super::{Operation, issue, refuse_second_factor, shown};
+use super::{Operation, issue, refuse_second_factor, without_secrets};
 use crate::query_call::QueryCall;
-use crate::sts::beginning;
+use crate::sts::begin_session;
 
 /// The default lifetime of the credentials.
 const DEFAULT_SECONDS: u64 = 43_200;
 
 /// The longest lifetime of a root's credentials.
-const ROOT_SECONDS: u64 = 3600;
+const MAX_ROOT_SECONDS: u64 = 3600;
 
 impl Operation for sts::GetSessionTokenRequest {
     type Output = sts::GetSessionTokenResponse;
@@ -30,14 +30,14 @@ impl Operation for sts::GetSessionTokenRequest {
     fn answer(&self, call: &QueryCall<'_>, record: &mut Record) -> Result<Self::Output, Fault> {
         refuse_second_factor(self.serial_number.as_deref(), self.token_code.as_deref())?;
         if call.caller.session.is_some() {
-            return Err(messages::session_makes_no_session());
+            return Err(messages::session_token_from_session());
         }
         let asked = self.duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
         let seconds = asked.unwrap_or(DEFAULT_SECONDS);
         let (holder, valid_after, seconds) = match &call.caller.principal {
             Principal::Root(account) => {
                 let account = call.view.account(*account).ok_or_else(messages::internal)?;
-                (Holder::Root, account.sessions_valid_after, seconds.min(ROOT_SECONDS))
+                (Holder::Root, account.sessions_valid_after, seconds.min(MAX_ROOT_SECONDS))
             }
             Principal::User { id, .. } => {
                 let id = id.parse().map_err(|_| messages::internal())?;
@@ -45,12 +45,12 @@ impl Operation for sts::GetSessionTokenRequest {
                 (Holder::User(id), user.sessions_valid_after, seconds)
             }
             Principal::Session { .. } | Principal::Federated { .. } | Principal::Service { .. } => {
-                return Err(messages::session_makes_no_session());
+                return Err(messages::session_token_from_session());
             }
         };
-        let session = beginning(call).session(holder, valid_after, seconds)?;
+        let session = begin_session(call).session(holder, valid_after, seconds)?;
         let issued = issue(call.region, &session, self.minimum_session_token_size)?;
-        let credentials = Some(shown(&issued.credentials));
+        let credentials = Some(without_secrets(&issued.credentials));
         record.response(Parameters::of(&Self::Output { credentials, ..Default::default() }));
         Ok(Self::Output {
             credentials: Some(issued.credentials),

@@ -5,12 +5,12 @@ mod assume_role_with_web_identity;
 mod get_federation_token;
 mod get_forward_access_token;
 mod get_session_token;
-mod looked_up;
+mod lookups;
 
 use futures::future::BoxFuture;
 use keystead_access::caller::Caller;
 use keystead_access::record::Record;
-use keystead_access::role_session::{Beginning, issuer_of};
+use keystead_access::role_session::{SessionBuilder, issuer_of};
 use keystead_access::sessions::{self, Holder, Session};
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::{Message, query as wire, sts};
@@ -18,11 +18,11 @@ use keystead_policy::{Document, Kind};
 use keystead_region::audit::Parameters;
 use keystead_region::convert;
 use keystead_region::region::RegionServer;
-use keystead_state::{AS_DOCUMENTED, View};
+use keystead_state::{AWS_POLICY_VERSION, View};
 use keystead_types::{AccountId, UnixMillis};
 
-use crate::absent;
-use crate::query_call::{Attempted, Handler, OpenHandler, QueryCall};
+use crate::query_call::{AttemptResult, Handler, QueryCall, UnsignedHandler};
+use crate::unsupported;
 
 /// The handlers of operations with signed requests, by name.
 pub const OPERATIONS: &[(&str, Handler)] = &[
@@ -36,9 +36,9 @@ pub const OPERATIONS: &[(&str, Handler)] = &[
 ];
 
 /// The handlers of operations with unsigned requests, by name.
-pub const OPEN_OPERATIONS: &[(&str, OpenHandler)] = &[
+pub const UNSIGNED_OPERATIONS: &[(&str, UnsignedHandler)] = &[
     (assume_role_with_web_identity::OPERATION, assume_role_with_web_identity::handle),
-    (SAML, absent::assume_role_with_saml),
+    (SAML, unsupported::assume_role_with_saml),
 ];
 
 const SAML: &str = "AssumeRoleWithSAML";
@@ -61,7 +61,7 @@ trait Operation: Message {
 fn handle<'a, O: Operation>(
     call: &'a QueryCall<'a>,
     record: &'a mut Record,
-) -> BoxFuture<'a, Attempted> {
+) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
         let input: O = wire::decode(call.form)?;
         record.parameters(input.record());
@@ -91,19 +91,23 @@ impl Operation for sts::GetCallerIdentityRequest {
 }
 
 /// A session's credentials, with the size and utilisation of the session token.
-struct Issued {
+struct IssuedCredentials {
     credentials: sts::Credentials,
     size: Option<i32>,
     utilization: Option<i32>,
 }
 
 /// Issues a session's credentials. The token is padded to at least `least` bytes.
-fn issue(region: &RegionServer, session: &Session, least: Option<i32>) -> Result<Issued, Fault> {
+fn issue(
+    region: &RegionServer,
+    session: &Session,
+    least: Option<i32>,
+) -> Result<IssuedCredentials, Fault> {
     let view = region.view();
     let mut made = sessions::seal(region.keyring(), session).map_err(Fault::from)?;
     let least = least.and_then(|size| usize::try_from(size).ok()).unwrap_or_default();
     let padding = least.saturating_sub(made.token.len());
-    if view.cluster_version() < AS_DOCUMENTED
+    if view.cluster_version() < AWS_POLICY_VERSION
         && (padding > 0 || is_unknown_to_version8(session, &view))
     {
         return Err(keystead_api::messages::members_too_old().into());
@@ -118,19 +122,19 @@ fn issue(region: &RegionServer, session: &Session, least: Option<i32>) -> Result
     };
     let utilization = (size * 100).div_ceil(sessions::MAX_TOKEN);
     let (size, utilization) = (i32::try_from(size).ok(), i32::try_from(utilization).ok());
-    Ok(Issued { credentials, size, utilization })
+    Ok(IssuedCredentials { credentials, size, utilization })
 }
 
 /// Whether members of release 0.1.0 would reject the session, or read its policy as one that denies all.
 fn is_unknown_to_version8(session: &Session, view: &View) -> bool {
     let is_of_aws = |id| view.managed_policy(id).is_some_and(|one| one.account == AccountId::AWS);
     matches!(session.holder, Holder::Federated { .. })
-        || session.managed.iter().any(is_of_aws)
+        || session.managed_policies.iter().any(is_of_aws)
         || Document::is_unknown_to_version8(Kind::Identity, &session.policy)
 }
 
 /// Copies credentials without the secret key and the token, for the audit trail.
-fn shown(credentials: &sts::Credentials) -> sts::Credentials {
+fn without_secrets(credentials: &sts::Credentials) -> sts::Credentials {
     sts::Credentials {
         access_key_id: credentials.access_key_id.clone(),
         expiration: credentials.expiration,
@@ -146,20 +150,20 @@ fn whole_seconds(time: UnixMillis) -> keystead_api::Timestamp {
 fn refuse_second_factor(serial: Option<&str>, code: Option<&str>) -> Result<(), Fault> {
     match (serial, code) {
         (None, None) => Ok(()),
-        _ => Err(messages::no_second_factor()),
+        _ => Err(messages::mfa_failed()),
     }
 }
 
 /// Begins a session for the caller of a signed request.
-fn beginning<'a>(call: &'a QueryCall<'_>) -> Beginning<'a> {
-    beginning_by(call, &call.caller)
+fn begin_session<'a>(call: &'a QueryCall<'_>) -> SessionBuilder<'a> {
+    begin_session_for(call, &call.caller)
 }
 
 /// Begins a session for `by`, who may differ from the caller.
-fn beginning_by<'a>(call: &'a QueryCall<'_>, by: &Caller) -> Beginning<'a> {
+fn begin_session_for<'a>(call: &'a QueryCall<'_>, by: &Caller) -> SessionBuilder<'a> {
     let now = call.request.now(&call.view);
     let (account, issuer) = (by.principal.account(), issuer_of(by, &call.view));
-    Beginning { region: call.region, view: &call.view, now, account, issuer }
+    SessionBuilder { region: call.region, view: &call.view, now, account, issuer }
 }
 
 #[cfg(test)]
@@ -168,7 +172,7 @@ mod tests {
 
     #[test]
     fn every_operation_is_built() {
-        let open = OPEN_OPERATIONS.iter().map(|(name, _)| *name).filter(|name| *name != SAML);
+        let open = UNSIGNED_OPERATIONS.iter().map(|(name, _)| *name).filter(|name| *name != SAML);
         let mut built: Vec<_> = OPERATIONS.iter().map(|(name, _)| *name).chain(open).collect();
         built.sort_unstable();
         let known: Vec<_> = keystead_api::sts_operations().iter().map(|known| known.name).collect();

@@ -26,21 +26,25 @@ impl Operation for CancelKeyDeletion {
 
     async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        propose::done(call, proto::CancelKeyDeletion { key: Some(key.id.into()) }).await?;
+        propose::commit(call, proto::CancelKeyDeletion { key: Some(key.id.into()) }).await?;
         Ok(kms::CancelKeyDeletionResponse { key_id: Some(call.key_arn(key).to_string()) })
     }
 
-    fn again(call: &Call<'_>, _: &Self::Input, first: &outcome::Result) -> Option<Self::Output> {
+    fn replay_response(
+        call: &Call<'_>,
+        _: &Self::Input,
+        first: &outcome::Result,
+    ) -> Option<Self::Output> {
         let outcome::Result::Done(_) = first else { return None };
         let key = call.key(0).ok()?;
         Some(kms::CancelKeyDeletionResponse { key_id: Some(call.key_arn(key).to_string()) })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id)
     }
 
-    fn record_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
+    fn audit_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
         Parameters::new().text("keyId", &output.key_id)
     }
 }

@@ -10,8 +10,8 @@ use keystead_state::Key;
 use keystead_types::{EncryptionAlgorithm, KeySpec};
 use zeroize::Zeroizing;
 
-use super::private_key::{self, failed, named};
-use super::symmetric::{self, Sealed};
+use super::private_key::{self, parse_name, to_api_error};
+use super::symmetric::{self, Ciphertext};
 use crate::call::Call;
 
 /// Parses the algorithm of a request. The default is `SYMMETRIC_DEFAULT`.
@@ -20,7 +20,7 @@ pub(super) fn algorithm(
 ) -> Result<EncryptionAlgorithm, Error> {
     match algorithm {
         kms::EncryptionAlgorithmSpec::Unspecified => Ok(EncryptionAlgorithm::SymmetricDefault),
-        stated => named(stated.as_text()),
+        stated => parse_name(stated.as_text()),
     }
 }
 
@@ -42,12 +42,12 @@ pub(super) fn check_context(
     match algorithm {
         EncryptionAlgorithm::SymmetricDefault => symmetric::context(context).map(|_| ()),
         _ if context.is_empty() => Ok(()),
-        _ => Err(messages::context_not_taken(algorithm)),
+        _ => Err(messages::context_not_supported(algorithm)),
     }
 }
 
 /// Rejects a symmetric ciphertext whose header names a different key than the request does.
-pub(super) fn check_made_by(
+pub(super) fn check_ciphertext_key(
     call: &Call<'_>,
     key: &Key,
     algorithm: EncryptionAlgorithm,
@@ -100,13 +100,13 @@ pub(super) async fn encrypt(
     plaintext: &[u8],
 ) -> Result<(Bytes, Option<String>), Error> {
     if algorithm == EncryptionAlgorithm::SymmetricDefault {
-        let Sealed { blob, material_id } =
+        let Ciphertext { blob, material_id } =
             symmetric::encrypt(call, key, context, plaintext).await?;
         return Ok((blob, material_id));
     }
     check_plaintext_len(key, algorithm, plaintext)?;
     let material = private_key::material(call, key)?;
-    let ciphertext = material.encrypt(algorithm, plaintext).map_err(failed)?;
+    let ciphertext = material.encrypt(algorithm, plaintext).map_err(to_api_error)?;
     Ok((ciphertext.into(), None))
 }
 
@@ -128,5 +128,5 @@ pub(super) async fn decrypt(
     let work = move |material: &keystead_crypto::material::KeyMaterial| {
         material.decrypt(algorithm, &ciphertext)
     };
-    Ok((private_key::with(call, key, work).await?, None))
+    Ok((private_key::with_material(call, key, work).await?, None))
 }

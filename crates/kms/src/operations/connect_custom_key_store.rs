@@ -25,19 +25,23 @@ impl Operation for ConnectCustomKeyStore {
     }
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let store = key_store::own(call, input.custom_key_store_id())?;
+        let store = key_store::find_in_account(call, input.custom_key_store_id())?;
         key_store::require(store, &[Disconnected, Connecting, Connected])?;
         if store.connection == Disconnected {
-            propose::done(call, key_store::set_connection(store, Connecting)).await?;
+            propose::commit(call, key_store::set_connection(store, Connecting)).await?;
         }
         Ok(Self::Output::default())
     }
 
-    fn again(_: &Call<'_>, _: &Self::Input, first: &outcome::Result) -> Option<Self::Output> {
+    fn replay_response(
+        _: &Call<'_>,
+        _: &Self::Input,
+        first: &outcome::Result,
+    ) -> Option<Self::Output> {
         matches!(first, outcome::Result::Done(_)).then(Self::Output::default)
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("customKeyStoreId", &input.custom_key_store_id)
     }
 }

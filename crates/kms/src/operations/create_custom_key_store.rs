@@ -37,29 +37,33 @@ impl Operation for CreateCustomKeyStore {
             error_code: String::new(),
             revision: 0,
         };
-        let store = settings::changed(call, empty, &changes)?;
+        let store = settings::apply_changes(call, empty, &changes)?;
         settings::verify(call, &store).await?;
         let (account, settings) = (store.account.number(), Some(store.settings()));
         let result =
-            propose::result(call, proto::CreateKeyStore { id: store.id, account, settings })
+            propose::submit(call, proto::CreateKeyStore { id: store.id, account, settings })
                 .await?;
-        Ok(Self::again(call, input, &result).ok_or_else(messages::internal)?)
+        Ok(Self::replay_response(call, input, &result).ok_or_else(messages::internal)?)
     }
 
-    fn again(_: &Call<'_>, _: &Self::Input, first: &outcome::Result) -> Option<Self::Output> {
+    fn replay_response(
+        _: &Call<'_>,
+        _: &Self::Input,
+        first: &outcome::Result,
+    ) -> Option<Self::Output> {
         let outcome::Result::KeyStoreCreated(created) = first else { return None };
         Some(Self::Output { custom_key_store_id: Some(created.id.clone()) })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         let kind = input.custom_key_store_type.map(|_| input.custom_key_store_type().as_text());
         let named = Parameters::new()
             .text("customKeyStoreName", &input.custom_key_store_name)
             .name("customKeyStoreType", kind.unwrap_or("AWS_CLOUDHSM"));
-        settings::record(named, &as_changes(input))
+        settings::audit_parameters(named, &as_changes(input))
     }
 
-    fn record_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
+    fn audit_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
         Parameters::new().text("customKeyStoreId", &output.custom_key_store_id)
     }
 }
@@ -72,7 +76,7 @@ fn empty_backend(
     let anchor = [("TrustAnchorCertificate", input.trust_anchor_certificate.is_some())];
     if input.custom_key_store_type() == kms::CustomKeyStoreType::ExternalKeyStore {
         settings::require("an external key store", &settings::proxy_members(changes))?;
-        settings::refuse("an external key store", &anchor)?;
+        settings::forbid("an external key store", &anchor)?;
         return Ok(Backend::Proxy(proto::ProxyBackend::default()));
     }
     settings::require("an AWS_CLOUDHSM key store", &settings::hsm_members(changes))?;

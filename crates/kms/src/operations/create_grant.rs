@@ -1,8 +1,8 @@
 //! CreateGrant: lets a principal use a key for the operations named.
 
+use keystead_access::authorisation_query::PreparedGrant;
 use keystead_access::grant_token;
 use keystead_access::pipeline::Failure;
-use keystead_access::question::PreparedGrant;
 use keystead_access::resolve::Target;
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::random;
@@ -11,7 +11,7 @@ use keystead_state::proto::{self, outcome};
 use keystead_state::{Grant, Key};
 use keystead_types::{GrantId, GrantOperation, KeySpec, KeyUsage};
 
-use super::private_key::named;
+use super::private_key::parse_name;
 use super::{Operation, StateRule, grants};
 use crate::call::Call;
 use crate::propose;
@@ -74,7 +74,7 @@ impl Operation for CreateGrant {
                 return Err(Error::new(ErrorCode::ValidationException, text));
             }
         }
-        refuse_more_than_the_caller_has(call, input)
+        check_no_escalation(call, input)
     }
 
     fn dry_run(input: &Self::Input) -> bool {
@@ -82,20 +82,24 @@ impl Operation for CreateGrant {
     }
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let grant = Some(record(call, input)?);
-        let result = propose::result(call, proto::CreateGrant { grant }).await?;
-        Ok(Self::again(call, input, &result).ok_or_else(messages::internal)?)
+        let grant = Some(grant_record(call, input)?);
+        let result = propose::submit(call, proto::CreateGrant { grant }).await?;
+        Ok(Self::replay_response(call, input, &result).ok_or_else(messages::internal)?)
     }
 
-    fn again(call: &Call<'_>, _: &Self::Input, first: &outcome::Result) -> Option<Self::Output> {
+    fn replay_response(
+        call: &Call<'_>,
+        _: &Self::Input,
+        first: &outcome::Result,
+    ) -> Option<Self::Output> {
         let outcome::Result::GrantCreated(created) = first else { return None };
         let id = GrantId::new(created.grant_id.as_slice().try_into().ok()?);
         // The token only names the grant, which may have been retired or revoked already.
-        let token = grant_token::make(call.region, call.key(0).ok()?.id, id).ok()?;
+        let token = grant_token::create(call.region, call.key(0).ok()?.id, id).ok()?;
         Some(kms::CreateGrantResponse { grant_token: Some(token), grant_id: Some(id.to_string()) })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         let operations = input.operations().map(|op| op.as_text().to_owned());
         let operations: Vec<String> = operations.collect();
         Parameters::new()
@@ -110,7 +114,7 @@ impl Operation for CreateGrant {
             .flag("dryRun", input.dry_run)
     }
 
-    fn record_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
+    fn audit_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
         Parameters::new().text("grantId", &output.grant_id)
     }
 }
@@ -146,7 +150,7 @@ fn principals(input: &kms::CreateGrantRequest) -> Result<Principals, Error> {
 }
 
 fn operations(input: &kms::CreateGrantRequest) -> Result<Vec<GrantOperation>, Error> {
-    input.operations().map(|operation| named(operation.as_text())).collect()
+    input.operations().map(|operation| parse_name(operation.as_text())).collect()
 }
 
 /// Returns whether a grant on this key may include the operation.
@@ -171,14 +175,11 @@ fn supports(key: &Key, operation: GrantOperation) -> bool {
 }
 
 /// A caller that is authorised only by a grant cannot create a grant that allows more.
-fn refuse_more_than_the_caller_has(
-    call: &Call<'_>,
-    input: &kms::CreateGrantRequest,
-) -> Result<(), Error> {
+fn check_no_escalation(call: &Call<'_>, input: &kms::CreateGrantRequest) -> Result<(), Error> {
     if call.by_grant(0).is_none() {
         return Ok(());
     }
-    let child = Grant::from_record(record(call, input)?).ok_or_else(messages::internal)?;
+    let child = Grant::from_record(grant_record(call, input)?).ok_or_else(messages::internal)?;
     let child = PreparedGrant::new(&child);
     let included = call
         .own_grants(0, GrantOperation::CreateGrant)
@@ -192,7 +193,10 @@ fn refuse_more_than_the_caller_has(
     Err(messages::access_denied(principal, "kms:CreateGrant", arn, missing))
 }
 
-fn record(call: &Call<'_>, input: &kms::CreateGrantRequest) -> Result<proto::GrantRecord, Error> {
+fn grant_record(
+    call: &Call<'_>,
+    input: &kms::CreateGrantRequest,
+) -> Result<proto::GrantRecord, Error> {
     let key = call.key(0)?.id;
     let ((grantee, _), retiring) = principals(input)?;
     let name = |name: String| proto::GrantPrincipalRecord { name, unique_id: String::new() };

@@ -7,12 +7,12 @@ use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec;
 use keystead_region::audit::Parameters;
-use keystead_region::region::MaterialOf;
+use keystead_region::region::KeyAttributes;
 use keystead_state::proto::{self, outcome};
 use keystead_types::{KeyArn, KeyId, KeySpec, KeyUsage, Origin};
 
-use super::fixed_key::{self, Fixed};
-use super::private_key::named;
+use super::fixed_key::{self, FixedKey};
+use super::private_key::parse_name;
 use super::{Operation, metadata, put_key_policy, stored_key, tags};
 use crate::call::Call;
 use crate::propose;
@@ -66,15 +66,15 @@ impl Operation for CreateKey {
         let (spec, usage) = spec_and_usage(input)?;
         let (mut tags, origin) = (tags::to_map(call, &input.tags)?, origin(input));
         let (region, account) = (call.region, call.account());
-        let fixed = match region.takes_fixed_keys {
-            true => Fixed::take(&mut tags, spec, origin, input.multi_region())?,
-            false => Fixed::default(),
+        let fixed = match region.allows_fixed_keys {
+            true => FixedKey::take(&mut tags, spec, origin, input.multi_region())?,
+            false => FixedKey::default(),
         };
         let id = fixed.id.unwrap_or(KeyId::from_random(region.entropy()?, input.multi_region()));
         let material = match (origin, &fixed.material) {
             (Origin::External, _) => None,
             (_, Some(material)) => {
-                let of = MaterialOf { account, id, spec, usage, origin };
+                let of = KeyAttributes { account, id, spec, usage, origin };
                 Some(region.wrap_material(&call.view, &of, material)?)
             }
             _ => Some(region.new_material(&call.view, account, id, spec, usage).await?),
@@ -88,7 +88,7 @@ impl Operation for CreateKey {
             tags: &tags,
         };
         let checked = input.policy.is_some() && !input.bypass_policy_lockout_safety_check();
-        let lockout_check = checked.then(|| call.next_policy(&facts, call.account()));
+        let lockout_check = checked.then(|| call.lockout_check(&facts, call.account()));
         let family = match input.multi_region() {
             true => call.region.entropy()?.to_vec(),
             false => Vec::new(),
@@ -112,7 +112,7 @@ impl Operation for CreateKey {
             family,
             stored: stored.clone(),
         };
-        let result = propose::attempt(call, command).await;
+        let result = propose::submit_raw(call, command).await;
         if let Some(stored) = stored.filter(|_| is_not_created(&result, id)) {
             Box::pin(stored_key::release(call, &stored)).await;
         }
@@ -135,7 +135,7 @@ impl Operation for CreateKey {
         Ok(kms::CreateKeyResponse { key_metadata })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("policy", &input.policy)
             .text("description", &input.description)
@@ -155,14 +155,14 @@ impl Operation for CreateKey {
             )
             .text("customKeyStoreId", &input.custom_key_store_id)
             .text("xksKeyId", &input.xks_key_id)
-            .list("tags", tags::record(&input.tags))
+            .list("tags", tags::audit_parameters(&input.tags))
     }
 
-    fn created(_: &Call<'_>, output: &Self::Output) -> Option<KeyArn> {
+    fn created_key_arn(_: &Call<'_>, output: &Self::Output) -> Option<KeyArn> {
         output.key_metadata.as_ref()?.arn.as_ref()?.parse().ok()
     }
 
-    fn record_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
+    fn audit_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
         Parameters::new().message("keyMetadata", output.key_metadata.as_ref())
     }
 }
@@ -198,12 +198,12 @@ fn spec_and_usage(input: &kms::CreateKeyRequest) -> Result<(KeySpec, KeyUsage), 
         (None, Some(_)) => input.customer_master_key_spec().as_text(),
         (None, None) => KeySpec::SymmetricDefault.as_str(),
     };
-    let spec: KeySpec = named(spec)?;
+    let spec: KeySpec = parse_name(spec)?;
     if !spec::of(spec).supported() {
         return Err(messages::unsupported_spec(spec));
     }
     let usage = match input.key_usage {
-        Some(_) => named(input.key_usage().as_text())?,
+        Some(_) => parse_name(input.key_usage().as_text())?,
         None if spec == KeySpec::SymmetricDefault => KeyUsage::EncryptDecrypt,
         None => return Err(messages::usage_required()),
     };

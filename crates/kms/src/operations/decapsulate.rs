@@ -43,7 +43,7 @@ impl Operation for Decapsulate {
         input.dry_run()
     }
 
-    fn tried_by_dry_run(_: &Self::Input) -> bool {
+    fn executes_in_dry_run(_: &Self::Input) -> bool {
         true
     }
 
@@ -52,7 +52,7 @@ impl Operation for Decapsulate {
         let algorithm = algorithm_of(key, input.encapsulation_algorithm())?;
         let secret = private_key::material(call, key)?
             .decapsulate(algorithm, input.shared_secret_ciphertext_blob())
-            .map_err(private_key::failed)?;
+            .map_err(private_key::to_api_error)?;
         Ok(kms::DecapsulateResponse {
             key_id: Some(call.key_arn(key).to_string()),
             shared_secret: Some(Bytes::copy_from_slice(&secret)),
@@ -60,7 +60,7 @@ impl Operation for Decapsulate {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name("encapsulationAlgorithm", input.encapsulation_algorithm().as_text())

@@ -29,8 +29,8 @@ impl Operation for Decrypt {
         let ignored = ignores_ciphertext(input)?;
         let algorithm = cipher::algorithm(input.encryption_algorithm())?;
         // Only a symmetric ciphertext contains the id of its key.
-        let tells = !ignored && algorithm == EncryptionAlgorithm::SymmetricDefault;
-        let blob = tells.then(|| input.ciphertext_blob());
+        let names_key = !ignored && algorithm == EncryptionAlgorithm::SymmetricDefault;
+        let blob = names_key.then(|| input.ciphertext_blob());
         Ok(vec![
             Target::ciphertext(blob, input.key_id.as_deref(), "keyId", "kms:Decrypt")?
                 .context(&input.encryption_context)
@@ -45,7 +45,7 @@ impl Operation for Decrypt {
     fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
         let (key, algorithm) = (call.key(0)?, cipher::algorithm(input.encryption_algorithm())?);
         if !ignores_ciphertext(input)? {
-            cipher::check_made_by(call, key, algorithm, input.ciphertext_blob())?;
+            cipher::check_ciphertext_key(call, key, algorithm, input.ciphertext_blob())?;
         }
         cipher::check_context(algorithm, &input.encryption_context)
     }
@@ -59,7 +59,7 @@ impl Operation for Decrypt {
         input.dry_run()
     }
 
-    fn tried_by_dry_run(input: &Self::Input) -> bool {
+    fn executes_in_dry_run(input: &Self::Input) -> bool {
         ignores_ciphertext(input).is_ok_and(|ignored| !ignored)
     }
 
@@ -80,7 +80,7 @@ impl Operation for Decrypt {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .map("encryptionContext", &input.encryption_context)

@@ -32,11 +32,11 @@ impl Operation for DeleteAlias {
 
     async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let (account, name) = call.alias(0)?;
-        propose::done(call, proto::DeleteAlias { account, name }).await?;
+        propose::commit(call, proto::DeleteAlias { account, name }).await?;
         Ok(Self::Output::default())
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("aliasName", &input.alias_name)
     }
 }

@@ -24,17 +24,21 @@ impl Operation for DeleteCustomKeyStore {
     }
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let store = key_store::own(call, input.custom_key_store_id())?;
+        let store = key_store::find_in_account(call, input.custom_key_store_id())?;
         key_store::require(store, &[Connection::Disconnected])?;
-        propose::done(call, proto::DeleteKeyStore { id: store.id.clone() }).await?;
+        propose::commit(call, proto::DeleteKeyStore { id: store.id.clone() }).await?;
         Ok(Self::Output::default())
     }
 
-    fn again(_: &Call<'_>, _: &Self::Input, first: &outcome::Result) -> Option<Self::Output> {
+    fn replay_response(
+        _: &Call<'_>,
+        _: &Self::Input,
+        first: &outcome::Result,
+    ) -> Option<Self::Output> {
         matches!(first, outcome::Result::Done(_)).then(Self::Output::default)
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("customKeyStoreId", &input.custom_key_store_id)
     }
 }

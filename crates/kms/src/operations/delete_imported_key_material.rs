@@ -19,7 +19,7 @@ impl Operation for DeleteImportedKeyMaterial {
 
     const NAME: &'static str = "DeleteImportedKeyMaterial";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::ImportUndone;
+    const STATES: StateRule = StateRule::DeleteImport;
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         Ok(vec![Target::id_or_arn(input.key_id(), "kms:DeleteImportedKeyMaterial")])
@@ -30,15 +30,15 @@ impl Operation for DeleteImportedKeyMaterial {
         let named = input.key_material_id.as_deref();
         let arn = call.key_arn(key);
         // Only symmetric keys expose key material ids.
-        let known = key.spec == KeySpec::SymmetricDefault;
+        let is_symmetric = key.spec == KeySpec::SymmetricDefault;
         let not_found = || messages::material_not_found(named.unwrap_or_default(), &arn);
         let material_id = match named {
-            Some(id) if known => hex::decode(id).map_err(|_| not_found())?,
+            Some(id) if is_symmetric => hex::decode(id).map_err(|_| not_found())?,
             Some(_) => return Err(not_found().into()),
             None => Vec::new(),
         };
         let command = proto::DeleteMaterial { key: Some(key.id.into()), material_id };
-        let deleted = match propose::attempt(call, command).await? {
+        let deleted = match propose::submit_raw(call, command).await? {
             outcome::Result::MaterialDeleted(deleted) => deleted,
             outcome::Result::Rejected(rejected) => {
                 return Err(match rejected.reason() {
@@ -51,15 +51,15 @@ impl Operation for DeleteImportedKeyMaterial {
         };
         let id = deleted.material_id.try_into().ok().map(MaterialId::new);
         if let Some(id) = id {
-            call.region.forget_material(key.id, id);
+            call.region.evict_material(key.id, id);
         }
         Ok(kms::DeleteImportedKeyMaterialResponse {
             key_id: Some(arn.to_string()),
-            key_material_id: id.filter(|_| known).map(|id| id.to_string()),
+            key_material_id: id.filter(|_| is_symmetric).map(|id| id.to_string()),
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id).text("keyMaterialId", &input.key_material_id)
     }
 }

@@ -48,7 +48,7 @@ impl Operation for DeriveSharedSecret {
         input.dry_run()
     }
 
-    fn tried_by_dry_run(_: &Self::Input) -> bool {
+    fn executes_in_dry_run(_: &Self::Input) -> bool {
         true
     }
 
@@ -57,7 +57,7 @@ impl Operation for DeriveSharedSecret {
         let algorithm = algorithm_of(key, input)?;
         let secret = private_key::material(call, key)?
             .agree(algorithm, input.public_key())
-            .map_err(private_key::failed)?;
+            .map_err(private_key::to_api_error)?;
         let (shared_secret, ciphertext_for_recipient) = recipient::deliver(call, &secret)?;
         Ok(kms::DeriveSharedSecretResponse {
             key_id: Some(call.key_arn(key).to_string()),
@@ -68,7 +68,7 @@ impl Operation for DeriveSharedSecret {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name("keyAgreementAlgorithm", input.key_agreement_algorithm().as_text())
@@ -81,7 +81,7 @@ fn algorithm_of(
     key: &Key,
     input: &kms::DeriveSharedSecretRequest,
 ) -> Result<KeyAgreementAlgorithm, Error> {
-    let algorithm = private_key::named(input.key_agreement_algorithm().as_text())?;
+    let algorithm = private_key::parse_name(input.key_agreement_algorithm().as_text())?;
     match spec::of(key.spec).agreement(algorithm) {
         Some(_) => Ok(algorithm),
         None => Err(messages::algorithm_incompatible(algorithm, key.spec)),

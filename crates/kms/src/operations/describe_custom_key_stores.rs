@@ -54,7 +54,7 @@ impl Operation for DescribeCustomKeyStores {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("customKeyStoreId", &input.custom_key_store_id)
             .text("customKeyStoreName", &input.custom_key_store_name)
@@ -69,8 +69,8 @@ fn entry(store: &KeyStore) -> kms::CustomKeyStoresListEntry {
         Backend::Proxy(proxy) => (kms::CustomKeyStoreType::ExternalKeyStore, None, Some(proxy)),
     };
     let state = kms::ConnectionStateType::from_text(key_store::state_name(store.connection));
-    let error =
-        given(&store.error_code).and_then(|code| kms::ConnectionErrorCodeType::from_text(&code));
+    let error = non_empty(&store.error_code)
+        .and_then(|code| kms::ConnectionErrorCodeType::from_text(&code));
     kms::CustomKeyStoresListEntry {
         custom_key_store_id: Some(store.id.clone()),
         custom_key_store_name: Some(store.name.clone()),
@@ -91,14 +91,14 @@ fn configuration(proxy: &ProxyBackend) -> kms::XksProxyConfigurationType {
     };
     kms::XksProxyConfigurationType {
         connectivity: Some(connectivity.into()),
-        access_key_id: given(&proxy.access_key_id),
-        uri_endpoint: given(&proxy.endpoint),
-        uri_path: given(&proxy.path),
-        vpc_endpoint_service_name: given(&proxy.vpc_service),
-        vpc_endpoint_service_owner: given(&proxy.vpc_service_owner),
+        access_key_id: non_empty(&proxy.access_key_id),
+        uri_endpoint: non_empty(&proxy.endpoint),
+        uri_path: non_empty(&proxy.path),
+        vpc_endpoint_service_name: non_empty(&proxy.vpc_service),
+        vpc_endpoint_service_owner: non_empty(&proxy.vpc_service_owner),
     }
 }
 
-fn given(text: &str) -> Option<String> {
+fn non_empty(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }

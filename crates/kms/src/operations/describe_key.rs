@@ -16,10 +16,10 @@ impl Operation for DescribeKey {
 
     const NAME: &'static str = "DescribeKey";
     const READ_ONLY: bool = true;
-    const FOR_SERVICES: bool = true;
+    const ALLOWED_VIA_SERVICE: bool = true;
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::any_name_or_unmade(input.key_id(), "kms:DescribeKey")])
+        Ok(vec![Target::any_name_or_pending(input.key_id(), "kms:DescribeKey")])
     }
 
     fn grant_tokens(input: &Self::Input) -> &[String] {
@@ -32,7 +32,7 @@ impl Operation for DescribeKey {
         Ok(kms::DescribeKeyResponse { key_metadata })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id)
     }
 }

@@ -18,7 +18,7 @@ impl Operation for DisableKey {
 
     const NAME: &'static str = "DisableKey";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::Switchable;
+    const STATES: StateRule = StateRule::EnableOrDisable;
     const EMPTY_REPLY: bool = true;
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
@@ -27,11 +27,11 @@ impl Operation for DisableKey {
 
     async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = Some(call.key(0)?.id.into());
-        propose::done(call, proto::DisableKey { key }).await?;
+        propose::commit(call, proto::DisableKey { key }).await?;
         Ok(Self::Output::default())
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id)
     }
 }

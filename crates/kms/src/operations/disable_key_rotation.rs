@@ -18,8 +18,8 @@ impl Operation for DisableKeyRotation {
 
     const NAME: &'static str = "DisableKeyRotation";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::Schedulable;
-    const SHARED: bool = true;
+    const STATES: StateRule = StateRule::ConfigureRotation;
+    const CHANGES_SHARED_PROPERTIES: bool = true;
     const EMPTY_REPLY: bool = true;
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
@@ -32,11 +32,11 @@ impl Operation for DisableKeyRotation {
 
     async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = Some(call.key(0)?.id.into());
-        propose::done(call, proto::DisableKeyRotation { key }).await?;
+        propose::commit(call, proto::DisableKeyRotation { key }).await?;
         Ok(Self::Output::default())
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id)
     }
 }

@@ -27,9 +27,9 @@ impl Operation for DisconnectCustomKeyStore {
     }
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let store = key_store::own(call, input.custom_key_store_id())?;
+        let store = key_store::find_in_account(call, input.custom_key_store_id())?;
         key_store::require(store, &[Connected, Connecting, Failed])?;
-        propose::done(call, key_store::set_connection(store, Disconnecting)).await?;
+        propose::commit(call, key_store::set_connection(store, Disconnecting)).await?;
         let view = call.region.view();
         call.region.key_stores.close_outdated(&view);
         // Finish here, because scripts update or delete the store next. The leader is the fallback.
@@ -42,11 +42,15 @@ impl Operation for DisconnectCustomKeyStore {
         Ok(Self::Output::default())
     }
 
-    fn again(_: &Call<'_>, _: &Self::Input, first: &outcome::Result) -> Option<Self::Output> {
+    fn replay_response(
+        _: &Call<'_>,
+        _: &Self::Input,
+        first: &outcome::Result,
+    ) -> Option<Self::Output> {
         matches!(first, outcome::Result::Done(_)).then(Self::Output::default)
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("customKeyStoreId", &input.custom_key_store_id)
     }
 }

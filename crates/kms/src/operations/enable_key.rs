@@ -18,7 +18,7 @@ impl Operation for EnableKey {
 
     const NAME: &'static str = "EnableKey";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::Switchable;
+    const STATES: StateRule = StateRule::EnableOrDisable;
     const EMPTY_REPLY: bool = true;
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
@@ -27,11 +27,11 @@ impl Operation for EnableKey {
 
     async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = Some(call.key(0)?.id.into());
-        propose::done(call, proto::EnableKey { key }).await?;
+        propose::commit(call, proto::EnableKey { key }).await?;
         Ok(Self::Output::default())
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id)
     }
 }

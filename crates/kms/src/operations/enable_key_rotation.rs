@@ -20,8 +20,8 @@ impl Operation for EnableKeyRotation {
 
     const NAME: &'static str = "EnableKeyRotation";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::Schedulable;
-    const SHARED: bool = true;
+    const STATES: StateRule = StateRule::ConfigureRotation;
+    const CHANGES_SHARED_PROPERTIES: bool = true;
     const EMPTY_REPLY: bool = true;
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
@@ -39,11 +39,11 @@ impl Operation for EnableKeyRotation {
         let key = Some(call.key(0)?.id.into());
         let days = period_days(input);
         let period_days = u32::try_from(days).map_err(|_| messages::internal())?;
-        propose::done(call, proto::EnableKeyRotation { key, period_days }).await?;
+        propose::commit(call, proto::EnableKeyRotation { key, period_days }).await?;
         Ok(Self::Output::default())
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .number("rotationPeriodInDays", input.rotation_period_in_days)

@@ -47,7 +47,7 @@ impl Operation for Encapsulate {
         let key = call.key(0)?;
         let algorithm = algorithm_of(key, input.encapsulation_algorithm())?;
         let material = private_key::material(call, key)?;
-        let made = material.encapsulate(algorithm).map_err(private_key::failed)?;
+        let made = material.encapsulate(algorithm).map_err(private_key::to_api_error)?;
         Ok(kms::EncapsulateResponse {
             key_id: Some(call.key_arn(key).to_string()),
             shared_secret: Some(Bytes::copy_from_slice(&made.shared_secret)),
@@ -56,7 +56,7 @@ impl Operation for Encapsulate {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name("encapsulationAlgorithm", input.encapsulation_algorithm().as_text())
@@ -69,7 +69,7 @@ pub(super) fn algorithm_of(
     key: &Key,
     algorithm: kms::EncapsulationAlgorithmSpec,
 ) -> Result<EncapsulationAlgorithm, Error> {
-    let algorithm = private_key::named(algorithm.as_text())?;
+    let algorithm = private_key::parse_name(algorithm.as_text())?;
     match spec::of(key.spec).encapsulation(algorithm) {
         Some(_) => Ok(algorithm),
         None => Err(messages::algorithm_incompatible(algorithm, key.spec)),

@@ -13,12 +13,12 @@ const ID: &str = "_custom_id_";
 pub(super) const MATERIAL: &str = "_custom_key_material_";
 
 #[derive(Default)]
-pub(super) struct Fixed {
+pub(super) struct FixedKey {
     pub(super) id: Option<KeyId>,
     pub(super) material: Option<KeyMaterial>,
 }
 
-impl Fixed {
+impl FixedKey {
     /// Reads both tags, and removes the one with the material.
     pub(super) fn take(
         tags: &mut BTreeMap<String, String>,
@@ -58,7 +58,7 @@ fn material(text: &str, spec: KeySpec, origin: Origin) -> Result<KeyMaterial, Er
     }
     let bytes = STANDARD.decode(text.trim()).map(Zeroizing::new);
     let bytes = bytes.map_err(|_| invalid(format!("The tag {MATERIAL} is not base64.")))?;
-    KeyMaterial::fixed(spec, &bytes).map_err(|_| {
+    KeyMaterial::from_fixture(spec, &bytes).map_err(|_| {
         invalid(format!("The tag {MATERIAL} is no {spec} key; a private key must be in DER."))
     })
 }

@@ -9,7 +9,7 @@ use keystead_region::audit::Parameters;
 use keystead_types::{EncryptionAlgorithm, KeyUsage};
 use zeroize::Zeroizing;
 
-use super::symmetric::{self, Sealed};
+use super::symmetric::{self, Ciphertext};
 use super::{Operation, StateRule};
 use crate::call::Call;
 use crate::operations::cipher;
@@ -68,7 +68,7 @@ impl Operation for GenerateDataKey {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name("keySpec", input.key_spec.map_or("", |_| input.key_spec().as_text()))
@@ -101,7 +101,7 @@ pub(super) async fn new_data_key(
     call: &Call<'_>,
     context: &BTreeMap<String, String>,
     length: usize,
-) -> Result<(Zeroizing<Vec<u8>>, Sealed), Error> {
+) -> Result<(Zeroizing<Vec<u8>>, Ciphertext), Error> {
     let mut data_key = Zeroizing::new(vec![0; length]);
     keystead_crypto::random::fill(&mut data_key).map_err(|_| messages::internal())?;
     let sealed = symmetric::encrypt(call, call.key(0)?, context, &data_key).await?;

@@ -10,7 +10,7 @@ use keystead_crypto::spec;
 use keystead_region::audit::Parameters;
 use keystead_types::{EncryptionAlgorithm, KeySpec, KeyUsage};
 
-use super::symmetric::{self, Sealed};
+use super::symmetric::{self, Ciphertext};
 use super::{Operation, StateRule, stored_key};
 use crate::call::Call;
 use crate::operations::cipher;
@@ -50,7 +50,7 @@ impl Operation for GenerateDataKeyPair {
     }
 
     fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
-        stored_key::refuse(call)?;
+        stored_key::reject_custom_key_store(call)?;
         cipher::check_key_supports(call.key(0)?, EncryptionAlgorithm::SymmetricDefault).map(|_| ())
     }
 
@@ -78,7 +78,7 @@ impl Operation for GenerateDataKeyPair {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name("keyPairSpec", input.key_pair_spec().as_text())
@@ -89,7 +89,7 @@ impl Operation for GenerateDataKeyPair {
 
 /// Parses the key pair spec, and rejects one that is not supported for data key pairs.
 pub(super) fn pair_spec(spec: kms::DataKeyPairSpec) -> Result<KeySpec, Error> {
-    let spec = super::private_key::named(spec.as_text())?;
+    let spec = super::private_key::parse_name(spec.as_text())?;
     if spec::of(spec).data_key_pair { Ok(spec) } else { Err(messages::unsupported_spec(spec)) }
 }
 
@@ -98,7 +98,7 @@ pub(super) async fn new_pair(
     call: &Call<'_>,
     context: &BTreeMap<String, String>,
     spec: KeySpec,
-) -> Result<(DataKeyPair, Sealed), Error> {
+) -> Result<(DataKeyPair, Ciphertext), Error> {
     let generate = move || DataKeyPair::generate(spec);
     let pair = if spec::of(spec).slow {
         call.region.generation.run(call.account(), generate).await?

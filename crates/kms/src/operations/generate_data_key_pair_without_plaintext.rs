@@ -41,7 +41,7 @@ impl Operation for GenerateDataKeyPairWithoutPlaintext {
     }
 
     fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
-        stored_key::refuse(call)?;
+        stored_key::reject_custom_key_store(call)?;
         cipher::check_key_supports(call.key(0)?, EncryptionAlgorithm::SymmetricDefault).map(|_| ())
     }
 
@@ -65,7 +65,7 @@ impl Operation for GenerateDataKeyPairWithoutPlaintext {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name("keyPairSpec", input.key_pair_spec().as_text())

@@ -57,7 +57,7 @@ impl Operation for GenerateDataKeyWithoutPlaintext {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name("keySpec", input.key_spec.map_or("", |_| input.key_spec().as_text()))

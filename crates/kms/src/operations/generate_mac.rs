@@ -45,7 +45,7 @@ impl Operation for GenerateMac {
         let key = call.key(0)?;
         let algorithm = algorithm_of(key, input.mac_algorithm())?;
         let material = private_key::material(call, key)?;
-        let mac = material.mac(algorithm, input.message()).map_err(private_key::failed)?;
+        let mac = material.mac(algorithm, input.message()).map_err(private_key::to_api_error)?;
         Ok(kms::GenerateMacResponse {
             mac: Some(mac.into()),
             mac_algorithm: input.mac_algorithm,
@@ -53,7 +53,7 @@ impl Operation for GenerateMac {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name("macAlgorithm", input.mac_algorithm().as_text())
@@ -66,7 +66,7 @@ pub(super) fn algorithm_of(
     key: &Key,
     algorithm: kms::MacAlgorithmSpec,
 ) -> Result<MacAlgorithm, Error> {
-    let algorithm = private_key::named(algorithm.as_text())?;
+    let algorithm = private_key::parse_name(algorithm.as_text())?;
     match spec::of(key.spec).mac(algorithm) {
         Some(_) => Ok(algorithm),
         None => Err(messages::algorithm_incompatible(algorithm, key.spec)),

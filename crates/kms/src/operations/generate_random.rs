@@ -20,7 +20,7 @@ impl Operation for GenerateRandom {
 
     const NAME: &'static str = "GenerateRandom";
     const READ_ONLY: bool = true;
-    const FOR_SERVICES: bool = true;
+    const ALLOWED_VIA_SERVICE: bool = true;
 
     fn recipient(input: &Self::Input) -> Option<&kms::RecipientInfo> {
         input.recipient.as_ref()
@@ -48,7 +48,7 @@ impl Operation for GenerateRandom {
         Ok(kms::GenerateRandomResponse { plaintext, ciphertext_for_recipient })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .number("numberOfBytes", input.number_of_bytes)
             .text("customKeyStoreId", &input.custom_key_store_id)
@@ -56,12 +56,12 @@ impl Operation for GenerateRandom {
 }
 
 async fn from_hsm(call: &Call<'_>, store_id: &str, count: u16) -> Result<Vec<u8>, Error> {
-    let store = key_store::own(call, store_id)?;
+    let store = key_store::find_in_account(call, store_id)?;
     if let Backend::Proxy(_) = store.backend {
         let text = "An external key store cannot generate random bytes.";
         return Err(Error::new(ErrorCode::UnsupportedOperationException, text));
     }
     key_store::require(store, &[Connection::Connected])?;
-    let link = key_store::link(call, store_id).map_err(Fault::in_store)?;
-    link.random(count.into()).await.map_err(Fault::in_store)
+    let link = key_store::link(call, store_id).map_err(Fault::into_store_error)?;
+    link.random(count.into()).await.map_err(Fault::into_store_error)
 }

@@ -30,12 +30,12 @@ impl Operation for GetKeyPolicy {
 
     async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         Ok(kms::GetKeyPolicyResponse {
-            policy: Some(naming::shown(&call.view, &call.key(0)?.policy)),
+            policy: Some(naming::policy_with_current_names(&call.view, &call.key(0)?.policy)),
             policy_name: Some(DEFAULT_POLICY_NAME.to_owned()),
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id).text("policyName", &input.policy_name)
     }
 }

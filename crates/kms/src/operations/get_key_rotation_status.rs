@@ -25,7 +25,7 @@ impl Operation for GetKeyRotationStatus {
     }
 
     fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
-        stored_key::refuse(call)
+        stored_key::reject_custom_key_store(call)
     }
 
     async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
@@ -39,17 +39,17 @@ impl Operation for GetKeyRotationStatus {
             key_id: Some(call.key_arn(key).to_string()),
             rotation_period_in_days: period.transpose().map_err(|_| messages::internal())?,
             next_rotation_date: rotation.map(|rotation| convert::timestamp(rotation.next)),
-            on_demand_rotation_start_date: under_way(key).map(convert::timestamp),
+            on_demand_rotation_start_date: on_demand_rotation_start(key).map(convert::timestamp),
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id)
     }
 }
 
 /// Returns the start of an on-demand rotation whose key material has not reached all replicas.
-fn under_way(key: &Key) -> Option<UnixMillis> {
+fn on_demand_rotation_start(key: &Key) -> Option<UnixMillis> {
     let mut spreading = key.materials.iter().filter(|one| one.state == MaterialState::Spreading);
     let rotation = spreading.find_map(|material| material.rotation)?;
     rotation.on_demand.then_some(rotation.at)

@@ -17,7 +17,7 @@ use crate::import_token::{self, ImportToken};
 pub struct GetParametersForImport;
 
 /// The lag above which the replicated clock is advanced before a token is issued.
-const BEHIND: u64 = 5000;
+const MAX_CLOCK_LAG_MS: u64 = 5000;
 
 impl Operation for GetParametersForImport {
     type Input = kms::GetParametersForImportRequest;
@@ -25,7 +25,7 @@ impl Operation for GetParametersForImport {
 
     const NAME: &'static str = "GetParametersForImport";
     const READ_ONLY: bool = true;
-    const STATES: StateRule = StateRule::ImportPrepared;
+    const STATES: StateRule = StateRule::PrepareImport;
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         Ok(vec![
@@ -45,7 +45,7 @@ impl Operation for GetParametersForImport {
         let generate = move || WrappingKey::generate(spec);
         let wrapping = call.region.generation.run(call.account(), generate).await?;
         let wrapping = wrapping.map_err(|_| messages::internal())?;
-        let expires = agreed_time(call).await.plus(import_token::LIFETIME);
+        let expires = replicated_time(call).await.plus(import_token::LIFETIME);
         let token = ImportToken { algorithm, spec, expires, wrapping };
         Ok(kms::GetParametersForImportResponse {
             key_id: Some(call.key_arn(key).to_string()),
@@ -55,7 +55,7 @@ impl Operation for GetParametersForImport {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name("wrappingAlgorithm", input.wrapping_algorithm().as_text())
@@ -65,9 +65,9 @@ impl Operation for GetParametersForImport {
 
 /// Returns the replicated time, after advancing it if it lags. The node's clock is not used,
 /// because a fast clock would issue tokens that stay valid for too long.
-async fn agreed_time(call: &Call<'_>) -> UnixMillis {
+async fn replicated_time(call: &Call<'_>) -> UnixMillis {
     let clock = call.view.clock();
-    if call.now() <= clock.plus(BEHIND) {
+    if call.now() <= clock.plus(MAX_CLOCK_LAG_MS) {
         return clock;
     }
     let tick = command::Operation::Tick(proto::Tick {});
@@ -91,7 +91,7 @@ fn wrapping(
     };
     let algorithm: Option<WrappingAlgorithm> = name.parse().ok();
     let both = algorithm.zip(wrapping_spec);
-    both.filter(|(algorithm, wrapping)| algorithm.takes(*wrapping, key.spec)).ok_or_else(|| {
+    both.filter(|(algorithm, wrapping)| algorithm.can_wrap(*wrapping, key.spec)).ok_or_else(|| {
         messages::wrapping_not_supported(name, input.wrapping_key_spec().as_text(), key.spec)
     })
 }

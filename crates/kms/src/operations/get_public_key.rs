@@ -20,7 +20,7 @@ impl Operation for GetPublicKey {
 
     const NAME: &'static str = "GetPublicKey";
     const READ_ONLY: bool = true;
-    const FOR_SERVICES: bool = true;
+    const ALLOWED_VIA_SERVICE: bool = true;
     const STATES: StateRule = StateRule::Usable;
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
@@ -36,7 +36,7 @@ impl Operation for GetPublicKey {
             Ok(())
         } else {
             Err(Error::bare(ErrorCode::UnsupportedOperationException)
-                .because("This key has no public key."))
+                .with_cause("This key has no public key."))
         }
     }
 
@@ -58,7 +58,7 @@ impl Operation for GetPublicKey {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id)
     }
 }

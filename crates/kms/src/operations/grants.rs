@@ -31,14 +31,14 @@ pub(super) fn entry(call: &Call<'_>, grant: &Grant) -> kms::GrantListEntry {
             .filter_map(|operation| kms::GrantOperation::from_text(operation.as_str()))
             .map(Into::into)
             .collect(),
-        constraints: shown_constraints(&grant.constraints),
+        constraints: constraints_to_response(&grant.constraints),
         ..Default::default()
     };
-    match shown(call, &grant.grantee) {
+    match display_principal(call, &grant.grantee) {
         (name, false) => entry.grantee_principal = Some(name),
         (name, true) => entry.grantee_service_principal = Some(name),
     }
-    match grant.retiring.as_ref().map(|retiring| shown(call, retiring)) {
+    match grant.retiring.as_ref().map(|retiring| display_principal(call, retiring)) {
         Some((name, false)) => entry.retiring_principal = Some(name),
         Some((name, true)) => entry.retiring_service_principal = Some(name),
         None => {}
@@ -48,7 +48,7 @@ pub(super) fn entry(call: &Call<'_>, grant: &Grant) -> kms::GrantListEntry {
 
 /// Returns a principal's name and whether it is a service. A user is shown by its current ARN, or
 /// by its unique id if it was deleted.
-pub(super) fn shown(call: &Call<'_>, principal: &GrantPrincipal) -> (String, bool) {
+pub(super) fn display_principal(call: &Call<'_>, principal: &GrantPrincipal) -> (String, bool) {
     match &principal.named {
         NamedPrincipal::UniqueId(id) => {
             let arn = call.view.principal_arn(id);
@@ -59,7 +59,7 @@ pub(super) fn shown(call: &Call<'_>, principal: &GrantPrincipal) -> (String, boo
     }
 }
 
-fn shown_constraints(constraints: &GrantConstraints) -> Option<kms::GrantConstraints> {
+fn constraints_to_response(constraints: &GrantConstraints) -> Option<kms::GrantConstraints> {
     let GrantConstraints { equals, subset, source_arn } = constraints;
     if *constraints == GrantConstraints::default() {
         return None;

@@ -5,7 +5,7 @@ use keystead_access::resolve::Target;
 use keystead_api::{Error, ErrorCode, Timestamp, kms, messages};
 use keystead_crypto::material::{KeyMaterial, MaterialError};
 use keystead_region::audit::Parameters;
-use keystead_region::region::MaterialOf;
+use keystead_region::region::KeyAttributes;
 use keystead_state::Key;
 use keystead_state::proto::{self, ImportIntent, Reason, outcome};
 use keystead_types::{KeySpec, MaterialId, UnixMillis};
@@ -18,7 +18,7 @@ use crate::propose;
 pub struct ImportKeyMaterial;
 
 /// The longest allowed time until imported key material expires.
-const LONGEST: u64 = 365 * UnixMillis::DAY;
+const MAX_VALIDITY_MS: u64 = 365 * UnixMillis::DAY;
 
 impl Operation for ImportKeyMaterial {
     type Input = kms::ImportKeyMaterialRequest;
@@ -26,11 +26,11 @@ impl Operation for ImportKeyMaterial {
 
     const NAME: &'static str = "ImportKeyMaterial";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::Imported;
+    const STATES: StateRule = StateRule::Import;
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let mut target = Target::id_or_arn(input.key_id(), "kms:ImportKeyMaterial")
-            .fact("kms:ExpirationModel", model(input).as_text());
+            .fact("kms:ExpirationModel", expiration_model(input).as_text());
         if let Some(valid_to) = &input.valid_to {
             target = target.fact("kms:ValidTo", valid_to.seconds.to_string());
         }
@@ -56,7 +56,7 @@ impl Operation for ImportKeyMaterial {
         ];
         match symmetric_only.iter().find(|(_, set)| *set) {
             Some((member, _)) if key.spec != KeySpec::SymmetricDefault => {
-                Err(messages::member_for_symmetric(member, call.key_arn(key)))
+                Err(messages::member_requires_symmetric_key(member, call.key_arn(key)))
             }
             _ => Ok(()),
         }
@@ -66,26 +66,30 @@ impl Operation for ImportKeyMaterial {
         let key = call.key(0)?;
         let token = ImportToken::open(call.region, key, input.import_token(), call.now())?;
         let token_expires_ms = token.expires.0;
-        let material = unwrapped(call, key, token, input).await?;
+        let material = unwrap_material(call, key, token, input).await?;
         let id = material.id(&key.id, key.spec).map_err(|_| messages::internal())?;
         if input.key_material_id.as_ref().is_some_and(|named| *named != id.to_string()) {
             return Err(messages::incorrect_key_material().into());
         }
         let command = proto::ImportMaterial {
             key: Some(key.id.into()),
-            material: Some(record(call, key, &material, input)?),
+            material: Some(material_record(call, key, &material, input)?),
             intent: intent(input).into(),
             description_given: input.key_material_description.is_some(),
             token_expires_ms,
         };
-        let result = propose::attempt(call, command).await?;
+        let result = propose::submit_raw(call, command).await?;
         if let outcome::Result::Rejected(rejected) = &result {
             return Err(rejection(call, key, id, rejected.reason()).into());
         }
-        Ok(Self::again(call, input, &result).ok_or_else(messages::internal)?)
+        Ok(Self::replay_response(call, input, &result).ok_or_else(messages::internal)?)
     }
 
-    fn again(call: &Call<'_>, _: &Self::Input, first: &outcome::Result) -> Option<Self::Output> {
+    fn replay_response(
+        call: &Call<'_>,
+        _: &Self::Input,
+        first: &outcome::Result,
+    ) -> Option<Self::Output> {
         let outcome::Result::MaterialImported(imported) = first else { return None };
         let id = MaterialId::new(imported.material_id.as_slice().try_into().ok()?);
         let key = call.key(0).ok()?;
@@ -96,10 +100,10 @@ impl Operation for ImportKeyMaterial {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
-            .name("expirationModel", model(input).as_text())
+            .name("expirationModel", expiration_model(input).as_text())
             .time("validTo", input.valid_to)
             .name("importType", input.import_type().as_text())
             .text("keyMaterialDescription", &input.key_material_description)
@@ -108,7 +112,7 @@ impl Operation for ImportKeyMaterial {
 }
 
 /// Returns the expiration model. The default is `KEY_MATERIAL_EXPIRES`.
-fn model(input: &kms::ImportKeyMaterialRequest) -> kms::ExpirationModelType {
+fn expiration_model(input: &kms::ImportKeyMaterialRequest) -> kms::ExpirationModelType {
     match input.expiration_model() {
         kms::ExpirationModelType::Unspecified => kms::ExpirationModelType::KeyMaterialExpires,
         stated => stated,
@@ -120,7 +124,7 @@ fn expiry(
     input: &kms::ImportKeyMaterialRequest,
     now: UnixMillis,
 ) -> Result<Option<UnixMillis>, Error> {
-    let expires = model(input) == kms::ExpirationModelType::KeyMaterialExpires;
+    let expires = expiration_model(input) == kms::ExpirationModelType::KeyMaterialExpires;
     match &input.valid_to {
         None if expires => Err(messages::valid_to_required()),
         None => Ok(None),
@@ -130,8 +134,9 @@ fn expiry(
             Err(Error::new(ErrorCode::ValidationException, text))
         }
         Some(valid_to) => {
-            let time = millis(valid_to).filter(|time| *time > now && *time <= now.plus(LONGEST));
-            time.map(Some).ok_or_else(messages::valid_to_not_taken)
+            let time =
+                millis(valid_to).filter(|time| *time > now && *time <= now.plus(MAX_VALIDITY_MS));
+            time.map(Some).ok_or_else(messages::valid_to_out_of_range)
         }
     }
 }
@@ -151,7 +156,7 @@ fn intent(input: &kms::ImportKeyMaterialRequest) -> ImportIntent {
 }
 
 /// Unwraps the key material in the request and checks that it fits the key spec.
-async fn unwrapped(
+async fn unwrap_material(
     call: &Call<'_>,
     key: &Key,
     token: ImportToken,
@@ -172,14 +177,14 @@ async fn unwrapped(
 }
 
 /// Wraps the key material under the domain key, for the command.
-fn record(
+fn material_record(
     call: &Call<'_>,
     key: &Key,
     material: &KeyMaterial,
     input: &kms::ImportKeyMaterialRequest,
 ) -> Result<proto::MaterialRecord, Error> {
     let Key { account, id, spec, usage, origin, .. } = *key;
-    let of = MaterialOf { account, id, spec, usage, origin };
+    let of = KeyAttributes { account, id, spec, usage, origin };
     Ok(proto::MaterialRecord {
         expires_ms: expiry(input, call.now())?.map(|expires| expires.0),
         description: input.key_material_description().to_owned(),

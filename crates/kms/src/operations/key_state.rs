@@ -20,24 +20,24 @@ pub enum StateRule {
     /// Accepts only pending deletion and pending replica deletion.
     PendingDeletion,
     /// For enabling or disabling a key.
-    Switchable,
+    EnableOrDisable,
     /// For rotating a key on demand, or replicating it.
     Rotatable,
     /// For changing automatic rotation. Lets keys that cannot rotate pass, to be rejected later.
-    Schedulable,
+    ConfigureRotation,
     /// For GetParametersForImport. The origin must be `EXTERNAL`.
-    ImportPrepared,
+    PrepareImport,
     /// For ImportKeyMaterial. The origin must be `EXTERNAL`.
-    Imported,
+    Import,
     /// For DeleteImportedKeyMaterial, which also accepts a key that is pending deletion.
-    ImportUndone,
+    DeleteImport,
 }
 
 /// Checks the origin and state of a key against a rule.
 pub fn check(rule: StateRule, origin: Origin, state: KeyState, arn: &KeyArn) -> Result<(), Error> {
     use KeyState as State;
-    use StateRule::{ImportPrepared, ImportUndone, Imported};
-    if matches!(rule, ImportPrepared | Imported | ImportUndone) && origin != Origin::External {
+    use StateRule::{DeleteImport, Import, PrepareImport};
+    if matches!(rule, PrepareImport | Import | DeleteImport) && origin != Origin::External {
         return Err(messages::origin_not_valid(arn, origin));
     }
     let pending = matches!(state, State::PendingDeletion | State::PendingReplicaDeletion);
@@ -47,25 +47,25 @@ pub fn check(rule: StateRule, origin: Origin, state: KeyState, arn: &KeyArn) -> 
         StateRule::UsableOrUnavailable => check(StateRule::Usable, origin, state, arn),
         StateRule::PendingDeletion if pending => Ok(()),
         StateRule::PendingDeletion => Err(messages::not_pending_deletion(arn)),
-        ImportUndone if pending => Ok(()),
+        DeleteImport if pending => Ok(()),
         _ if state == State::PendingReplicaDeletion => Err(messages::pending_replica_deletion(arn)),
         _ if pending => Err(messages::pending_deletion(arn)),
         StateRule::Deletable if state == State::Updating => Err(messages::updating(arn)),
         StateRule::Deletable | StateRule::NotPendingDeletion => Ok(()),
-        StateRule::Schedulable => match state {
+        StateRule::ConfigureRotation => match state {
             State::Creating => Err(messages::creating(arn)),
             State::Disabled => Err(messages::disabled(arn)),
             _ => Ok(()),
         },
-        ImportPrepared | Imported | ImportUndone => match state {
+        PrepareImport | Import | DeleteImport => match state {
             State::Creating => Err(messages::creating(arn)),
-            State::Updating if rule != Imported => Err(messages::updating(arn)),
+            State::Updating if rule != Import => Err(messages::updating(arn)),
             _ => Ok(()),
         },
-        StateRule::Usable | StateRule::Switchable | StateRule::Rotatable => match state {
+        StateRule::Usable | StateRule::EnableOrDisable | StateRule::Rotatable => match state {
             State::PendingImport => Err(messages::pending_import(arn)),
             State::Creating => Err(messages::creating(arn)),
-            State::Disabled if rule != StateRule::Switchable => Err(messages::disabled(arn)),
+            State::Disabled if rule != StateRule::EnableOrDisable => Err(messages::disabled(arn)),
             State::Unavailable if rule == StateRule::Usable => Err(messages::unavailable(arn)),
             State::Updating if rule != StateRule::Usable => Err(messages::updating(arn)),
             _ => Ok(()),

@@ -10,7 +10,7 @@ use keystead_state::proto::{self, Connection};
 use crate::call::Call;
 
 /// Looks up a store in the caller's account.
-pub(super) fn own<'c>(call: &'c Call<'_>, id: &str) -> Result<&'c KeyStore, Error> {
+pub(super) fn find_in_account<'c>(call: &'c Call<'_>, id: &str) -> Result<&'c KeyStore, Error> {
     let store = call.view.key_stores().get(id).filter(|store| store.account == call.account());
     Ok(store.ok_or_else(|| not_found(id))?)
 }
@@ -53,7 +53,7 @@ pub(super) fn link(call: &Call<'_>, id: &str) -> Result<Arc<Link>, Fault> {
 }
 
 /// Builds the request metadata that is sent to an XKS proxy.
-pub(super) fn cause(call: &Call<'_>) -> RequestMetadata {
+pub(super) fn request_metadata(call: &Call<'_>) -> RequestMetadata {
     let principal = &call.caller.principal;
     RequestMetadata {
         aws_principal_arn: Some(principal.role_arn().unwrap_or_else(|| principal.to_string())),

@@ -3,7 +3,7 @@
 use keystead_api::kms::{UpdateCustomKeyStoreRequest as Changes, XksProxyConnectivityType};
 use keystead_api::{Error, ErrorCode};
 use keystead_region::audit::Parameters;
-use keystead_region::key_stores::{Fault, Occasion, seal_secret};
+use keystead_region::key_stores::{Fault, TrialReason, seal_secret};
 use keystead_state::proto::ProxyBackend;
 use keystead_state::{Backend, KeyStore};
 
@@ -13,7 +13,7 @@ use crate::call::Call;
 /// The maximum combined length of the endpoint and the path, in characters.
 const MAX_URI: usize = 128;
 
-pub(super) fn changed(
+pub(super) fn apply_changes(
     call: &Call<'_>,
     mut store: KeyStore,
     changes: &Changes,
@@ -22,13 +22,13 @@ pub(super) fn changed(
     let credential = changes.xks_proxy_authentication_credential.as_ref();
     let secret = match &mut store.backend {
         Backend::Hsm(hsm) => {
-            refuse("an AWS_CLOUDHSM key store", &proxy_members(changes))?;
-            refuse("an AWS_CLOUDHSM key store", &service_members(changes))?;
+            forbid("an AWS_CLOUDHSM key store", &proxy_members(changes))?;
+            forbid("an AWS_CLOUDHSM key store", &service_members(changes))?;
             set(&mut hsm.cluster_id, changes.cloud_hsm_cluster_id.as_ref());
             changes.key_store_password.as_deref()
         }
         Backend::Proxy(proxy) => {
-            refuse("an external key store", &hsm_members(changes))?;
+            forbid("an external key store", &hsm_members(changes))?;
             set(&mut proxy.access_key_id, credential.and_then(|new| new.access_key_id.as_ref()));
             change_address(proxy, changes)?;
             credential.map(|new| new.raw_secret_access_key())
@@ -52,7 +52,7 @@ fn change_address(proxy: &mut ProxyBackend, changes: &Changes) -> Result<(), Err
     };
     if is_public {
         (proxy.vpc_service, proxy.vpc_service_owner) = Default::default();
-        return refuse("a PUBLIC_ENDPOINT", &service_members(changes));
+        return forbid("a PUBLIC_ENDPOINT", &service_members(changes));
     }
     set(&mut proxy.vpc_service, changes.xks_proxy_vpc_endpoint_service_name.as_ref());
     set(&mut proxy.vpc_service_owner, changes.xks_proxy_vpc_endpoint_service_owner.as_ref());
@@ -92,7 +92,7 @@ fn service_members(changes: &Changes) -> [Member; 2] {
     ]
 }
 
-pub(super) fn refuse(kind: &str, members: &[Member]) -> Result<(), Error> {
+pub(super) fn forbid(kind: &str, members: &[Member]) -> Result<(), Error> {
     let given = members.iter().find(|(_, given)| *given);
     given.map_or(Ok(()), |(name, _)| Err(invalid(format!("{name} is not valid for {kind}."))))
 }
@@ -105,13 +105,16 @@ pub(super) fn require(kind: &str, members: &[Member]) -> Result<(), Error> {
 /// Tests new settings on the proxy or HSM. As in AWS, the password is only tested on connect.
 pub(super) async fn verify(call: &Call<'_>, store: &KeyStore) -> Result<(), Error> {
     let links = &call.region.key_stores;
-    let _trial = links.begin_trial(store.account).map_err(Fault::in_settings)?;
-    let trial = || links.trial(&call.view, store, call.region.keyring(), Occasion::NewSettings);
+    let _trial = links.begin_trial(store.account).map_err(Fault::into_settings_error)?;
+    let trial = || links.trial(&call.view, store, call.region.keyring(), TrialReason::NewSettings);
     let Backend::Hsm(backend) = &store.backend else {
-        let link = trial().await.map_err(Fault::in_settings)?;
-        return link.check(key_store::cause(call)).await.map_err(Fault::in_settings);
+        let link = trial().await.map_err(Fault::into_settings_error)?;
+        return link
+            .check(key_store::request_metadata(call))
+            .await
+            .map_err(Fault::into_settings_error);
     };
-    let hsm = links.backends.hsm(store.account, backend).map_err(Fault::in_settings)?;
+    let hsm = links.backends.hsm(store.account, backend).map_err(Fault::into_settings_error)?;
     let stores = call.view.key_stores();
     let before = stores.get(&store.id);
     if before.is_none() && !hsm.accepts(&backend.trust_anchor) {
@@ -122,15 +125,15 @@ pub(super) async fn verify(call: &Call<'_>, store: &KeyStore) -> Result<(), Erro
     match stores.any_key(&store.id).filter(|_| moves) {
         // The new token must be a copy of the old one, and checking that needs a login.
         Some(key) => {
-            let link = trial().await.map_err(Fault::in_settings)?;
-            link.find_key(key).await.map_err(Fault::in_settings)
+            let link = trial().await.map_err(Fault::into_settings_error)?;
+            link.find_key(key).await.map_err(Fault::into_settings_error)
         }
-        None => hsm.check_present(&store.id).await.map_err(Fault::in_settings),
+        None => hsm.check_present(&store.id).await.map_err(Fault::into_settings_error),
     }
 }
 
 /// Adds the settings to an audit record, without password and credential.
-pub(super) fn record(parameters: Parameters, changes: &Changes) -> Parameters {
+pub(super) fn audit_parameters(parameters: Parameters, changes: &Changes) -> Parameters {
     let connectivity = changes.xks_proxy_connectivity.map(|_| changes.xks_proxy_connectivity());
     parameters
         .text("clusterId", &changes.cloud_hsm_cluster_id)

@@ -1,9 +1,9 @@
 //! ListAliases: lists the aliases of the caller's account, or of one key.
 
+use keystead_access::pending_managed_key::predefined_aliases;
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::{Resolver, Target};
 use keystead_access::resource::ResolvedTarget;
-use keystead_access::unmade::predefined_aliases;
 use keystead_api::{Error, kms, messages};
 use keystead_region::audit::Parameters;
 use keystead_region::{convert, paging};
@@ -34,7 +34,7 @@ impl Operation for ListAliases {
         let after: Option<AliasName> = list.after(input.marker.as_deref())?;
         let page = list.page(
             paging::limit(input.limit, 50, 100),
-            asked_for(call, key, after.as_ref()),
+            matching_aliases(call, key, after.as_ref()),
             |listed| listed.name().to_string(),
             |listed| entry(call, &listed),
         )?;
@@ -45,7 +45,7 @@ impl Operation for ListAliases {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .number("limit", input.limit)
@@ -92,15 +92,15 @@ fn own_key(call: &Call<'_>, reference: &str) -> Result<KeyId, Error> {
     let (view, region, account, now) = (&call.view, call.region, call.account(), call.now());
     let resolver = Resolver { view, region, account, via_service: false, now };
     let resource = resolver.resolve(Target::id_or_arn(reference, "kms:ListAliases"))?;
-    match &resource.found {
+    match &resource.resolved {
         ResolvedTarget::Key(key) if key.account == account => Ok(key.id),
-        ResolvedTarget::Absent(error) => Err(error.clone()),
-        _ => Err(messages::key_not_found(resource.shown().unwrap_or_default())),
+        ResolvedTarget::NotFound(error) => Err(error.clone()),
+        _ => Err(messages::key_not_found(resource.display_name().unwrap_or_default())),
     }
 }
 
 /// Returns the few aliases of one key, or else all aliases of the account.
-fn asked_for<'a>(
+fn matching_aliases<'a>(
     call: &'a Call<'_>,
     key: Option<KeyId>,
     after: Option<&'a AliasName>,

@@ -45,7 +45,7 @@ impl Operation for ListGrants {
             paging::limit(input.limit, 50, 100),
             call.view
                 .grants_on(call.key(0)?.id, after)
-                .filter(|grant| is_asked_for(call, grant, input)),
+                .filter(|grant| matches_filters(call, grant, input)),
             |grant| grant.id.to_string(),
             |grant| grants::entry(call, grant),
         )?;
@@ -56,7 +56,7 @@ impl Operation for ListGrants {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .text("grantId", &input.grant_id)
@@ -75,11 +75,13 @@ fn list<'a>(call: &'a Call<'_>, input: &kms::ListGrantsRequest) -> Result<List<'
 }
 
 /// Returns whether a grant matches the request's filters. Users match by their current names.
-fn is_asked_for(call: &Call<'_>, grant: &Grant, input: &kms::ListGrantsRequest) -> bool {
+fn matches_filters(call: &Call<'_>, grant: &Grant, input: &kms::ListGrantsRequest) -> bool {
     let id = input.grant_id.as_ref().is_none_or(|id| *id == grant.id.to_string());
     let wanted = [(&input.grantee_principal, false), (&input.grantee_service_principal, true)];
     id && wanted.into_iter().all(|(wanted, service)| {
-        let is = |name: &String| grants::shown(call, &grant.grantee) == (name.clone(), service);
+        let is = |name: &String| {
+            grants::display_principal(call, &grant.grantee) == (name.clone(), service)
+        };
         wanted.as_ref().is_none_or(is)
     })
 }

@@ -37,7 +37,7 @@ impl Operation for ListKeyPolicies {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .number("limit", input.limit)

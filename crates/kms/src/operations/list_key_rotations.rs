@@ -57,7 +57,7 @@ impl Operation for ListKeyRotations {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name(
@@ -117,14 +117,15 @@ fn entry(key: &Key, material: &Material) -> kms::RotationsListEntry {
 /// Adds the fields that only imported key material has.
 fn imported(entry: kms::RotationsListEntry, material: &Material) -> kms::RotationsListEntry {
     use kms::ExpirationModelType::{KeyMaterialDoesNotExpire, KeyMaterialExpires};
-    let there = material.is_present();
-    let import = if there { kms::ImportState::Imported } else { kms::ImportState::PendingImport };
-    let expires = material.expires.filter(|_| there);
+    let is_present = material.is_present();
+    let import =
+        if is_present { kms::ImportState::Imported } else { kms::ImportState::PendingImport };
+    let expires = material.expires.filter(|_| is_present);
     let model = if expires.is_some() { KeyMaterialExpires } else { KeyMaterialDoesNotExpire };
     let description = material.description.to_string();
     kms::RotationsListEntry {
         import_state: Some(import.into()),
-        expiration_model: there.then_some(model.into()),
+        expiration_model: is_present.then_some(model.into()),
         valid_to: expires.map(convert::timestamp),
         key_material_description: Some(description).filter(|text| !text.is_empty()),
         ..entry

@@ -46,7 +46,7 @@ impl Operation for ListKeys {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().number("limit", input.limit).text("marker", &input.marker)
     }
 }

@@ -54,7 +54,7 @@ impl Operation for ListRetirableGrants {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("retiringPrincipal", &input.retiring_principal)
             .text("retiringServicePrincipal", &input.retiring_service_principal)

@@ -77,7 +77,7 @@ pub(super) fn customer_master_key_spec(key: &Key) -> Option<i32> {
 
 /// Returns the expiration model of an imported key that has all its key material.
 fn expiration_model(key: &Key) -> Option<kms::ExpirationModelType> {
-    let imported = key.origin == Origin::External && key.is_whole();
+    let imported = key.origin == Origin::External && key.has_all_material();
     imported.then(|| match expiry(key) {
         Some(_) => kms::ExpirationModelType::KeyMaterialExpires,
         None => kms::ExpirationModelType::KeyMaterialDoesNotExpire,
@@ -86,8 +86,8 @@ fn expiration_model(key: &Key) -> Option<kms::ExpirationModelType> {
 
 /// Returns the earliest expiry of the key materials that the key needs, if it has them all.
 fn expiry(key: &Key) -> Option<UnixMillis> {
-    let needed = key.materials.iter().filter(|material| material.is_lasting());
-    needed.filter_map(|material| material.expires).min().filter(|_| key.is_whole())
+    let needed = key.materials.iter().filter(|material| material.is_permanent());
+    needed.filter_map(|material| material.expires).min().filter(|_| key.has_all_material())
 }
 
 /// Returns the id of the current key material. Only keys that can rotate expose it.

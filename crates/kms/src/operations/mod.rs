@@ -77,7 +77,7 @@ use keystead_access::resolve::Target;
 use keystead_access::resource::Resource;
 use keystead_api::{Error, Message, kms};
 use keystead_region::audit::Parameters;
-use keystead_state::proto::outcome::Result as First;
+use keystead_state::proto::outcome::Result as Outcome;
 use keystead_types::{KeyArn, KeySpec, KeyUsage};
 
 use crate::call::Call;
@@ -102,11 +102,11 @@ pub trait Operation: Send + Sync + Sized + 'static {
     const USAGE: Option<KeyUsage> = None;
     /// Whether a service may call this for a user. True for operations that use or describe a key.
     /// Such a call must not have effects beyond the user's request, or change permissions.
-    const FOR_SERVICES: bool = Self::USAGE.is_some();
+    const ALLOWED_VIA_SERVICE: bool = Self::USAGE.is_some();
     /// Whether the audit record lists the keys of the request.
     const RECORDS_RESOURCES: bool = true;
     /// Whether the operation changes properties that related multi-Region keys share.
-    const SHARED: bool = false;
+    const CHANGES_SHARED_PROPERTIES: bool = false;
     /// Whether AWS returns an empty body on success.
     const EMPTY_REPLY: bool = false;
     /// The effect of the operation on an alias that publishes a key.
@@ -121,7 +121,7 @@ pub trait Operation: Send + Sync + Sized + 'static {
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error>;
 
     /// Adds condition keys that depend on several resources, such as `kms:ReEncryptOnSameKey`.
-    fn relate(_resources: &mut [Resource<'_>]) {}
+    fn add_shared_facts(_resources: &mut [Resource<'_>]) {}
 
     /// Returns the grant tokens of the request. Grants take effect at once in Keystead, so tokens
     /// are only checked for validity.
@@ -151,7 +151,7 @@ pub trait Operation: Send + Sync + Sized + 'static {
 
     /// Returns whether a dry run calls `execute` and discards the result. This is for operations
     /// that change nothing and can only be validated by executing them.
-    fn tried_by_dry_run(_input: &Self::Input) -> bool {
+    fn executes_in_dry_run(_input: &Self::Input) -> bool {
         false
     }
 
@@ -162,26 +162,30 @@ pub trait Operation: Send + Sync + Sized + 'static {
     ) -> impl Future<Output = Result<Self::Output, Failure>> + Send;
 
     /// The audit record's `requestParameters`: never plaintext, ciphertext or tokens.
-    fn record(input: &Self::Input) -> Parameters;
+    fn audit_parameters(input: &Self::Input) -> Parameters;
 
     /// Returns the ARN of the created key, for the audit record's `resources`.
-    fn created(_call: &Call<'_>, _output: &Self::Output) -> Option<KeyArn> {
+    fn created_key_arn(_call: &Call<'_>, _output: &Self::Output) -> Option<KeyArn> {
         None
     }
 
     /// Rebuilds the response for a retry from the outcome of the original request. The keys may no
     /// longer be in a state that allows the operation.
-    fn again(_call: &Call<'_>, _input: &Self::Input, _first: &First) -> Option<Self::Output> {
+    fn replay_response(
+        _call: &Call<'_>,
+        _input: &Self::Input,
+        _first: &Outcome,
+    ) -> Option<Self::Output> {
         None
     }
 
     /// Returns a warning for the reader of the audit trail.
-    fn warning(_call: &Call<'_>) -> Option<String> {
+    fn audit_warning(_call: &Call<'_>) -> Option<String> {
         None
     }
 
     /// The audit record's `responseElements`, where CloudTrail has any.
-    fn record_response(_call: &Call<'_>, _output: &Self::Output) -> Parameters {
+    fn audit_response(_call: &Call<'_>, _output: &Self::Output) -> Parameters {
         Parameters::none()
     }
 }

@@ -11,7 +11,7 @@ use keystead_state::Key;
 use crate::call::Call;
 
 /// Parses the name of an API enum value. The decoder has already rejected unknown names.
-pub(super) fn named<T: FromStr>(name: &str) -> Result<T, Error> {
+pub(super) fn parse_name<T: FromStr>(name: &str) -> Result<T, Error> {
     name.parse().map_err(|_| messages::internal())
 }
 
@@ -22,7 +22,7 @@ pub(super) fn material(call: &Call<'_>, key: &Key) -> Result<Arc<KeyMaterial>, E
 }
 
 /// Calls `work` with the key material. Slow key specs run on a separate thread pool.
-pub(super) async fn with<T: Send + 'static>(
+pub(super) async fn with_material<T: Send + 'static>(
     call: &Call<'_>,
     key: &Key,
     work: impl FnOnce(&KeyMaterial) -> Result<T, OperationError> + Send + 'static,
@@ -33,17 +33,17 @@ pub(super) async fn with<T: Send + 'static>(
     } else {
         work(&material)
     };
-    result.map_err(failed)
+    result.map_err(to_api_error)
 }
 
 /// Converts a cryptographic error. Unsupported uses were rejected earlier, so they are internal.
-pub(super) fn failed(error: OperationError) -> Error {
+pub(super) fn to_api_error(error: OperationError) -> Error {
     match error {
         OperationError::InvalidSignature => Error::bare(ErrorCode::KMSInvalidSignatureException),
         OperationError::InvalidMac => Error::bare(ErrorCode::KMSInvalidMacException),
         OperationError::InvalidCiphertext => Error::bare(ErrorCode::InvalidCiphertextException),
         OperationError::InvalidPublicKey => Error::bare(ErrorCode::ValidationException)
-            .because("The public key is not a point on the curve of this key."),
+            .with_cause("The public key is not a point on the curve of this key."),
         OperationError::Unsupported | OperationError::Length | OperationError::Crypto(_) => {
             tracing::error!(%error, "a key that fits could not be used");
             messages::internal()

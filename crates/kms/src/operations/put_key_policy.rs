@@ -41,17 +41,18 @@ impl Operation for PutKeyPolicy {
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let checked = !input.bypass_policy_lockout_safety_check();
-        let lockout_check = checked.then(|| call.next_policy(&KeyFacts::from(&**key), key.account));
+        let lockout_check =
+            checked.then(|| call.lockout_check(&KeyFacts::from(&**key), key.account));
         let command = proto::PutKeyPolicy {
             key: Some(key.id.into()),
             policy: input.policy().to_owned(),
             lockout_check,
         };
-        propose::done(call, command).await?;
+        propose::commit(call, command).await?;
         Ok(Self::Output::default())
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .text("policyName", &input.policy_name)

@@ -25,8 +25,8 @@ impl Operation for ReEncrypt {
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let ignored = ignores_ciphertext(input)?;
         let algorithm = cipher::algorithm(input.source_encryption_algorithm())?;
-        let tells = !ignored && algorithm == EncryptionAlgorithm::SymmetricDefault;
-        let blob = tells.then(|| input.ciphertext_blob());
+        let names_key = !ignored && algorithm == EncryptionAlgorithm::SymmetricDefault;
+        let blob = names_key.then(|| input.ciphertext_blob());
         let source = input.source_key_id.as_deref();
         Ok(vec![
             Target::ciphertext(blob, source, "sourceKeyId", "kms:ReEncryptFrom")?
@@ -41,7 +41,7 @@ impl Operation for ReEncrypt {
         ])
     }
 
-    fn relate(resources: &mut [Resource<'_>]) {
+    fn add_shared_facts(resources: &mut [Resource<'_>]) {
         let keys: Vec<_> = resources.iter().filter_map(Resource::key).map(|key| key.id).collect();
         let same = matches!(keys.as_slice(), [source, destination] if source == destination);
         for resource in resources {
@@ -56,7 +56,7 @@ impl Operation for ReEncrypt {
     fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
         let (from, to) = algorithms(input)?;
         if !ignores_ciphertext(input)? {
-            cipher::check_made_by(call, call.key(0)?, from, input.ciphertext_blob())?;
+            cipher::check_ciphertext_key(call, call.key(0)?, from, input.ciphertext_blob())?;
         }
         cipher::check_context(from, &input.source_encryption_context)?;
         cipher::check_context(to, &input.destination_encryption_context)
@@ -72,7 +72,7 @@ impl Operation for ReEncrypt {
         input.dry_run()
     }
 
-    fn tried_by_dry_run(input: &Self::Input) -> bool {
+    fn executes_in_dry_run(input: &Self::Input) -> bool {
         ignores_ciphertext(input).is_ok_and(|ignored| !ignored)
     }
 
@@ -96,7 +96,7 @@ impl Operation for ReEncrypt {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .name(
                 "sourceEncryptionAlgorithm",

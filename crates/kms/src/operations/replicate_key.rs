@@ -18,9 +18,9 @@ use crate::call::Call;
 use crate::propose;
 
 /// How long a request waits for the other Region to accept or reject the replica.
-const REFUSAL: Duration = Duration::from_secs(1);
+const REPLICA_TIMEOUT: Duration = Duration::from_secs(1);
 
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub struct ReplicateKey;
 
@@ -31,7 +31,7 @@ impl Operation for ReplicateKey {
     const NAME: &'static str = "ReplicateKey";
     const READ_ONLY: bool = false;
     const STATES: StateRule = StateRule::Rotatable;
-    const SHARED: bool = true;
+    const CHANGES_SHARED_PROPERTIES: bool = true;
 
     /// This Region authorises the creation of the replica with its own policies, as if the request
     /// were sent to the replica Region.
@@ -55,7 +55,7 @@ impl Operation for ReplicateKey {
         Ok(targets)
     }
 
-    fn relate(resources: &mut [Resource<'_>]) {
+    fn add_shared_facts(resources: &mut [Resource<'_>]) {
         let Some(key) = resources.iter().find_map(Resource::key).cloned() else { return };
         for resource in resources.iter_mut().filter(|resource| resource.key().is_none()) {
             let facts = &mut resource.facts;
@@ -93,14 +93,15 @@ impl Operation for ReplicateKey {
             description: input.description().to_owned(),
             policy: policy(key, input),
             tags: tags::to_map(call, &input.tags)?,
-            lockout_check: checked.then(|| call.next_policy(&KeyFacts::from(&**key), key.account)),
+            lockout_check: checked
+                .then(|| call.lockout_check(&KeyFacts::from(&**key), key.account)),
         };
-        propose::done(call, command).await?;
-        hear_refusal(call, input).await?;
+        propose::commit(call, command).await?;
+        wait_for_replica(call, input).await?;
         Ok(reply(call, input)?)
     }
 
-    fn again(
+    fn replay_response(
         call: &Call<'_>,
         input: &Self::Input,
         first: &outcome::Result,
@@ -108,7 +109,7 @@ impl Operation for ReplicateKey {
         matches!(first, outcome::Result::Done(_)).then(|| reply(call, input).ok()).flatten()
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .text("replicaRegion", &input.replica_region)
@@ -118,10 +119,10 @@ impl Operation for ReplicateKey {
                 Some(input.bypass_policy_lockout_safety_check()),
             )
             .text("description", &input.description)
-            .list("tags", tags::record(&input.tags))
+            .list("tags", tags::audit_parameters(&input.tags))
     }
 
-    fn record_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
+    fn audit_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
         Parameters::new()
             .message("replicaKeyMetadata", output.replica_key_metadata.as_ref())
             .text("replicaPolicy", &output.replica_policy)
@@ -135,9 +136,9 @@ fn policy(key: &Key, input: &kms::ReplicateKeyRequest) -> String {
 
 /// Waits briefly until the other Region can use the replica or rejects it. A timeout is not an
 /// error: an unreachable Region gets its replica later.
-async fn hear_refusal(call: &Call<'_>, input: &kms::ReplicateKeyRequest) -> Result<(), Error> {
+async fn wait_for_replica(call: &Call<'_>, input: &kms::ReplicateKeyRequest) -> Result<(), Error> {
     let id = call.key(0)?.id;
-    let until = Instant::now() + REFUSAL;
+    let until = Instant::now() + REPLICA_TIMEOUT;
     while Instant::now() < until {
         let view = call.region.view();
         let relatives = view.key(&id).and_then(|key| key.multi_region.as_deref());
@@ -146,7 +147,7 @@ async fn hear_refusal(call: &Call<'_>, input: &kms::ReplicateKeyRequest) -> Resu
             replicas.find(|replica| replica.region.as_str() == input.replica_region())
         });
         match replica {
-            Some(replica) if replica.is_creating() => tokio::time::sleep(LOOK).await,
+            Some(replica) if replica.is_creating() => tokio::time::sleep(POLL_INTERVAL).await,
             Some(_) => return Ok(()),
             None => return Err(refusal(relatives, input.replica_region())),
         }

@@ -39,11 +39,11 @@ impl Operation for RetireGrant {
     async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let (grant, key) = call.grant(0)?;
         let (key, grant_id) = (Some(key.id.into()), grant.id.bytes().to_vec());
-        propose::done(call, proto::RemoveGrant { key, grant_id }).await?;
+        propose::commit(call, proto::RemoveGrant { key, grant_id }).await?;
         Ok(Self::Output::default())
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .text("grantId", &input.grant_id)

@@ -44,11 +44,11 @@ impl Operation for RevokeGrant {
         let grant = input.grant_id().parse().ok().and_then(|id| call.view.grant(&id));
         let grant = grant.ok_or_else(|| messages::grant_not_found(input.grant_id()))?;
         let (key, grant_id) = (Some(grant.key.into()), grant.id.bytes().to_vec());
-        propose::done(call, proto::RemoveGrant { key, grant_id }).await?;
+        propose::commit(call, proto::RemoveGrant { key, grant_id }).await?;
         Ok(Self::Output::default())
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .text("grantId", &input.grant_id)

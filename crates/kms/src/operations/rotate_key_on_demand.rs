@@ -20,7 +20,7 @@ impl Operation for RotateKeyOnDemand {
     const NAME: &'static str = "RotateKeyOnDemand";
     const READ_ONLY: bool = false;
     const STATES: StateRule = StateRule::Rotatable;
-    const SHARED: bool = true;
+    const CHANGES_SHARED_PROPERTIES: bool = true;
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         Ok(vec![Target::id_or_arn(input.key_id(), "kms:RotateKeyOnDemand")])
@@ -30,10 +30,10 @@ impl Operation for RotateKeyOnDemand {
         if call.key(0)?.spec != KeySpec::SymmetricDefault {
             // AWS returns no message here either.
             return Err(Error::bare(ErrorCode::UnsupportedOperationException)
-                .because("Only symmetric encryption keys can be rotated."));
+                .with_cause("Only symmetric encryption keys can be rotated."));
         }
         rotation::check_key_supports(call, Self::NAME)?;
-        rotation::refuse_replica(call)
+        rotation::reject_replica(call)
     }
 
     /// The state machine checks the rotation limit and the pending key material, so that a retry
@@ -45,17 +45,21 @@ impl Operation for RotateKeyOnDemand {
             _ => Some(call.region.next_material(&call.view, key).await?),
         };
         let command = proto::RotateKey { key: Some(key.id.into()), material };
-        let result = propose::result(call, command).await?;
-        Ok(Self::again(call, input, &result).ok_or_else(messages::internal)?)
+        let result = propose::submit(call, command).await?;
+        Ok(Self::replay_response(call, input, &result).ok_or_else(messages::internal)?)
     }
 
-    fn again(call: &Call<'_>, _: &Self::Input, first: &outcome::Result) -> Option<Self::Output> {
+    fn replay_response(
+        call: &Call<'_>,
+        _: &Self::Input,
+        first: &outcome::Result,
+    ) -> Option<Self::Output> {
         let outcome::Result::Done(_) = first else { return None };
         let key = call.key(0).ok()?;
         Some(kms::RotateKeyOnDemandResponse { key_id: Some(call.key_arn(key).to_string()) })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id)
     }
 }

@@ -25,11 +25,11 @@ pub(super) fn check_schedule_allowed(call: &Call<'_>, operation: &str) -> Result
         return Err(messages::origin_not_valid(call.key_arn(key), key.origin));
     }
     check_key_supports(call, operation)?;
-    refuse_replica(call)
+    reject_replica(call)
 }
 
 /// Rejects a replica, because it gets its key material from the primary.
-pub(super) fn refuse_replica(call: &Call<'_>) -> Result<(), Error> {
+pub(super) fn reject_replica(call: &Call<'_>) -> Result<(), Error> {
     let key = call.key(0)?;
     match key.as_replica() {
         Some(_) => Err(messages::not_primary(call.key_arn(key))),

@@ -50,11 +50,11 @@ impl Operation for ScheduleKeyDeletion {
         let key = call.key(0)?;
         let window_days = u32::try_from(window_days(input)).map_err(|_| messages::internal())?;
         let command = proto::ScheduleKeyDeletion { key: Some(key.id.into()), window_days };
-        let result = propose::result(call, command).await?;
-        Ok(Self::again(call, input, &result).ok_or_else(messages::internal)?)
+        let result = propose::submit(call, command).await?;
+        Ok(Self::replay_response(call, input, &result).ok_or_else(messages::internal)?)
     }
 
-    fn again(
+    fn replay_response(
         call: &Call<'_>,
         input: &Self::Input,
         first: &outcome::Result,
@@ -75,20 +75,20 @@ impl Operation for ScheduleKeyDeletion {
         })
     }
 
-    fn warning(call: &Call<'_>) -> Option<String> {
+    fn audit_warning(call: &Call<'_>) -> Option<String> {
         let last = call.last_use(call.key(0).ok()?)?;
         let recent = last.at.plus(RECENT_MS) > call.time();
         let (at, operation) = (last.at, last.operation);
         recent.then(|| format!("The key was used in the last 30 days: at {at} by {operation}."))
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .number("pendingWindowInDays", Some(window_days(input)))
     }
 
-    fn record_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
+    fn audit_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
         Parameters::new()
             .text("keyId", &output.key_id)
             .name("keyState", output.key_state().as_text())

@@ -48,7 +48,7 @@ impl Operation for Sign {
         let Scheme { algorithm, message_type } = scheme(input)?;
         let message = input.message.clone().unwrap_or_default();
         let sign = move |material: &KeyMaterial| material.sign(algorithm, message_type, &message);
-        let signature = private_key::with(call, key, sign).await?;
+        let signature = private_key::with_material(call, key, sign).await?;
         Ok(kms::SignResponse {
             key_id: Some(call.key_arn(key).to_string()),
             signature: Some(signature.into()),
@@ -56,9 +56,9 @@ impl Operation for Sign {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         let algorithm = input.signing_algorithm();
-        signing::record(&input.key_id, algorithm, input.message_type(), input.dry_run)
+        signing::audit_parameters(&input.key_id, algorithm, input.message_type(), input.dry_run)
     }
 }
 

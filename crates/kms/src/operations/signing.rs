@@ -6,7 +6,7 @@ use keystead_region::audit::Parameters;
 use keystead_state::Key;
 use keystead_types::{MessageType, SigningAlgorithm};
 
-use super::private_key::named;
+use super::private_key::parse_name;
 
 /// A signing algorithm and a message type.
 #[derive(Clone, Copy)]
@@ -23,9 +23,9 @@ impl Scheme {
     ) -> Result<Self, Error> {
         let message_type = match message_type {
             kms::MessageType::Unspecified => MessageType::Raw,
-            stated => named(stated.as_text())?,
+            stated => parse_name(stated.as_text())?,
         };
-        Ok(Self { algorithm: named(algorithm.as_text())?, message_type })
+        Ok(Self { algorithm: parse_name(algorithm.as_text())?, message_type })
     }
 
     /// Rejects an algorithm, message type or message length that the key does not support.
@@ -36,7 +36,7 @@ impl Scheme {
             .ok_or_else(|| messages::algorithm_incompatible(algorithm, key.spec))?;
         let taken = signing
             .message(message_type)
-            .ok_or_else(|| messages::message_type_not_taken(algorithm, message_type))?;
+            .ok_or_else(|| messages::message_type_not_supported(algorithm, message_type))?;
         match taken.length {
             Some(length) if length != message.len() => Err(messages::digest_length(algorithm)),
             _ => Ok(()),
@@ -52,7 +52,7 @@ pub(super) fn message_type(message_type: kms::MessageType) -> &'static str {
     }
 }
 
-pub(super) fn record(
+pub(super) fn audit_parameters(
     key_id: &Option<String>,
     algorithm: kms::SigningAlgorithmSpec,
     message_type: kms::MessageType,

@@ -2,7 +2,7 @@
 
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::context::CanonicalContext;
-use keystead_crypto::double::Layers;
+use keystead_crypto::double_encryption::DoubleEncryption;
 use keystead_crypto::material::KeyMaterial;
 use keystead_region::key_stores::{Fault, RequestMetadata, label};
 use keystead_state::proto::{Connection, StoredKey};
@@ -14,7 +14,7 @@ use super::key_store::{self, invalid};
 use crate::call::Call;
 
 /// Rejects a key in a custom key store, for operations that do not support such keys.
-pub(super) fn refuse(call: &Call<'_>) -> Result<(), Error> {
+pub(super) fn reject_custom_key_store(call: &Call<'_>) -> Result<(), Error> {
     let key = call.key(0)?;
     match key.stored {
         Some(_) => Err(messages::origin_not_valid(call.key_arn(key), key.origin)),
@@ -46,7 +46,7 @@ pub(super) fn check_new(
         let text = "A custom key store has only single-Region keys of spec SYMMETRIC_DEFAULT.";
         return Err(Error::new(ErrorCode::UnsupportedOperationException, text));
     }
-    let store = key_store::own(call, id)?;
+    let store = key_store::find_in_account(call, id)?;
     if matches!(store.backend, Backend::Hsm(_)) != (origin == Origin::AwsCloudHsm) {
         return Err(invalid(format!("The custom key store {id} is not of type {origin}.")));
     }
@@ -61,8 +61,10 @@ pub(super) async fn prepare(
 ) -> Result<Option<StoredKey>, Error> {
     let Some(store_id) = input.custom_key_store_id.clone() else { return Ok(None) };
     let name = input.xks_key_id.clone().unwrap_or_else(|| label(&call.view, &store_id, id));
-    let link = key_store::link(call, &store_id).map_err(Fault::in_store)?;
-    link.prepare_key(&name, key_store::cause(call)).await.map_err(Fault::in_store)?;
+    let link = key_store::link(call, &store_id).map_err(Fault::into_store_error)?;
+    link.prepare_key(&name, key_store::request_metadata(call))
+        .await
+        .map_err(Fault::into_store_error)?;
     Ok(Some(StoredKey { store_id, name }))
 }
 
@@ -82,12 +84,13 @@ pub(super) async fn encrypt(
     plaintext: &[u8],
 ) -> Result<Vec<u8>, Error> {
     let stored = key.stored.as_deref().ok_or_else(messages::internal)?;
-    let (layers, inner) = Layers::encrypt(material, &key.id, material_id, context, plaintext)
-        .map_err(|_| messages::internal())?;
+    let (layers, inner) =
+        DoubleEncryption::encrypt(material, &key.id, material_id, context, plaintext)
+            .map_err(|_| messages::internal())?;
     let _step = call.request.trace.step("key store");
-    let link = key_store::link(call, &stored.store_id).map_err(Fault::in_use)?;
-    let outer = link.encrypt(&stored.name, inner, &layers.aad(), cause(call, key)).await;
-    layers.finish(&outer.map_err(Fault::in_use)?).map_err(|_| messages::internal())
+    let link = key_store::link(call, &stored.store_id).map_err(Fault::into_key_use_error)?;
+    let outer = link.encrypt(&stored.name, inner, &layers.aad(), request_metadata(call, key)).await;
+    layers.finish(&outer.map_err(Fault::into_key_use_error)?).map_err(|_| messages::internal())
 }
 
 pub(super) async fn decrypt(
@@ -98,15 +101,19 @@ pub(super) async fn decrypt(
     ciphertext: &[u8],
 ) -> Result<Zeroizing<Vec<u8>>, Error> {
     let stored = key.stored.as_deref().ok_or_else(messages::internal)?;
-    let (layers, outer) = Layers::verify(material, ciphertext, context)
+    let (layers, outer) = DoubleEncryption::verify(material, ciphertext, context)
         .map_err(|_| Error::bare(ErrorCode::InvalidCiphertextException))?;
     let _step = call.request.trace.step("key store");
-    let link = key_store::link(call, &stored.store_id).map_err(Fault::in_use)?;
-    let inner = link.decrypt(&stored.name, outer, &layers.aad(), cause(call, key)).await;
-    let plaintext = layers.decrypt(&inner.map_err(Fault::in_use)?);
-    plaintext.map_err(|_| Fault::InvalidResponse("it is not what was encrypted").in_use())
+    let link = key_store::link(call, &stored.store_id).map_err(Fault::into_key_use_error)?;
+    let inner = link.decrypt(&stored.name, outer, &layers.aad(), request_metadata(call, key)).await;
+    let plaintext = layers.decrypt(&inner.map_err(Fault::into_key_use_error)?);
+    plaintext
+        .map_err(|_| Fault::InvalidResponse("it is not what was encrypted").into_key_use_error())
 }
 
-fn cause(call: &Call<'_>, key: &Key) -> RequestMetadata {
-    RequestMetadata { kms_key_arn: Some(call.key_arn(key).to_string()), ..key_store::cause(call) }
+fn request_metadata(call: &Call<'_>, key: &Key) -> RequestMetadata {
+    RequestMetadata {
+        kms_key_arn: Some(call.key_arn(key).to_string()),
+        ..key_store::request_metadata(call)
+    }
 }

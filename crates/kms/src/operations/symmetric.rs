@@ -13,7 +13,7 @@ use super::stored_key;
 use crate::call::Call;
 
 /// A new ciphertext, with the id of the key material that encrypted it.
-pub(super) struct Sealed {
+pub(super) struct Ciphertext {
     pub(super) blob: Bytes,
     /// `None` for a key in a custom key store, as in AWS.
     pub(super) material_id: Option<String>,
@@ -31,7 +31,7 @@ pub(super) async fn encrypt(
     key: &Key,
     context: &BTreeMap<String, String>,
     plaintext: &[u8],
-) -> Result<Sealed, Error> {
+) -> Result<Ciphertext, Error> {
     let context = self::context(context)?;
     let record = key.current().ok_or_else(messages::internal)?;
     let material = call.region.material(&call.view, key, record)?;
@@ -39,11 +39,11 @@ pub(super) async fn encrypt(
         // Boxed, so that this large future does not enlarge requests with other keys.
         let encrypting =
             stored_key::encrypt(call, key, (&record.id, &material), &context, plaintext);
-        return Ok(Sealed { blob: Box::pin(encrypting).await?.into(), material_id: None });
+        return Ok(Ciphertext { blob: Box::pin(encrypting).await?.into(), material_id: None });
     }
     let blob = blob::encrypt(&material, &key.id, &record.id, &context, plaintext)
         .map_err(|_| messages::internal())?;
-    Ok(Sealed { blob: blob.into(), material_id: Some(record.id.to_string()) })
+    Ok(Ciphertext { blob: blob.into(), material_id: Some(record.id.to_string()) })
 }
 
 /// Decrypts a ciphertext with the key material that its header names.

@@ -32,11 +32,13 @@ impl Operation for TagResource {
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = Some(call.key(0)?.id.into());
         let tags = tags::to_map(call, &input.tags)?;
-        propose::done(call, proto::TagKey { key, tags }).await?;
+        propose::commit(call, proto::TagKey { key, tags }).await?;
         Ok(Self::Output::default())
     }
 
-    fn record(input: &Self::Input) -> Parameters {
-        Parameters::new().text("keyId", &input.key_id).list("tags", tags::record(&input.tags))
+    fn audit_parameters(input: &Self::Input) -> Parameters {
+        Parameters::new()
+            .text("keyId", &input.key_id)
+            .list("tags", tags::audit_parameters(&input.tags))
     }
 }

@@ -15,7 +15,7 @@ pub(super) fn to_map(
 ) -> Result<BTreeMap<String, String>, Error> {
     let mut map = BTreeMap::new();
     for tag in tags {
-        refuse_reserved(tag.tag_key())?;
+        reject_reserved(tag.tag_key())?;
         if ![tag.tag_key(), tag.tag_value()].iter().all(|text| text.chars().all(is_allowed)) {
             return Err(messages::tags_characters());
         }
@@ -33,13 +33,13 @@ fn is_allowed(c: char) -> bool {
 }
 
 /// Rejects tag keys that begin with `aws:`, ignoring case.
-pub(super) fn refuse_reserved(name: &str) -> Result<(), Error> {
+pub(super) fn reject_reserved(name: &str) -> Result<(), Error> {
     let reserved = name.get(..4).is_some_and(|prefix| prefix.eq_ignore_ascii_case("aws:"));
     if reserved { Err(messages::tags_reserved()) } else { Ok(()) }
 }
 
 /// Converts tags for the audit record, hiding the tag that holds key material.
-pub(super) fn record(tags: &[kms::Tag]) -> Vec<Value> {
+pub(super) fn audit_parameters(tags: &[kms::Tag]) -> Vec<Value> {
     let recorded = |tag: &kms::Tag| {
         let value = if tag.tag_key() == fixed_key::MATERIAL { "(hidden)" } else { tag.tag_value() };
         json!({ "tagKey": tag.tag_key(), "tagValue": value })

@@ -26,17 +26,17 @@ impl Operation for UntagResource {
     }
 
     fn check(_: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        input.tag_keys.iter().try_for_each(|name| tags::refuse_reserved(name))
+        input.tag_keys.iter().try_for_each(|name| tags::reject_reserved(name))
     }
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = Some(call.key(0)?.id.into());
         let tag_keys = input.tag_keys.clone();
-        propose::done(call, proto::UntagKey { key, tag_keys }).await?;
+        propose::commit(call, proto::UntagKey { key, tag_keys }).await?;
         Ok(Self::Output::default())
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id).texts("tagKeys", &input.tag_keys)
     }
 }

@@ -34,11 +34,11 @@ impl Operation for UpdateAlias {
     async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let (account, name) = call.alias(0)?;
         let target = Some(call.key(2)?.id.into());
-        propose::done(call, proto::UpdateAlias { account, name, target }).await?;
+        propose::commit(call, proto::UpdateAlias { account, name, target }).await?;
         Ok(Self::Output::default())
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("aliasName", &input.alias_name)
             .text("targetKeyId", &input.target_key_id)

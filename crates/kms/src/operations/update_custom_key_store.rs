@@ -26,8 +26,8 @@ impl Operation for UpdateCustomKeyStore {
     }
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let store = key_store::own(call, input.custom_key_store_id())?;
-        let new = key_store_settings::changed(call, store.clone(), input)?;
+        let store = key_store::find_in_account(call, input.custom_key_store_id())?;
+        let new = key_store_settings::apply_changes(call, store.clone(), input)?;
         let reconnects =
             (&new.backend, &new.sealed_secret) != (&store.backend, &store.sealed_secret);
         match reconnects && !is_same_proxy(store, &new) {
@@ -37,20 +37,24 @@ impl Operation for UpdateCustomKeyStore {
         if reconnects {
             key_store_settings::verify(call, &new).await?;
         }
-        propose::done(call, proto::UpdateKeyStore { settings: Some(new.settings()), id: new.id })
+        propose::commit(call, proto::UpdateKeyStore { settings: Some(new.settings()), id: new.id })
             .await?;
         Ok(Self::Output::default())
     }
 
-    fn again(_: &Call<'_>, _: &Self::Input, first: &outcome::Result) -> Option<Self::Output> {
+    fn replay_response(
+        _: &Call<'_>,
+        _: &Self::Input,
+        first: &outcome::Result,
+    ) -> Option<Self::Output> {
         matches!(first, outcome::Result::Done(_)).then(Self::Output::default)
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         let named = Parameters::new()
             .text("customKeyStoreId", &input.custom_key_store_id)
             .text("newCustomKeyStoreName", &input.new_custom_key_store_name);
-        key_store_settings::record(named, input)
+        key_store_settings::audit_parameters(named, input)
     }
 }
 

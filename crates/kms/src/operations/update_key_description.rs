@@ -28,11 +28,11 @@ impl Operation for UpdateKeyDescription {
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = Some(call.key(0)?.id.into());
         let description = input.description().to_owned();
-        propose::done(call, proto::UpdateKeyDescription { key, description }).await?;
+        propose::commit(call, proto::UpdateKeyDescription { key, description }).await?;
         Ok(Self::Output::default())
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id).text("description", &input.description)
     }
 }

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use keystead_access::authorise::Authoriser;
-use keystead_access::conditions::{Circumstances, Sent};
+use keystead_access::conditions::{ConditionContext, RequestSource};
 use keystead_access::facts::Facts;
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
 use keystead_access::resource::{RequestedName, ResolvedTarget, Resource};
 use keystead_api::{Error, kms, messages};
-use keystead_region::ask_peers::ReplicaStanding;
 use keystead_region::audit::Parameters;
+use keystead_region::peer_queries::ReplicaDetails;
 use keystead_state::{Key, Policy, proto};
 use keystead_types::{KeyArn, Region};
 
@@ -29,7 +29,7 @@ impl Operation for UpdatePrimaryRegion {
     const NAME: &'static str = "UpdatePrimaryRegion";
     const READ_ONLY: bool = false;
     const STATES: StateRule = StateRule::UsableOrUnavailable;
-    const SHARED: bool = true;
+    const CHANGES_SHARED_PROPERTIES: bool = true;
     const EMPTY_REPLY: bool = true;
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
@@ -50,23 +50,25 @@ impl Operation for UpdatePrimaryRegion {
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let region = input.primary_region();
-        if let Some(successor) = region.parse().ok().filter(|region| is_news(key, region)) {
-            ask_successor(call, key, &successor).await?;
+        if let Some(successor) =
+            region.parse().ok().filter(|region| needs_replica_check(key, region))
+        {
+            check_new_primary(call, key, &successor).await?;
         }
         let command =
             proto::UpdatePrimaryRegion { key: Some(key.id.into()), region: region.to_owned() };
-        propose::done(call, command).await?;
+        propose::commit(call, command).await?;
         Ok(Self::Output::default())
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id).text("primaryRegion", &input.primary_region)
     }
 }
 
 /// Returns whether the Region has a replica that is not yet chosen as the next primary. For any
 /// other Region, the state machine finds errors when it applies the command.
-fn is_news(key: &Key, region: &Region) -> bool {
+fn needs_replica_check(key: &Key, region: &Region) -> bool {
     key.as_primary().is_some_and(|primary| {
         let replica = primary.replica(region);
         replica.is_some_and(|replica| !replica.is_creating())
@@ -75,15 +77,15 @@ fn is_news(key: &Key, region: &Region) -> bool {
 }
 
 /// Asks the replica's Region, and checks that the replica's state and key policy allow the request.
-async fn ask_successor(call: &Call<'_>, key: &Key, region: &Region) -> Result<(), Error> {
+async fn check_new_primary(call: &Call<'_>, key: &Key, region: &Region) -> Result<(), Error> {
     let Some(peer) = call.view.region_peer(region) else { return Ok(()) };
-    let standing = match call.region.ask_about(&call.view, peer, key.id).await {
+    let standing = match call.region.describe_replica(&call.view, peer, key.id).await {
         Ok(Some(standing)) => standing,
         // The peer's release does not support this query, so only the command is checked.
         Ok(None) => return Ok(()),
         Err(error) => {
             tracing::warn!(%error, peer = %region, key = %key.id, "a peer was not asked about a key");
-            return Err(messages::region_silent(region));
+            return Err(messages::region_unreachable(region));
         }
     };
     let arn = KeyArn { region: region.clone(), account: key.account, id: key.id };
@@ -96,9 +98,9 @@ fn authorise(
     call: &Call<'_>,
     key: &Key,
     arn: &KeyArn,
-    standing: &ReplicaStanding,
+    standing: &ReplicaDetails,
 ) -> Result<(), Error> {
-    let policy = Arc::new(Policy::from_elsewhere(&call.view, &standing.policy));
+    let policy = Arc::new(Policy::from_other_region(&call.view, &standing.policy));
     let replica = Key { policy, tags: standing.tags.clone(), ..Key::clone(key) };
     let mut facts = Facts::default();
     facts.add("kms:PrimaryRegion", arn.region.as_str());
@@ -107,18 +109,18 @@ fn authorise(
         action: ACTION,
         facts,
         by_grant: None,
-        asked: RequestedName::Arn(arn.clone().into()),
+        requested: RequestedName::Arn(arn.clone().into()),
         owner: Some(key.account),
-        found: ResolvedTarget::Key(Arc::new(replica)),
+        resolved: ResolvedTarget::Key(Arc::new(replica)),
         unused_days: None,
     };
-    let circumstances = Circumstances {
+    let condition_context = ConditionContext {
         view: &call.view,
         region: &arn.region,
         principal: Some(&call.caller.principal),
         session: call.caller.session.as_ref(),
-        sent: Sent::Request(call.request),
+        source: RequestSource::Request(call.request),
     };
     let mut record = call.request.record(call.operation, call.region.name());
-    Authoriser::new(&call.caller.principal, circumstances).check(&mut [resource], &mut record)
+    Authoriser::new(&call.caller.principal, condition_context).check(&mut [resource], &mut record)
 }

@@ -42,7 +42,7 @@ impl Operation for Verify {
         input.dry_run()
     }
 
-    fn tried_by_dry_run(_: &Self::Input) -> bool {
+    fn executes_in_dry_run(_: &Self::Input) -> bool {
         true
     }
 
@@ -51,7 +51,7 @@ impl Operation for Verify {
         let Scheme { algorithm, message_type } = scheme(input)?;
         private_key::material(call, key)?
             .verify(algorithm, message_type, input.message(), input.signature())
-            .map_err(private_key::failed)?;
+            .map_err(private_key::to_api_error)?;
         Ok(kms::VerifyResponse {
             key_id: Some(call.key_arn(key).to_string()),
             signature_valid: Some(true),
@@ -59,9 +59,9 @@ impl Operation for Verify {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         let algorithm = input.signing_algorithm();
-        signing::record(&input.key_id, algorithm, input.message_type(), input.dry_run)
+        signing::audit_parameters(&input.key_id, algorithm, input.message_type(), input.dry_run)
     }
 }
 

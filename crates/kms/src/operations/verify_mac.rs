@@ -40,7 +40,7 @@ impl Operation for VerifyMac {
         input.dry_run()
     }
 
-    fn tried_by_dry_run(_: &Self::Input) -> bool {
+    fn executes_in_dry_run(_: &Self::Input) -> bool {
         true
     }
 
@@ -49,7 +49,7 @@ impl Operation for VerifyMac {
         let algorithm = algorithm_of(key, input.mac_algorithm())?;
         private_key::material(call, key)?
             .verify_mac(algorithm, input.message(), input.mac())
-            .map_err(private_key::failed)?;
+            .map_err(private_key::to_api_error)?;
         Ok(kms::VerifyMacResponse {
             key_id: Some(call.key_arn(key).to_string()),
             mac_valid: Some(true),
@@ -57,7 +57,7 @@ impl Operation for VerifyMac {
         })
     }
 
-    fn record(input: &Self::Input) -> Parameters {
+    fn audit_parameters(input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name("macAlgorithm", input.mac_algorithm().as_text())

@@ -5,7 +5,7 @@
 //! | magic | `KSTDBKUP` |
 //! | version, `1` | u32 |
 //! | header: length, then `keystead.backup.v1.Header` | u32, n |
-//! | records, sealed piece by piece | see [`keystead_crypto::pieces`] |
+//! | records, sealed piece by piece | see [`keystead_crypto::chunked`] |
 //!
 //! Each record is `u16 length ‖ row key ‖ u32 length ‖ value`, in the order of the row keys. The
 //! encrypted chunks are bound to the SHA-256 of everything before them, so a header cannot be
@@ -14,9 +14,9 @@
 use std::io::{self, BufReader, BufWriter, Read, Write};
 
 use keystead_crypto::CryptoError;
+use keystead_crypto::chunked::{OpeningReader, SealingWriter, StreamContext};
 use keystead_crypto::digest::sha256;
 use keystead_crypto::keyring::{Keyring, Purpose};
-use keystead_crypto::pieces::{OpeningReader, SealingWriter, Whole};
 use keystead_crypto::seal::{self, SealError, SealedRoot};
 use keystead_state::View;
 use keystead_types::{ClusterId, Incarnation, Region, UnixMillis};
@@ -58,7 +58,7 @@ pub enum BackupError {
 
 /// The contents of a backup's header.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct About {
+pub struct BackupInfo {
     pub cluster: ClusterId,
     pub incarnation: Incarnation,
     pub region: Region,
@@ -74,7 +74,7 @@ pub struct About {
 
 /// A backup whose header has been read. The header is not verified until the rest is read.
 pub struct Backup<R> {
-    about: About,
+    about: BackupInfo,
     binding: [u8; 32],
     records: R,
 }
@@ -102,13 +102,13 @@ impl<R: Read> Backup<BufReader<R>> {
         }
         let mut header = vec![0; length as usize];
         records.read_exact(&mut header).map_err(|_| BackupError::Foreign)?;
-        let about = proto::Header::decode(&header[..]).ok().and_then(About::read);
+        let about = proto::Header::decode(&header[..]).ok().and_then(BackupInfo::read);
         let binding = sha256(&[&head[..], &header].concat());
         Ok(Self { about: about.ok_or(BackupError::Foreign)?, binding, records })
     }
 
     /// Returns the header, which is not verified yet.
-    pub fn about(&self) -> &About {
+    pub fn about(&self) -> &BackupInfo {
         &self.about
     }
 
@@ -116,11 +116,12 @@ impl<R: Read> Backup<BufReader<R>> {
     ///
     /// # Errors
     /// See [`BackupError`].
-    pub fn read(self, seals: &[seal::Seal]) -> Result<(About, View, Keyring), BackupError> {
+    pub fn read(self, seals: &[seal::Seal]) -> Result<(BackupInfo, View, Keyring), BackupError> {
         let Self { about, binding, records } = self;
         let root = seal::unseal(seals, &about.sealed_roots, about.cluster)?;
         let keyring = Keyring::new(&root)?;
-        let whole = Whole { keyring: &keyring, purpose: Purpose::Backup, binding: &binding };
+        let whole =
+            StreamContext { keyring: &keyring, purpose: Purpose::Backup, binding: &binding };
         let mut rows = Records { reader: OpeningReader::new(whole, records), failure: None };
         let view = View::from_rows(&mut rows, about.index);
         if let Some(error) = rows.failure {
@@ -134,7 +135,7 @@ impl<R: Read> Backup<BufReader<R>> {
     }
 }
 
-impl About {
+impl BackupInfo {
     fn read(header: proto::Header) -> Option<Self> {
         Some(Self {
             cluster: ClusterId::new(header.cluster_id.try_into().ok()?),
@@ -172,7 +173,7 @@ pub fn write(view: &View, term: u64, keyring: &Keyring, output: impl Write) -> i
     output.write_all(&head)?;
     // The root key may have been rotated since this View.
     let keyring = keyring.until_epoch(seal::newest_epoch(view.sealed_roots()));
-    let whole = Whole { keyring: &keyring, purpose: Purpose::Backup, binding: &binding };
+    let whole = StreamContext { keyring: &keyring, purpose: Purpose::Backup, binding: &binding };
     let mut records = SealingWriter::new(whole, output);
     for (key, value) in view.rows() {
         let key_length = u16::try_from(key.len()).map_err(io::Error::other)?;

@@ -6,6 +6,6 @@ mod stream;
 #[cfg(test)]
 mod tests;
 
-pub use format::{About, Backup, BackupError, proto, write};
-pub use keystead_region::backups::{CopyPlace, Schedule};
+pub use format::{Backup, BackupError, BackupInfo, proto, write};
+pub use keystead_region::backups::{CopyDestination, Schedule};
 pub use stream::stream;

@@ -10,14 +10,14 @@ use keystead_state::View;
 use tokio::sync::mpsc::{Sender, channel};
 
 /// The most parts queued for the operator. A slow reader delays only the backup.
-const WAITING: usize = 4;
+const MAX_QUEUED_PARTS: usize = 4;
 
 /// Streams a backup of `view` in parts. The stream ends after an error.
 pub fn stream(
     region: Arc<RegionServer>,
     view: Arc<View>,
 ) -> impl Stream<Item = io::Result<Vec<u8>>> + Send {
-    let (parts, received) = channel(WAITING);
+    let (parts, received) = channel(MAX_QUEUED_PARTS);
     let writing = tokio::task::spawn_blocking(move || {
         let term = region.node().status().term;
         let output = Parts(parts.clone());

@@ -9,14 +9,14 @@ use keystead_state::View;
 use keystead_types::{KeySpec, KeyUsage};
 
 use super::*;
-use crate::boot::{self, NewKey, Place, Setup};
+use crate::boot::{self, DataLocation, NewKey, Setup};
 
 const KEYS: usize = 100;
 
 /// Creates a Region with some keys, and returns it with its seal.
 async fn region() -> (RegionServer, [Seal; 1]) {
     let (name, seals) = ("eu-central-1".parse().unwrap(), [Seal::in_memory().unwrap()]);
-    let setup = Setup::alone(&name, &Place::Memory, &seals);
+    let setup = Setup::alone(&name, &DataLocation::Memory, &seals);
     let region = setup.open_or_initialise().await.unwrap();
     let account = "111122223333".parse().unwrap();
     accounts::ensure_account(&region, &NewAccount::generate(account).unwrap()).await.unwrap();

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use keystead_region::backups::{Copies, CopyPlace, Schedule};
+use keystead_region::backups::{Copies, CopyDestination, Schedule};
 use keystead_region::region::RegionServer;
 use keystead_types::NodeId;
 use tokio::time::sleep;
@@ -22,10 +22,10 @@ use crate::backup_folder::newest_restored;
 use crate::backup_owner::{self, Owner, Writer};
 
 /// How often to check for a new backup.
-const LOOK: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The first delay after a failure. It doubles up to `MAX_RETRY_DELAY`.
 const RETRY: Duration = Duration::from_secs(5);
-const LONGEST: Duration = Duration::from_secs(600);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(600);
 
 /// A destination for copies.
 enum Store {
@@ -39,26 +39,26 @@ pub async fn run_copies(server: Arc<RegionServer>) {
     join_all(schedule.copies.iter().map(|place| keep_copies(&server, schedule, place))).await;
 }
 
-async fn keep_copies(server: &RegionServer, schedule: &Schedule, place: &CopyPlace) {
+async fn keep_copies(server: &RegionServer, schedule: &Schedule, place: &CopyDestination) {
     let (mut last, mut wait) = (None, RETRY);
     loop {
         let newest = newest_restored(server).await;
         let Some((owner, newest)) = newest.filter(|(_, name)| last.as_ref() != Some(name)) else {
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
             continue;
         };
         match copy(schedule, place, &owner, &newest).await {
             Ok(names) => {
                 tracing::info!(%place, name = newest, "backup copied");
-                place.note(Ok(names));
+                place.record_listing(Ok(names));
                 (last, wait) = (Some(newest), RETRY);
             }
             Err(error) => {
                 metrics::counter!("keystead_backup_failures_total").increment(1);
                 tracing::error!(%place, %error, "cannot copy the backup");
-                place.note(Err(error.to_string()));
+                place.record_listing(Err(error.to_string()));
                 sleep(wait).await;
-                wait = LONGEST.min(wait * 2);
+                wait = MAX_RETRY_DELAY.min(wait * 2);
             }
         }
     }
@@ -68,13 +68,13 @@ async fn keep_copies(server: &RegionServer, schedule: &Schedule, place: &CopyPla
 /// remaining copies.
 async fn copy(
     schedule: &Schedule,
-    place: &CopyPlace,
+    place: &CopyDestination,
     owner: &Owner,
     name: &str,
 ) -> io::Result<Copies> {
     let store = Store::open(place).await?;
     let (mut copies, mut others) = (Copies::default(), Vec::new());
-    for found in store.names().await?.into_iter().filter(|found| owner.is_name(found)) {
+    for found in store.names().await?.into_iter().filter(|found| owner.is_backup_name(found)) {
         match owner.writer(&found, &store.head(&found).await) {
             Writer::ThisCluster => copies.own.push(found),
             Writer::Unproven => copies.unproven.push(found),
@@ -100,7 +100,7 @@ async fn copy(
 }
 
 impl Store {
-    async fn open(place: &CopyPlace) -> io::Result<Self> {
+    async fn open(place: &CopyDestination) -> io::Result<Self> {
         match place.s3() {
             None => Ok(Self::Folder(place.text().into())),
             Some(s3) => s3::Bucket::open(s3).await.map(Self::S3),
@@ -119,7 +119,7 @@ impl Store {
     async fn head(&self, name: &str) -> io::Result<Vec<u8>> {
         match self {
             Self::Folder(folder) => on_disk(folder.join(name), backup_owner::head).await,
-            Self::S3(bucket) => bucket.head(name, backup_owner::HEAD).await,
+            Self::S3(bucket) => bucket.head(name, backup_owner::HEAD_BYTES).await,
         }
     }
 

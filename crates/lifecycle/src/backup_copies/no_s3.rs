@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use keystead_region::backups::S3Place;
+use keystead_region::backups::S3Location;
 
 /// An S3 destination. Uninhabited, because this build cannot call S3.
 pub(super) enum Bucket {}
@@ -11,7 +11,7 @@ pub(super) enum Bucket {}
 impl Bucket {
     /// # Errors
     /// Always: this program cannot call S3.
-    pub(super) async fn open(_place: &S3Place) -> io::Result<Self> {
+    pub(super) async fn open(_place: &S3Location) -> io::Result<Self> {
         Err(io::Error::other("this program was built without the feature `s3`, and cannot call it"))
     }
 

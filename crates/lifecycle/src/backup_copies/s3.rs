@@ -11,11 +11,11 @@ use aws_sdk_s3::Client;
 use aws_sdk_s3::config::{RequestChecksumCalculation, ResponseChecksumValidation};
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_s3::primitives::ByteStream;
-use keystead_net::cause::first_cause;
-use keystead_region::backups::S3Place;
+use keystead_net::cause::root_cause;
+use keystead_region::backups::S3Location;
 
-const CONNECT: Duration = Duration::from_secs(10);
-const PATIENCE: Duration = Duration::from_secs(3600);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The largest object that S3 accepts in a single upload.
 const MAX_OBJECT: u64 = 5 << 30;
 
@@ -31,9 +31,10 @@ impl Bucket {
     ///
     /// # Errors
     /// Never fails. Only the replacement in builds without the feature `s3` does.
-    pub(super) async fn open(place: &S3Place) -> io::Result<Self> {
-        let timeouts =
-            TimeoutConfig::builder().connect_timeout(CONNECT).operation_timeout(PATIENCE);
+    pub(super) async fn open(place: &S3Location) -> io::Result<Self> {
+        let timeouts = TimeoutConfig::builder()
+            .connect_timeout(CONNECT_TIMEOUT)
+            .operation_timeout(OPERATION_TIMEOUT);
         let mut found =
             aws_config::defaults(BehaviorVersion::latest()).timeout_config(timeouts.build());
         if let Some(region) = &place.region {
@@ -110,6 +111,6 @@ fn failed<E: Error + ProvideErrorMetadata + 'static>(error: SdkError<E>) -> io::
     if let (Some(code), Some(message)) = (error.code(), error.message()) {
         return io::Error::other(format!("{code}: {message}"));
     }
-    let cause = first_cause(&error).map(|cause| format!(": {cause}"));
+    let cause = root_cause(&error).map(|cause| format!(": {cause}"));
     io::Error::other(format!("{error}{}", cause.unwrap_or_default()))
 }

@@ -12,7 +12,7 @@ use keystead_crypto::random;
 use keystead_crypto::region::Receiver;
 use keystead_crypto::seal::{self, SealedRoot};
 use keystead_raft::peer::join::{
-    self, Admission, Applicant, AskError, Greeting, JoinHost, Secret, letter_to,
+    self, Admission, Applicant, AskError, Greeting, JoinHost, Secret, root_message_binding,
 };
 use keystead_raft::peer::{PeerListener, addresses};
 use keystead_raft::{Format, RocksStore};
@@ -38,10 +38,7 @@ pub enum AssembleError {
     #[error("the join token belongs to another cluster")]
     OtherCluster,
     #[error("the cluster serves Region {found}, not {wanted}")]
-    OtherRegion {
-        found: Region,
-        wanted: Region,
-    },
+    OtherRegion { found: Region, wanted: Region },
     /// A request to a member failed.
     #[error(transparent)]
     Ask(#[from] AskError),
@@ -71,13 +68,13 @@ pub struct Assembly<'a> {
 
 /// The result of querying the seeds once.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Found {
+enum SearchResult {
     /// This node joined a cluster.
     Joined,
     /// No cluster exists, and this node must create it.
-    NobodyElse,
+    Bootstrap,
     /// The node must keep waiting, for this reason.
-    Nothing(String),
+    Pending(String),
 }
 
 impl Assembly<'_> {
@@ -104,32 +101,32 @@ impl Assembly<'_> {
     }
 
     async fn search(&self, life: u64) -> Result<bool, AssembleError> {
-        let mut told = String::new();
+        let mut last_logged = String::new();
         loop {
-            let why = match self.look(life).await {
-                Ok(Found::Joined) => return Ok(true),
-                Ok(Found::NobodyElse) => return Ok(false),
-                Ok(Found::Nothing(why)) => why,
+            let why = match self.query_seeds(life).await {
+                Ok(SearchResult::Joined) => return Ok(true),
+                Ok(SearchResult::Bootstrap) => return Ok(false),
+                Ok(SearchResult::Pending(why)) => why,
                 Err(error @ AssembleError::Ask(_)) => error.to_string(),
                 Err(error) => return Err(error),
             };
-            if told != why {
+            if last_logged != why {
                 tracing::info!(%why, "waiting for a cluster to join");
-                told = why;
+                last_logged = why;
             }
             tokio::time::sleep(INTERVAL).await;
         }
     }
 
-    async fn look(&self, life: u64) -> Result<Found, AssembleError> {
+    async fn query_seeds(&self, life: u64) -> Result<SearchResult, AssembleError> {
         let mut new = BTreeMap::from([(self.name.to_owned(), life)]);
-        let (mut refused, mut namesakes) = (None, None);
+        let (mut refused, mut duplicate_name) = (None, None);
         for seed in &addresses(self.seeds).await {
             match join::greet(seed, &self.ticket.secret).await {
                 Ok(Greeting { member: true, .. }) => {
                     let Self { region, data_dir, seals, ticket, .. } = self;
                     match join_through(region, data_dir, seals, seed, ticket).await {
-                        Ok(()) => return Ok(Found::Joined),
+                        Ok(()) => return Ok(SearchResult::Joined),
                         // Its cluster may have left this member behind, so try other seeds.
                         Err(AssembleError::Ask(error)) => refused = Some(error),
                         Err(error) => return Err(error),
@@ -137,7 +134,7 @@ impl Assembly<'_> {
                 }
                 Ok(Greeting { name, member: false, life }) => {
                     if new.get(&name).is_some_and(|other| *other != life) {
-                        namesakes = Some(name.clone());
+                        duplicate_name = Some(name.clone());
                     }
                     new.insert(name, life);
                 }
@@ -148,22 +145,22 @@ impl Assembly<'_> {
         if let Some(error) = refused {
             return Err(error.into());
         }
-        if let Some(name) = namesakes {
+        if let Some(name) = duplicate_name {
             let why = format!("several new nodes have the name {name}: give each its own `name`");
-            return Ok(Found::Nothing(why));
+            return Ok(SearchResult::Pending(why));
         }
         // The first node by name creates the cluster, and only when all expected nodes are present.
         let complete = self.expect.is_some_and(|expected| new.len() >= expected);
         let first = new.first_key_value().is_some_and(|(first, _)| first == self.name);
         if complete && first {
-            return Ok(Found::NobodyElse);
+            return Ok(SearchResult::Bootstrap);
         }
-        Ok(Found::Nothing("no seed is a member, and too few new nodes are there".to_owned()))
+        Ok(SearchResult::Pending("no seed is a member, and too few new nodes are there".to_owned()))
     }
 }
 
 /// Returns a seed that is a member of a cluster, whether or not `ticket` is valid for it.
-pub fn serving<'a>(
+pub fn find_member_seed<'a>(
     seeds: &'a [String],
     ticket: Option<&'a Ticket>,
 ) -> BoxFuture<'a, Option<String>> {
@@ -230,34 +227,34 @@ async fn join_through(
     if !secret.is_of_token() {
         let applicant = Applicant { node, public_key, letter_keys: Vec::new() };
         let admission = join::ask(seed, secret, applicant).await?;
-        return settle(region, data_dir, seals, &credentials, admission);
+        return format_as_member(region, data_dir, seals, &credentials, admission);
     }
     let receiver = Receiver::generate().map_err(RegionError::from)?;
     let letter_keys = receiver.public().to_vec();
     let applicant = Applicant { node, public_key, letter_keys };
     let mut admission = join::ask(seed, secret, applicant).await?;
-    if !token::is_meant(ticket, &admission.authority) {
+    if !token::matches_authority(ticket, &admission.authority) {
         return Err(AssembleError::OtherCluster);
     }
     let cluster = admission.realm.cluster;
-    let root = receiver.open(&letter_to(cluster, node), &admission.letter);
+    let root = receiver.open(&root_message_binding(cluster, node), &admission.letter);
     let root = root.and_then(|root| RootKey::decode(&root));
     let root = root.map_err(|_| AskError::NoAnswer("its letter cannot be read".into()))?;
     // The node may share no seal with the other members, so add its own seals to the cluster.
     let own = seals.open_or_make(&admission.roots, true).collect::<Result<Vec<_>, _>>();
     for seal in own.map_err(RegionError::from)? {
-        if admission.roots.iter().any(|known| seal.made(known)) {
+        if admission.roots.iter().any(|known| seal.matches(known)) {
             continue;
         }
         let sealed = seal.wrap(&root, cluster).map_err(RegionError::from)?;
         join::add_seal(seed, secret, node, sealed.clone()).await?;
         admission.roots.push(sealed);
     }
-    settle(region, data_dir, seals, &credentials, admission)
+    format_as_member(region, data_dir, seals, &credentials, admission)
 }
 
 /// Formats the data directory for a node that was admitted.
-fn settle(
+fn format_as_member(
     region: &Region,
     data_dir: &Path,
     seals: &AutomaticSeals,
@@ -314,7 +311,7 @@ pub fn admit_self(
     issued: IssuedAdmission,
 ) -> Result<(), AssembleError> {
     let credentials = Credentials::load(issued.node, &issued.key)?;
-    settle(region, data_dir, seals, &credentials, issued.admission)
+    format_as_member(region, data_dir, seals, &credentials, issued.admission)
 }
 
 /// The join host of a node that is not a member yet.

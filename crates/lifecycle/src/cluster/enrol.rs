@@ -14,7 +14,7 @@ use super::identity::renew;
 /// How often a membership request is retried.
 const INTERVAL: Duration = Duration::from_millis(500);
 /// How often a member checks whether it has been removed.
-const LOOK: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Requests membership as a learner or a voter until it is granted, and returns when the node has
 /// been removed. A removed node does not ask again, because that would undo the removal.
@@ -22,9 +22,9 @@ pub fn enrol<'a>(region: &'a RegionServer, seeds: &'a [String]) -> BoxFuture<'a,
     Box::pin(async move {
         become_member(region, seeds).await;
         while !region.node().was_removed(&addresses(seeds).await).await {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        region.note_removed();
+        region.mark_removed();
         tracing::error!(
             "this node was removed from its cluster; empty its data directory to let it join again"
         );
@@ -42,7 +42,7 @@ pub fn ask_who_joined<'a>(
     seeds: &'a [String],
 ) -> BoxFuture<'a, Result<(), NoAnswer>> {
     Box::pin(async move {
-        if seeds.is_empty() || !region.node().decides_alone() {
+        if seeds.is_empty() || !region.node().leads_as_sole_voter() {
             return Ok(());
         }
         // The certificate in such a copy may have expired, and nothing else would renew it.
@@ -52,14 +52,14 @@ pub fn ask_who_joined<'a>(
         let own = addresses(&[region.node().address().to_owned()]).await;
         let mut others = addresses(seeds).await;
         others.retain(|address| !own.contains(address));
-        region.node().ask_who_joined(&others).await
+        region.node().check_rollback_at_seeds(&others).await
     })
 }
 
 async fn become_member(region: &RegionServer, seeds: &[String]) {
     let (node, learner) = (region.node(), region.is_learner());
     let wanted = if learner { Standing::Learner } else { Standing::Voter };
-    let mut told = String::new();
+    let mut last_logged = String::new();
     loop {
         let seeds = addresses(seeds).await;
         if node.was_removed(&seeds).await {
@@ -73,9 +73,9 @@ async fn become_member(region: &RegionServer, seeds: &[String]) {
             Ok(_) => {}
             Err(error) => {
                 let text = error.to_string();
-                if told != text {
+                if last_logged != text {
                     tracing::warn!(%error, "this node is not a full member yet");
-                    told = text;
+                    last_logged = text;
                 }
             }
         }

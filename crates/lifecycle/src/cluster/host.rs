@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use keystead_crypto::seal::SealedRoot;
-use keystead_raft::peer::join::{Admission, Applicant, Greeting, JoinHost, Secret, letter_to};
+use keystead_raft::peer::join::{
+    Admission, Applicant, Greeting, JoinHost, Secret, root_message_binding,
+};
 use keystead_region::audit::{AuditTrail, OperatorRecord};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
@@ -16,7 +18,7 @@ use crate::cluster::authority::authority_of;
 use crate::seals;
 
 /// How long to wait for a leader with a quorum.
-const LED_WITHIN: Duration = Duration::from_secs(2);
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Answers the requests of nodes that want to join or to be unsealed.
 pub struct MemberHost {
@@ -33,21 +35,21 @@ impl MemberHost {
 
     /// Enables unsealing other members on an operator's request, and records each case in `audit`.
     #[must_use]
-    pub fn unsealing(self, audit: Option<Arc<AuditTrail>>) -> Self {
+    pub fn with_unsealing(self, audit: Option<Arc<AuditTrail>>) -> Self {
         Self { unseals: audit, ..self }
     }
 
     /// Marks a token as used. Call this first, so that no later failure leaves the token reusable.
-    async fn use_up(&self, token: proto::UsedJoinToken) -> Result<(), String> {
+    async fn consume_token(&self, token: proto::UsedJoinToken) -> Result<(), String> {
         let used = proto::UseJoinToken { token: Some(token) };
-        let done = self.region.carry_out(command::Operation::UseJoinToken(used)).await;
+        let done = self.region.apply_system(command::Operation::UseJoinToken(used)).await;
         done.map_err(|error| error.to_string())
     }
 
     /// Encrypts the root key for the node that generated the public `keys`.
-    fn letter(&self, node: NodeId, keys: &[u8]) -> Result<Vec<u8>, String> {
-        let bound = letter_to(self.region.node().status().realm.cluster, node);
-        let letter = self.region.keyring().letter_with_root(keys, &bound);
+    fn encrypt_root_key(&self, node: NodeId, keys: &[u8]) -> Result<Vec<u8>, String> {
+        let bound = root_message_binding(self.region.node().status().realm.cluster, node);
+        let letter = self.region.keyring().seal_root_for_receiver(keys, &bound);
         letter.map_err(|error| error.to_string())
     }
 }
@@ -68,21 +70,21 @@ impl JoinHost for MemberHost {
         let region = &self.region;
         let Some(token) = token else {
             // A member that its cluster has left behind must not admit a node to a dead cluster.
-            let led = region.barrier(Instant::now() + LED_WITHIN).await;
+            let led = region.barrier(Instant::now() + BARRIER_TIMEOUT).await;
             led.map_err(|error| error.to_string())?;
             return admission(region, node, &public_key);
         };
-        let used = token::used_by(token, node, false).ok_or("this is no join token")?;
-        self.use_up(used).await?;
+        let used = token::usage_record(token, node, false).ok_or("this is no join token")?;
+        self.consume_token(used).await?;
         let mut admission = admission(region, node, &public_key)?;
         if !letter_keys.is_empty() {
-            admission.letter = self.letter(node, &letter_keys)?;
+            admission.letter = self.encrypt_root_key(node, &letter_keys)?;
         }
         Ok(admission)
     }
 
     async fn add_seal(&self, node: NodeId, token: &[u8], root: SealedRoot) -> Result<(), String> {
-        let used = token::used_by(token, node, false).ok_or("this is no join token")?;
+        let used = token::usage_record(token, node, false).ok_or("this is no join token")?;
         if self.region.view().joined_by(&used.id) != Some(node) {
             return Err("the join token let another node in".to_owned());
         }
@@ -91,20 +93,21 @@ impl JoinHost for MemberHost {
 
     async fn unseal(&self, node: NodeId, token: &[u8], keys: &[u8]) -> Result<Vec<u8>, String> {
         let audit = self.unseals.as_ref().ok_or("it unseals nobody: see cluster.unseal_members")?;
-        let used = token::used_by(token, node, true).ok_or("the token is not for this node")?;
+        let used =
+            token::usage_record(token, node, true).ok_or("the token is not for this node")?;
         if !self.region.node().status().members.iter().any(|member| member.id == node) {
             return Err("the node is no member".to_owned());
         }
-        if self.region.node().is_answered_by(node).await {
+        if self.region.node().is_reachable(node).await {
             return Err("a node of this id is connected: this one is a copy, or not sealed".into());
         }
-        self.use_up(used).await?;
+        self.consume_token(used).await?;
         let record = OperatorRecord::of_member(node, "UnsealMember", clock::now());
         audit
             .append(&record.map_err(|error| error.to_string())?)
             .map_err(|error| error.to_string())?;
         tracing::warn!(%node, "unsealed another member");
-        self.letter(node, keys)
+        self.encrypt_root_key(node, keys)
     }
 }
 

@@ -28,23 +28,17 @@ const KEY: &str = "node.key";
 /// Half of a certificate's validity of one day.
 const RENEW_AFTER_MS: u64 = UnixMillis::DAY / 2;
 /// How often to check whether a renewal is due.
-const LOOK: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Why a node has no certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityFileError {
     /// A file could not be read or written.
     #[error("cannot use {path}: {cause}")]
-    Io {
-        path: PathBuf,
-        cause: io::Error,
-    },
+    Io { path: PathBuf, cause: io::Error },
     /// The files are damaged, or contain something else.
     #[error("{cause}; move the folder {folder} away to have this node make new files")]
-    Identity {
-        folder: PathBuf,
-        cause: IdentityError,
-    },
+    Identity { folder: PathBuf, cause: IdentityError },
     /// A new certificate does not fit this node.
     #[error(transparent)]
     Renewal(#[from] IdentityError),
@@ -160,7 +154,7 @@ pub fn run_renewals<'a>(
     data_dir: &'a Path,
 ) -> BoxFuture<'a, ()> {
     Box::pin(async move {
-        let (mut renewed, mut step, mut told) = (None, None, String::new());
+        let (mut renewed, mut step, mut last_logged) = (None, None, String::new());
         loop {
             // Use the wall clock, because other nodes validate the certificate against it.
             let now = clock::now();
@@ -172,14 +166,14 @@ pub fn run_renewals<'a>(
                     Ok(()) => (renewed, step) = (Some(now), current),
                     // A node that has just joined learns of the CA within seconds.
                     Err(IdentityFileError::Authority(AuthorityError::Missing)) => {}
-                    Err(error) if error.to_string() == told => {}
+                    Err(error) if error.to_string() == last_logged => {}
                     Err(error) => {
                         tracing::warn!(%error, "cannot renew the certificate of this node");
-                        told = error.to_string();
+                        last_logged = error.to_string();
                     }
                 }
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     })
 }
@@ -197,7 +191,7 @@ pub(super) fn renew(
     let before = before.map_err(|cause| IdentityFileError::Io { path, cause })?;
     if !stored.trusted().iter().any(|one| before.contains(&pem(one))) {
         // The operator uses an external CA and renews its certificates.
-        region.node().go_by_authority(u64::MAX);
+        region.node().set_authority_step(u64::MAX);
         return Ok(());
     }
     let credentials = Credentials::load(region.node().id(), identity.key())?;
@@ -206,7 +200,7 @@ pub(super) fn renew(
     identity.trust(&stored.trusted())?;
     identity.renew(&certificate)?;
     credentials.store(data_dir, &certificate, &stored.trusted())?;
-    region.node().go_by_authority(stored.step);
+    region.node().set_authority_step(stored.step);
     Ok(())
 }
 
@@ -220,7 +214,7 @@ pub async fn ensure_authority(region: &RegionServer) -> Result<Authority, Identi
         let certificate = new.certificate().to_vec();
         let operation = proto::CreateAuthority { certificate, sealed_key };
         let operation = command::Operation::CreateAuthority(operation);
-        region.carry_out(operation).await.map_err(boot)?;
+        region.apply_system(operation).await.map_err(boot)?;
     }
     Ok(authority_of(region)?)
 }

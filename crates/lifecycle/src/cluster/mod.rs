@@ -14,7 +14,7 @@ mod new_authority;
 pub mod token;
 
 pub use crate::ticket::Ticket;
-pub use assemble::{AssembleError, Assembly, IssuedAdmission, admit_self, join, serving};
+pub use assemble::{AssembleError, Assembly, IssuedAdmission, admit_self, find_member_seed, join};
 pub use authority::{Authority, AuthorityError};
 pub use enrol::{ask_who_joined, enrol};
 pub use host::{MemberHost, admission};

@@ -24,7 +24,7 @@ pub async fn rotate_authority(region: &RegionServer) -> Result<(), IdentityFileE
     let sealed_key = region.seal_authority_key(&new.key()).map_err(|error| boot(error.into()))?;
     let certificate = new.certificate().to_vec();
     let operation = proto::RotateAuthority { certificate, sealed_key };
-    region.carry_out(command::Operation::RotateAuthority(operation)).await.map_err(boot)
+    region.apply_system(command::Operation::RotateAuthority(operation)).await.map_err(boot)
 }
 
 /// The progress of a CA rotation.
@@ -40,7 +40,7 @@ pub struct Progress {
 pub async fn authority_progress(region: &RegionServer) -> Result<Progress, AuthorityError> {
     let view = region.view();
     let authority = view.authority().ok_or(AuthorityError::Missing)?;
-    let said = region.node().conditions().await.into_iter();
+    let said = region.node().member_infos().await.into_iter();
     let behind = said.filter(|(_, said)| said.is_none_or(|said| said.authority < authority.step));
     let behind = behind.map(|(member, _)| member.name).collect();
     Ok(Progress { is_last: !authority.is_changing(), behind })
@@ -57,7 +57,7 @@ pub(crate) async fn advance_authority(region: &RegionServer) {
     }
     let step = authority.step;
     let operation = command::Operation::AdvanceAuthority(proto::AdvanceAuthority { step });
-    match region.carry_out(operation).await {
+    match region.apply_system(operation).await {
         Ok(()) => tracing::info!(step, "all members go by the next step to a new authority"),
         Err(error) => tracing::warn!(%error, "cannot go on to the new authority"),
     }

@@ -46,7 +46,11 @@ pub(super) fn secret_of(region: &RegionServer, about: &[u8]) -> Result<Secret, C
 }
 
 /// Returns the record of a token's use, or `None` if the token is for another purpose or node.
-pub(super) fn used_by(about: &[u8], node: NodeId, is_sealed: bool) -> Option<proto::UsedJoinToken> {
+pub(super) fn usage_record(
+    about: &[u8],
+    node: NodeId,
+    is_sealed: bool,
+) -> Option<proto::UsedJoinToken> {
     let (id, rest) = about.split_first_chunk::<ID>()?;
     let (expires, sealed) = rest.split_first_chunk()?;
     let meant: &[u8] = if is_sealed { &node.0.to_be_bytes() } else { &[] };
@@ -58,6 +62,6 @@ pub(super) fn used_by(about: &[u8], node: NodeId, is_sealed: bool) -> Option<pro
 }
 
 /// Whether a CA certificate is the one for which the token was issued.
-pub(super) fn is_meant(ticket: &Ticket, authority: &[u8]) -> bool {
+pub(super) fn matches_authority(ticket: &Ticket, authority: &[u8]) -> bool {
     ticket.authority.is_none_or(|meant| sha256(authority) == meant)
 }

@@ -21,24 +21,24 @@ pub struct AutomaticSeals {
 
 /// An external service that encrypts the key of a seal with a key that it never reveals.
 #[derive(Clone, Copy)]
-pub(super) enum Keeper<'a> {
+pub(super) enum KeyProvider<'a> {
     Pkcs11(&'a Pkcs11Key),
     Kms(&'a KmsKey),
 }
 
 impl AutomaticSeals {
     pub fn is_empty(&self) -> bool {
-        self.files.is_empty() && self.keepers().next().is_none()
+        self.files.is_empty() && self.providers().next().is_none()
     }
 
     /// Whether a key provider is configured for this kind of seal. It may be temporarily down.
-    pub(super) fn keeps(&self, kind: Kind) -> bool {
-        self.keepers().any(|keeper| keeper.kind() == kind)
+    pub(super) fn has_provider_for(&self, kind: Kind) -> bool {
+        self.providers().any(|provider| provider.kind() == kind)
     }
 
-    fn keepers(&self) -> impl Iterator<Item = Keeper<'_>> {
-        let pkcs11 = self.pkcs11.iter().map(Keeper::Pkcs11);
-        pkcs11.chain(self.kms.iter().map(Keeper::Kms))
+    fn providers(&self) -> impl Iterator<Item = KeyProvider<'_>> {
+        let pkcs11 = self.pkcs11.iter().map(KeyProvider::Pkcs11);
+        pkcs11.chain(self.kms.iter().map(KeyProvider::Kms))
     }
 
     /// Opens the seals lazily, one at a time. Files come first, because a key provider may be down
@@ -48,13 +48,13 @@ impl AutomaticSeals {
         roots: &[SealedRoot],
     ) -> impl Iterator<Item = Result<Seal, SealError>> {
         let files = self.files.iter().map(|path| file::open(path));
-        files.chain(self.keepers().flat_map(|keeper| keeper.open_all(roots)))
+        files.chain(self.providers().flat_map(|provider| provider.open_all(roots)))
     }
 
     /// Counts the seal files that match one of `roots`.
-    pub(super) fn files_for(&self, roots: &[SealedRoot]) -> usize {
+    pub(super) fn count_usable_files(&self, roots: &[SealedRoot]) -> usize {
         let seals = self.files.iter().filter_map(|path| file::open(path).ok());
-        seals.filter(|seal| roots.iter().any(|root| seal.made(root))).count()
+        seals.filter(|seal| roots.iter().any(|root| seal.matches(root))).count()
     }
 
     /// Returns the seals that open, and the errors of those that do not.
@@ -94,13 +94,13 @@ impl AutomaticSeals {
                 return file::create(path);
             }
             let seal = file::open(path)?;
-            let is_new = !roots.iter().any(|root| seal.made(root));
+            let is_new = !roots.iter().any(|root| seal.matches(root));
             if make_files && is_new { file::adopt(path) } else { Ok(seal) }
         };
-        let kept = |keeper: Keeper<'_>| {
-            keeper.open_all(roots).find_map(Result::ok).map_or_else(|| keeper.make(), Ok)
+        let kept = |provider: KeyProvider<'_>| {
+            provider.open_all(roots).find_map(Result::ok).map_or_else(|| provider.make(), Ok)
         };
-        self.files.iter().map(file).chain(self.keepers().map(kept))
+        self.files.iter().map(file).chain(self.providers().map(kept))
     }
 
     /// Creates a seal whose key the configured provider of `kind` encrypts.
@@ -108,13 +108,13 @@ impl AutomaticSeals {
     /// # Errors
     /// No such provider is configured, or it rejects the request.
     pub(super) fn make(&self, kind: Kind) -> Result<Seal, SealError> {
-        let keeper = self.keepers().find(|keeper| keeper.kind() == kind);
+        let provider = self.providers().find(|provider| provider.kind() == kind);
         let unset = || format!("the configuration of this node names none; see seal.{kind}_…");
-        keeper.ok_or_else(|| SealError::Elsewhere(unset()))?.make()
+        provider.ok_or_else(|| SealError::External(unset()))?.make()
     }
 }
 
-impl Keeper<'_> {
+impl KeyProvider<'_> {
     fn kind(self) -> Kind {
         match self {
             Self::Pkcs11(_) => Kind::Pkcs11,
@@ -127,14 +127,14 @@ impl Keeper<'_> {
         let (key, id) = (seal.key().expose(), seal.id());
         let parameters = match self {
             Self::Pkcs11(token) => {
-                token.ensure_key().map_err(in_token)?;
-                token.encrypt(key, id.as_bytes()).map_err(in_token)?
+                token.ensure_key().map_err(pkcs11_error)?;
+                token.encrypt(key, id.as_bytes()).map_err(pkcs11_error)?
             }
             Self::Kms(kms) => {
                 let encrypted = kms.encrypt(key, id)?;
                 // Permission to encrypt does not imply permission to decrypt.
                 if *kms.decrypt(&encrypted, id)? != *key {
-                    return Err(SealError::Elsewhere("it decrypts to something else".to_owned()));
+                    return Err(SealError::External("it decrypts to something else".to_owned()));
                 }
                 encrypted
             }
@@ -149,7 +149,7 @@ impl Keeper<'_> {
             let (parameters, id) = (&root.parameters, &root.seal_id);
             let key = match self {
                 Self::Pkcs11(token) => {
-                    token.decrypt(parameters, id.as_bytes()).map_err(in_token)?
+                    token.decrypt(parameters, id.as_bytes()).map_err(pkcs11_error)?
                 }
                 Self::Kms(kms) => kms.decrypt(parameters, id)?,
             };
@@ -158,6 +158,6 @@ impl Keeper<'_> {
     }
 }
 
-fn in_token(error: Pkcs11Error) -> SealError {
-    SealError::Elsewhere(error.to_string())
+fn pkcs11_error(error: Pkcs11Error) -> SealError {
+    SealError::External(error.to_string())
 }

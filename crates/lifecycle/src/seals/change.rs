@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::PoisonError;
 
-use keystead_crypto::seal::shares::{self, Division, Share};
+use keystead_crypto::seal::shares::{self, Share, ShareScheme};
 use keystead_crypto::seal::{Kind, Seal, SealError, SealedRoot, file, passphrase};
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
@@ -21,10 +21,10 @@ pub enum NewSeal {
     /// Shares: the threshold and the total number.
     Shares(u8, u8),
     /// The PKCS#11 token or the other KMS in this node's configuration.
-    Kept(Kind),
+    External(Kind),
 }
 
-pub struct Made {
+pub struct CreatedSeal {
     pub id: String,
     /// The seal's shares. This is the only copy.
     pub shares: Vec<Share>,
@@ -51,24 +51,24 @@ pub async fn add_seal(
     new: NewSeal,
     automatic: AutomaticSeals,
     prepare: bool,
-) -> Result<Made, SealChangeError> {
+) -> Result<CreatedSeal, SealChangeError> {
     let cluster = server.view().cluster_id().ok_or(RegionError::NotInitialised)?;
     // Deriving a key from a passphrase and calling a token are slow.
     let made = tokio::task::spawn_blocking(move || make(new, &automatic)).await;
     let (seal, shares) = made??;
-    if server.view().sealed_roots().iter().any(|root| seal.made(root)) {
+    if server.view().sealed_roots().iter().any(|root| seal.matches(root)) {
         return Err(SealChangeError::Exists(seal.id().to_owned()));
     }
     let (root, id) = (server.keyring().seal_root(&seal, cluster)?, seal.id().to_owned());
     if prepare && !shares.is_empty() {
         *server.next_seal.lock().unwrap_or_else(PoisonError::into_inner) = Some(root);
-        return Ok(Made { id, shares, waits: true });
+        return Ok(CreatedSeal { id, shares, waits: true });
     }
     add_sealed_root(server, root).await?;
-    if !seal.kind().needs_people() {
-        server.keyring().keep_open(vec![seal]);
+    if !seal.kind().is_manual() {
+        server.keyring().add_open_seals(vec![seal]);
     }
-    Ok(Made { id, shares, waits: false })
+    Ok(CreatedSeal { id, shares, waits: false })
 }
 
 /// Adds the seal that was prepared on this node, if `shares` open it. With no shares, the caller
@@ -84,7 +84,7 @@ pub async fn confirm_seal(
     let cluster = server.view().cluster_id().ok_or(RegionError::NotInitialised)?;
     let prepared = server.next_seal.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let prepared = prepared.filter(|root| root.seal_id == id);
-    let root = prepared.ok_or(SealChangeError::SealForgotten)?;
+    let root = prepared.ok_or(SealChangeError::PreparedSealLost)?;
     if !shares.is_empty() {
         let (mut secrets, roots) = (Secrets::default(), [root.clone()]);
         let mut opened = None;
@@ -109,16 +109,19 @@ pub async fn add_sealed_root(
     root: SealedRoot,
 ) -> Result<(), SealChangeError> {
     let change = state::ChangeSeals { add: vec![root.into()], remove: Vec::new() };
-    Ok(server.carry_out(command::Operation::ChangeSeals(change)).await?)
+    Ok(server.apply_system(command::Operation::ChangeSeals(change)).await?)
 }
 
 /// Returns the seals that would remain after `remove`, if this node has opened none of them. In
 /// that case nothing proves that they can be opened.
-pub fn unproven_without(server: &RegionServer, remove: &[String]) -> Option<Vec<SealedRoot>> {
+pub fn unverified_remaining_seals(
+    server: &RegionServer,
+    remove: &[String],
+) -> Option<Vec<SealedRoot>> {
     let view = server.view();
     let left = view.sealed_roots().iter().filter(|root| !remove.contains(&root.seal_id));
     let left: Vec<SealedRoot> = left.cloned().collect();
-    let is_open = |root: &SealedRoot| server.keyring().has_open(root);
+    let is_open = |root: &SealedRoot| server.keyring().has_open_seal(root);
     (!left.is_empty() && !left.iter().any(is_open)).then_some(left)
 }
 
@@ -130,30 +133,30 @@ pub async fn remove_seals(
     server: &RegionServer,
     remove: Vec<String>,
 ) -> Result<(), SealChangeError> {
-    if unproven_without(server, &remove).is_some_and(|left| !have_people(&left)) {
+    if unverified_remaining_seals(server, &remove).is_some_and(|left| !has_manual_seal(&left)) {
         return Err(SealChangeError::NoneLeft);
     }
     let change = state::ChangeSeals { add: Vec::new(), remove };
-    Ok(server.carry_out(command::Operation::ChangeSeals(change)).await?)
+    Ok(server.apply_system(command::Operation::ChangeSeals(change)).await?)
 }
 
 /// Describes the seals of `roots`, and whether the node's automatic seals open each of them.
 pub fn states(roots: &[SealedRoot], automatic: &AutomaticSeals) -> Vec<SealState> {
-    let (at_hand, _) = automatic.open(roots);
+    let (open_seals, _) = automatic.open(roots);
     let state = |root: &SealedRoot| SealState {
         id: root.seal_id.clone(),
         shares: match Kind::of(&root.seal_id) {
-            Some(Kind::Shares) => Division::read(root).ok().map(|of| (of.needed, of.count)),
+            Some(Kind::Shares) => ShareScheme::read(root).ok().map(|of| (of.needed, of.count)),
             _ => None,
         },
-        opens: at_hand.iter().any(|seal| seal.made(root)),
+        opens: open_seals.iter().any(|seal| seal.matches(root)),
     };
     roots.iter().map(state).collect()
 }
 
 /// Whether one of these seals is manual: a passphrase or shares.
-pub fn have_people(roots: &[SealedRoot]) -> bool {
-    roots.iter().any(|root| Kind::of(&root.seal_id).is_some_and(Kind::needs_people))
+pub fn has_manual_seal(roots: &[SealedRoot]) -> bool {
+    roots.iter().any(|root| Kind::of(&root.seal_id).is_some_and(Kind::is_manual))
 }
 
 /// Returns warnings about the seals for the operator.
@@ -175,7 +178,7 @@ fn make(new: NewSeal, automatic: &AutomaticSeals) -> Result<(Seal, Vec<Share>), 
     match new {
         NewSeal::File(path) => Ok((file::adopt(&path)?, Vec::new())),
         NewSeal::Passphrase(text) => Ok((passphrase::create(&text)?, Vec::new())),
-        NewSeal::Kept(kind) => Ok((automatic.make(kind)?, Vec::new())),
+        NewSeal::External(kind) => Ok((automatic.make(kind)?, Vec::new())),
         NewSeal::Shares(needed, count) => shares::create(needed, count),
     }
 }

@@ -30,7 +30,7 @@ pub enum SealChangeError {
     Exists(String),
     /// The seal was prepared on another node, or before this node started.
     #[error("this seal no longer exists; nothing was changed: run the command again")]
-    SealForgotten,
+    PreparedSealLost,
     /// The shares do not open the seal.
     #[error("not enough different shares")]
     TooFewShares,
@@ -45,7 +45,7 @@ pub enum SealChangeError {
     Unavailable(#[from] Unavailable),
     /// The root key was prepared on another node, or before this node started.
     #[error("the root key has changed meanwhile; nothing was changed: run the command again")]
-    RootForgotten,
+    PreparedRootLost,
     /// A member that was removed in the meantime may know the next root key.
     #[error("the members have changed meanwhile; nothing was changed: run the command again")]
     MembersChanged,
@@ -54,13 +54,13 @@ pub enum SealChangeError {
         "cannot reach enough members to distribute the new root key; nothing was changed: try \
         again when they are reachable"
     )]
-    TooFewTold,
+    TooFewReached,
     /// The change was not acknowledged, but may still be committed.
     #[error(
         "{0} The rotation may still complete: keep both the old and the new shares until `keystead \
         seal status` shows which seals exist"
     )]
-    Unsure(keystead_api::Error),
+    OutcomeUnknown(keystead_api::Error),
     /// A domain key cannot be unwrapped with the root key.
     #[error("a domain key cannot be read")]
     DomainKey,
@@ -68,16 +68,16 @@ pub enum SealChangeError {
     #[error(
         "no node that runs has opened {id} by itself{}: start one that does, or remove it first; \
          nothing was changed",
-        .away.iter().map(|error| format!(" ({error})")).collect::<String>()
+        .open_errors.iter().map(|error| format!(" ({error})")).collect::<String>()
     )]
     OpenedNowhere {
         id: String,
         /// Why this node failed to open its configured seals.
-        away: Vec<SealError>,
+        open_errors: Vec<SealError>,
     },
     /// A manual seal would remain, but needs a new passphrase or new shares.
     #[error("{remedy}, or remove {id} first; nothing was changed")]
-    NeedsPeople {
+    NeedsManualSeal {
         id: String,
         /// The advice for the operator.
         remedy: &'static str,

@@ -11,19 +11,19 @@ use keystead_crypto::keyring::RootKey;
 use keystead_crypto::region::Receiver;
 use keystead_crypto::seal::{self, Kind, Seal, SealError, SealedRoot};
 use keystead_raft::Format;
-use keystead_raft::peer::join::{self, AskError, letter_to};
+use keystead_raft::peer::join::{self, AskError, root_message_binding};
 use keystead_types::ClusterId;
 use tokio::sync::{Notify, watch};
 
-use super::{AutomaticSeals, Progress, SecretError, Secrets, Wrong};
+use super::{AutomaticSeals, FailedAttempts, Progress, SecretError, Secrets};
 use crate::ticket::Ticket;
 
 /// The marker file of a node that an operator sealed. It prevents automatic unsealing.
-const MARK: &str = "sealed";
+const SEALED_MARKER: &str = "sealed";
 /// How often automatic seals that failed to open are retried.
 const RETRY: Duration = Duration::from_secs(5);
 /// The wait before manual unsealing is offered. Exceeds the KMS timeout, so a KMS error is logged.
-const PATIENCE: Duration = Duration::from_secs(8);
+const AUTO_UNSEAL_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Why a node was not sealed or unsealed.
 #[derive(Debug, thiserror::Error)]
@@ -47,13 +47,13 @@ pub enum GateError {
 
 /// The seals of a sealed node, and the progress of unsealing.
 #[derive(Debug, Clone)]
-pub struct Waiting {
+pub struct SealedStatus {
     pub roots: Vec<SealedRoot>,
     pub progress: Option<Progress>,
 }
 
 /// A seal that unwraps the node's root key.
-pub struct Opened {
+pub struct OpenedSeal {
     pub seal: Seal,
     /// The root key wrapped by `seal`, if it came from another member and is not on this disk.
     pub root: Option<SealedRoot>,
@@ -65,17 +65,17 @@ pub struct Gate {
     /// Addresses at which other members may be reached.
     seeds: Vec<String>,
     automatic: AutomaticSeals,
-    inside: Mutex<Inside>,
+    state: Mutex<GateState>,
     secrets: Mutex<Secrets>,
-    moved: Notify,
+    wake: Notify,
     closing: watch::Sender<bool>,
 }
 
 #[derive(Default)]
-struct Inside {
+struct GateState {
     waiting: Option<Format>,
-    wrong: Wrong,
-    opened: Option<Opened>,
+    wrong: FailedAttempts,
+    opened: Option<OpenedSeal>,
 }
 
 impl Gate {
@@ -85,9 +85,9 @@ impl Gate {
             folder: folder.to_owned(),
             seeds: seeds.to_vec(),
             automatic,
-            inside: Mutex::default(),
+            state: Mutex::default(),
             secrets: Mutex::default(),
-            moved: Notify::new(),
+            wake: Notify::new(),
             closing: watch::Sender::new(false),
         }
     }
@@ -101,57 +101,62 @@ impl Gate {
     ///
     /// # Errors
     /// No seal file opens the root key, and no manual seal or key provider could open it later.
-    pub fn pass<'a>(&'a self, format: &'a Format) -> BoxFuture<'a, Result<Opened, SealError>> {
+    pub fn wait_until_unsealed<'a>(
+        &'a self,
+        format: &'a Format,
+    ) -> BoxFuture<'a, Result<OpenedSeal, SealError>> {
         Box::pin(async move {
             let roots = &format.sealed_roots;
-            let later = |kind: Kind| kind.needs_people() || self.automatic.keeps(kind);
+            let later = |kind: Kind| kind.is_manual() || self.automatic.has_provider_for(kind);
             let may_be_opened = roots.iter().any(|root| Kind::of(&root.seal_id).is_some_and(later));
-            let (mut told, mut attempt) = (String::new(), None);
+            let (mut last_logged, mut attempt) = (String::new(), None);
             loop {
-                let why = if self.is_closed() {
+                let why = if self.has_sealed_marker() {
                     "an operator sealed it".to_owned()
                 } else {
                     // A key provider may hang. Operators must still be able to unseal the node.
                     let running = attempt
-                        .get_or_insert_with(|| self.open_by_itself(roots, format.cluster_id));
-                    let done = tokio::time::timeout(PATIENCE, running).await;
+                        .get_or_insert_with(|| self.open_automatic_seal(roots, format.cluster_id));
+                    let done = tokio::time::timeout(AUTO_UNSEAL_TIMEOUT, running).await;
                     if done.is_ok() {
                         attempt = None;
                     }
                     match done {
-                        Ok(Ok(seal)) => return Ok(self.passed(Opened { seal, root: None })),
+                        Ok(Ok(seal)) => {
+                            return Ok(self.finish_unseal(OpenedSeal { seal, root: None }));
+                        }
                         Ok(Err(error)) if !may_be_opened => return Err(error),
                         Ok(Err(error)) => error.to_string(),
                         Err(_) => "what keeps its seals does not answer".to_owned(),
                     }
                 };
-                if told != why {
+                if last_logged != why {
                     tracing::warn!(
                         %why,
                         "the node is sealed and serves no requests: run `keystead unseal`"
                     );
-                    told = why;
+                    last_logged = why;
                 }
-                lock(&self.inside).waiting = Some(format.clone());
+                lock(&self.state).waiting = Some(format.clone());
                 // Check again after a wake-up or a timeout.
-                let _ = tokio::time::timeout(RETRY, self.moved.notified()).await;
+                let _ = tokio::time::timeout(RETRY, self.wake.notified()).await;
                 lock(&self.secrets).forget_old();
-                let opened = lock(&self.inside).opened.take();
+                let opened = lock(&self.state).opened.take();
                 if let Some(opened) = opened {
                     // Opening a seal also lifts an operator's order to stay sealed.
-                    if let Err(error) = self.unmark() {
+                    if let Err(error) = self.remove_sealed_marker() {
                         tracing::warn!(
                             %error,
                             "the node will be sealed again after its next start"
                         );
                     }
-                    return Ok(self.passed(opened));
+                    return Ok(self.finish_unseal(opened));
                 }
             }
         })
     }
 
-    fn open_by_itself(
+    fn open_automatic_seal(
         &self,
         roots: &[SealedRoot],
         cluster: ClusterId,
@@ -160,12 +165,12 @@ impl Gate {
         let opening = move || first_that_opens(&automatic, &roots, cluster);
         Box::pin(async move {
             let opened = tokio::task::spawn_blocking(opening).await;
-            opened.unwrap_or_else(|error| Err(SealError::Elsewhere(error.to_string())))
+            opened.unwrap_or_else(|error| Err(SealError::External(error.to_string())))
         })
     }
 
-    fn passed(&self, opened: Opened) -> Opened {
-        *lock(&self.inside) = Inside::default();
+    fn finish_unseal(&self, opened: OpenedSeal) -> OpenedSeal {
+        *lock(&self.state) = GateState::default();
         *lock(&self.secrets) = Secrets::default();
         tracing::info!(seal = opened.seal.id(), "the node is unsealed");
         opened
@@ -173,14 +178,14 @@ impl Gate {
 
     /// Whether the node waits for a seal to be opened.
     pub fn is_waiting(&self) -> bool {
-        lock(&self.inside).waiting.is_some()
+        lock(&self.state).waiting.is_some()
     }
 
     /// Returns the seals and the unsealing progress, or `None` if the node is not sealed.
-    pub fn waiting(&self) -> Option<Waiting> {
-        let roots = lock(&self.inside).waiting.clone()?.sealed_roots;
+    pub fn waiting(&self) -> Option<SealedStatus> {
+        let roots = lock(&self.state).waiting.clone()?.sealed_roots;
         let progress = lock(&self.secrets).progress(&roots);
-        Some(Waiting { roots, progress })
+        Some(SealedStatus { roots, progress })
     }
 
     /// Tries a passphrase or a share. This may be slow.
@@ -191,29 +196,29 @@ impl Gate {
         // Serialise the attempts, so that concurrent ones cannot exceed the rate limit.
         let mut secrets = lock(&self.secrets);
         let format = {
-            let mut inside = lock(&self.inside);
-            if inside.wrong.are_too_many() {
+            let mut state = lock(&self.state);
+            if state.wrong.are_too_many() {
                 return Err(GateError::TooMany);
             }
-            inside.waiting.clone().ok_or(GateError::NotSealed)?
+            state.waiting.clone().ok_or(GateError::NotSealed)?
         };
         match secrets.offer(secret, &format.sealed_roots, format.cluster_id) {
             Ok((progress, opened)) => {
                 if let Some(seal) = opened {
-                    self.open(Opened { seal, root: None });
+                    self.open(OpenedSeal { seal, root: None });
                 }
                 Ok(progress)
             }
             Err(error) => {
-                lock(&self.inside).wrong.note();
+                lock(&self.state).wrong.note();
                 Err(error.into())
             }
         }
     }
 
-    fn open(&self, opened: Opened) {
-        lock(&self.inside).opened = Some(opened);
-        self.moved.notify_one();
+    fn open(&self, opened: OpenedSeal) {
+        lock(&self.state).opened = Some(opened);
+        self.wake.notify_one();
     }
 
     /// Requests the root key from the other members. The token in `ticket` authorises this node.
@@ -221,10 +226,10 @@ impl Gate {
     /// # Errors
     /// See [`GateError`].
     pub async fn ask_members(&self, ticket: &Ticket) -> Result<Progress, GateError> {
-        let format = lock(&self.inside).waiting.clone().ok_or(GateError::NotSealed)?;
+        let format = lock(&self.state).waiting.clone().ok_or(GateError::NotSealed)?;
         let mut failures = Vec::new();
         for seed in &self.seeds {
-            match told_by(seed, ticket, &format).await {
+            match fetch_root_key(seed, ticket, &format).await {
                 Ok(opened) => {
                     self.open(opened);
                     let seal_id = format!("the member at {seed}");
@@ -243,14 +248,14 @@ impl Gate {
     ///
     /// # Errors
     /// See [`GateError`].
-    pub async fn release(&self) -> Result<(), GateError> {
-        let waiting = lock(&self.inside).waiting.clone();
+    pub async fn unseal_automatically(&self) -> Result<(), GateError> {
+        let waiting = lock(&self.state).waiting.clone();
         let format = waiting.ok_or(GateError::NotSealed)?;
-        self.open_by_itself(&format.sealed_roots, format.cluster_id)
+        self.open_automatic_seal(&format.sealed_roots, format.cluster_id)
             .await
             .map_err(SecretError::from)?;
-        self.unmark()?;
-        self.moved.notify_one();
+        self.remove_sealed_marker()?;
+        self.wake.notify_one();
         Ok(())
     }
 
@@ -258,24 +263,24 @@ impl Gate {
     ///
     /// # Errors
     /// [`GateError::Io`]. The node keeps running in that case.
-    pub fn close(&self) -> Result<(), GateError> {
-        File::create(self.folder.join(MARK))?.sync_all()?;
+    pub fn seal_node(&self) -> Result<(), GateError> {
+        File::create(self.folder.join(SEALED_MARKER))?.sync_all()?;
         File::open(&self.folder)?.sync_all()?;
         self.closing.send_replace(true);
         Ok(())
     }
 
     /// Returns a channel that becomes true when the node must stop and wait sealed.
-    pub fn closing(&self) -> watch::Receiver<bool> {
+    pub fn subscribe_to_sealing(&self) -> watch::Receiver<bool> {
         self.closing.subscribe()
     }
 
-    fn is_closed(&self) -> bool {
-        self.folder.join(MARK).exists()
+    fn has_sealed_marker(&self) -> bool {
+        self.folder.join(SEALED_MARKER).exists()
     }
 
-    fn unmark(&self) -> io::Result<()> {
-        match fs::remove_file(self.folder.join(MARK)) {
+    fn remove_sealed_marker(&self) -> io::Result<()> {
+        match fs::remove_file(self.folder.join(SEALED_MARKER)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         }
@@ -283,16 +288,21 @@ impl Gate {
 }
 
 /// Fetches the root key from a member and wraps it with a seal that exists only in this process.
-async fn told_by(seed: &str, ticket: &Ticket, format: &Format) -> Result<Opened, AskError> {
+async fn fetch_root_key(
+    seed: &str,
+    ticket: &Ticket,
+    format: &Format,
+) -> Result<OpenedSeal, AskError> {
     let failed = |error: &dyn fmt::Display| AskError::NoAnswer(error.to_string());
     let (cluster, node) = (format.cluster_id, format.node_id);
     let receiver = Receiver::generate().map_err(|error| failed(&error))?;
-    let letter = join::ask_root(seed, &ticket.secret, node, receiver.public().to_vec()).await?;
-    let root = receiver.open(&letter_to(cluster, node), &letter);
+    let letter =
+        join::request_root_key(seed, &ticket.secret, node, receiver.public().to_vec()).await?;
+    let root = receiver.open(&root_message_binding(cluster, node), &letter);
     let root = root.and_then(|root| RootKey::decode(&root)).map_err(|error| failed(&error))?;
     let seal = Seal::in_memory().map_err(|error| failed(&error))?;
     let root = seal.wrap(&root, cluster).map_err(|error| failed(&error))?;
-    Ok(Opened { seal, root: Some(root) })
+    Ok(OpenedSeal { seal, root: Some(root) })
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -315,7 +325,7 @@ fn first_that_opens(
     }
     if failures.len() > 1 {
         let texts: Vec<String> = failures.iter().map(ToString::to_string).collect();
-        return Err(SealError::Elsewhere(texts.join("; ")));
+        return Err(SealError::External(texts.join("; ")));
     }
     // If no seal failed to open, `unseal` reports why the opened ones do not fit.
     Err(failures.into_iter().next().unwrap_or_else(|| {

@@ -12,7 +12,7 @@ use aws_sdk_kms::Client;
 use aws_sdk_kms::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_kms::primitives::Blob;
 use keystead_crypto::seal::SealError;
-use keystead_net::cause::first_cause;
+use keystead_net::cause::root_cause;
 use tokio::runtime::Builder;
 use tracing::subscriber::{NoSubscriber, with_default};
 use zeroize::Zeroizing;
@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 /// The encryption context key that names the seal, so that the other KMS records it.
 const CONTEXT: &str = "keystead:seal";
 /// The timeout for a call to the other KMS, including retries.
-const PATIENCE: Duration = Duration::from_secs(5);
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A key in another KMS. Credentials come from the default chain of the AWS SDKs: the environment,
 /// a profile or a workload's token.
@@ -49,7 +49,7 @@ impl KmsKey {
     /// Encrypts the key of a seal.
     ///
     /// # Errors
-    /// [`SealError::Elsewhere`], with the error of the other KMS.
+    /// [`SealError::External`], with the error of the other KMS.
     pub(super) fn encrypt(&self, key: &[u8; 32], seal_id: &str) -> Result<Vec<u8>, SealError> {
         let plaintext = Blob::new(key.to_vec());
         let encrypted = self.wait(async {
@@ -62,7 +62,7 @@ impl KmsKey {
     /// Decrypts the key of a seal.
     ///
     /// # Errors
-    /// [`SealError::Elsewhere`], with the error of the other KMS.
+    /// [`SealError::External`], with the error of the other KMS.
     pub(super) fn decrypt(
         &self,
         ciphertext: &[u8],
@@ -79,7 +79,7 @@ impl KmsKey {
     }
 
     async fn client(&self) -> Client {
-        let timeouts = TimeoutConfig::builder().operation_timeout(PATIENCE).build();
+        let timeouts = TimeoutConfig::builder().operation_timeout(OPERATION_TIMEOUT).build();
         let found = aws_config::defaults(BehaviorVersion::latest())
             .region(Region::new(self.region.clone()))
             .timeout_config(timeouts);
@@ -115,7 +115,7 @@ impl KmsKey {
     fn failed(&self, why: impl Display) -> SealError {
         let Self { key, region, endpoint } = self;
         let place = endpoint.as_deref().unwrap_or("AWS");
-        SealError::Elsewhere(format!("key {key} in Region {region} of {place}: {why}"))
+        SealError::External(format!("key {key} in Region {region} of {place}: {why}"))
     }
 }
 
@@ -124,6 +124,6 @@ fn reason<E: Error + ProvideErrorMetadata + 'static>(error: &SdkError<E>) -> Str
     if let (Some(code), Some(message)) = (error.code(), error.message()) {
         return format!("{code}: {message}");
     }
-    let cause = first_cause(error).map(|cause| format!(": {cause}"));
+    let cause = root_cause(error).map(|cause| format!(": {cause}"));
     format!("{error}{}", cause.unwrap_or_default())
 }

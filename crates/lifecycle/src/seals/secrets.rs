@@ -3,27 +3,27 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use keystead_crypto::seal::shares::{self, Division, Share, ShareError};
+use keystead_crypto::seal::shares::{self, Share, ShareError, ShareScheme};
 use keystead_crypto::seal::{self, Kind, Seal, SealError, SealedRoot, passphrase};
 use keystead_types::ClusterId;
 
 /// How long an incomplete set of shares is kept.
-const SHARE_MEMORY: Duration = Duration::from_secs(600);
+const SHARE_TIMEOUT: Duration = Duration::from_secs(600);
 /// After this many wrong secrets within a minute, further attempts are rejected.
-const WRONG_IN_A_MINUTE: usize = 10;
+const MAX_FAILURES_PER_MINUTE: usize = 10;
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// The times of wrong secrets in the last minute, to limit guessing.
 #[derive(Debug, Default)]
-pub struct Wrong(VecDeque<Instant>);
+pub struct FailedAttempts(VecDeque<Instant>);
 
-impl Wrong {
+impl FailedAttempts {
     /// Whether further attempts must be rejected until the minute is over.
     pub fn are_too_many(&mut self) -> bool {
         while self.0.front().is_some_and(|wrong| wrong.elapsed() >= MINUTE) {
             self.0.pop_front();
         }
-        self.0.len() >= WRONG_IN_A_MINUTE
+        self.0.len() >= MAX_FAILURES_PER_MINUTE
     }
 
     /// Records a failed attempt.
@@ -32,7 +32,7 @@ impl Wrong {
     }
 
     /// Removes the most recently recorded attempt, because it did not fail.
-    pub fn take_back(&mut self) {
+    pub fn undo_last(&mut self) {
         self.0.pop_back();
     }
 }
@@ -95,7 +95,7 @@ impl Secrets {
         self.forget_old();
         let seal_id = self.shares.first()?.seal_id();
         let root = roots.iter().find(|root| root.seal_id == seal_id)?;
-        let needed = usize::from(Division::read(root).ok()?.needed);
+        let needed = usize::from(ShareScheme::read(root).ok()?.needed);
         Some(Progress { seal_id: seal_id.to_owned(), given: self.shares.len(), needed })
     }
 
@@ -112,14 +112,14 @@ impl Secrets {
             .retain(|known| known.seal_id() == share.seal_id() && known.number() != share.number());
         self.shares.push(share);
         self.last = Some(Instant::now());
-        let (given, needed) = (self.shares.len(), usize::from(Division::read(root)?.needed));
+        let (given, needed) = (self.shares.len(), usize::from(ShareScheme::read(root)?.needed));
         let seal = if given < needed { None } else { Some(shares::combine(&self.shares, root)?) };
         Ok((Progress { seal_id: root.seal_id.clone(), given, needed }, seal))
     }
 
     /// Discards an incomplete set of shares after `SHARE_TIMEOUT`.
     pub(super) fn forget_old(&mut self) {
-        if self.last.is_some_and(|last| last.elapsed() >= SHARE_MEMORY) {
+        if self.last.is_some_and(|last| last.elapsed() >= SHARE_TIMEOUT) {
             *self = Self::default();
         }
     }
@@ -162,7 +162,7 @@ mod tests {
         for share in &shares[..2] {
             let (progress, opened) = secrets.offer(&share.to_text(), &roots, cluster).unwrap();
             assert_eq!((progress.given, opened.is_none()), (1, true));
-            secrets.last = secrets.last.and_then(|last| last.checked_sub(SHARE_MEMORY));
+            secrets.last = secrets.last.and_then(|last| last.checked_sub(SHARE_TIMEOUT));
         }
         assert!(secrets.progress(&roots).is_none() && secrets.shares.is_empty());
     }

@@ -24,12 +24,12 @@ const KEYS: usize = 3;
 /// The number of operations before each disaster, and again during it.
 const STEPS: usize = 8;
 
-struct Way {
+struct BreakableTransport {
     honest: LocalRegionTransport,
     cut: Arc<AtomicBool>,
 }
 
-impl Way {
+impl BreakableTransport {
     fn open(&self) -> Result<&LocalRegionTransport, ExchangeError> {
         match self.cut.load(Ordering::Relaxed) {
             true => Err(ExchangeError::Peer("the way is cut".to_owned())),
@@ -39,7 +39,7 @@ impl Way {
 }
 
 #[async_trait::async_trait]
-impl RegionTransport for Way {
+impl RegionTransport for BreakableTransport {
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError> {
         self.open()?.greet(peer, greeting).await
     }
@@ -104,14 +104,15 @@ async fn every_ciphertext_opens_and_there_is_one_primary() {
 
 async fn one_world(seed: u64) -> usize {
     let cut = Arc::new(AtomicBool::new(false));
-    let world = World::new(|honest| Arc::new(Way { honest, cut: Arc::clone(&cut) })).await;
-    world.speak();
+    let world =
+        World::new(|honest| Arc::new(BreakableTransport { honest, cut: Arc::clone(&cut) })).await;
+    world.start_exchanges();
     let regions = [&*world.here, &*world.there];
     let mut keys = Vec::new();
     for _ in 0..KEYS {
         keys.push(replicate(&world.here, THERE).await);
     }
-    world.agree().await;
+    world.wait_until_settled().await;
 
     let (mut random, mut kept) = (Rng::with_seed(seed), Vec::new());
     for disaster in 0..DISASTERS {
@@ -146,7 +147,7 @@ async fn one_world(seed: u64) -> usize {
             assert!(opens(regions[survivor], *id, ciphertext), "seed {seed}: lost with a region");
         }
         cut.store(false, Ordering::Relaxed);
-        world.agree().await;
+        world.wait_until_settled().await;
         for id in &keys {
             let primaries = regions.iter().filter(|region| {
                 region.view().key(id).is_some_and(|key| key.as_primary().is_some())

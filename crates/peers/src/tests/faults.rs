@@ -21,13 +21,13 @@ const STEPS: usize = 60;
 const KEYS: usize = 4;
 
 /// A transport that loses, duplicates and delays statements until `good` is set.
-struct Careless {
+struct UnreliableTransport {
     honest: LocalRegionTransport,
     random: Mutex<Rng>,
     good: Arc<AtomicBool>,
 }
 
-enum Fate {
+enum Fault {
     Lost,
     Unanswered,
     Doubled,
@@ -35,18 +35,18 @@ enum Fate {
     Carried,
 }
 
-impl Careless {
-    fn fate(&self) -> Fate {
+impl UnreliableTransport {
+    fn next_fault(&self) -> Fault {
         if self.good.load(Ordering::Relaxed) {
-            return Fate::Carried;
+            return Fault::Carried;
         }
         let mut random = self.random.lock().unwrap();
         match random.usize(0..10) {
-            0 | 1 => Fate::Lost,
-            2 | 3 => Fate::Unanswered,
-            4 | 5 => Fate::Doubled,
-            6 => Fate::Late(random.u64(1..30)),
-            _ => Fate::Carried,
+            0 | 1 => Fault::Lost,
+            2 | 3 => Fault::Unanswered,
+            4 | 5 => Fault::Doubled,
+            6 => Fault::Late(random.u64(1..30)),
+            _ => Fault::Carried,
         }
     }
 }
@@ -56,27 +56,27 @@ fn lost() -> ExchangeError {
 }
 
 #[async_trait::async_trait]
-impl RegionTransport for Careless {
+impl RegionTransport for UnreliableTransport {
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError> {
-        match self.fate() {
-            Fate::Lost | Fate::Unanswered => return Err(lost()),
-            Fate::Late(ms) => tokio::time::sleep(Duration::from_millis(ms)).await,
-            Fate::Doubled => drop(self.honest.greet(peer, greeting.clone()).await),
-            Fate::Carried => {}
+        match self.next_fault() {
+            Fault::Lost | Fault::Unanswered => return Err(lost()),
+            Fault::Late(ms) => tokio::time::sleep(Duration::from_millis(ms)).await,
+            Fault::Doubled => drop(self.honest.greet(peer, greeting.clone()).await),
+            Fault::Carried => {}
         }
         self.honest.greet(peer, greeting).await
     }
 
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError> {
-        match self.fate() {
-            Fate::Lost => return Err(lost()),
-            Fate::Late(ms) => tokio::time::sleep(Duration::from_millis(ms)).await,
-            Fate::Carried => {}
-            Fate::Unanswered => {
+        match self.next_fault() {
+            Fault::Lost => return Err(lost()),
+            Fault::Late(ms) => tokio::time::sleep(Duration::from_millis(ms)).await,
+            Fault::Carried => {}
+            Fault::Unanswered => {
                 let _ = self.honest.deliver(peer, delivery).await;
                 return Err(lost());
             }
-            Fate::Doubled => {
+            Fault::Doubled => {
                 let first = self.honest.deliver(peer, delivery.clone()).await;
                 assert!(self.honest.deliver(peer, delivery).await.is_err(), "taken twice");
                 return first;
@@ -127,10 +127,10 @@ async fn one_world(seed: u64) -> (usize, usize) {
     let good = Arc::new(AtomicBool::new(false));
     let world = World::new(|honest| {
         let random = Mutex::new(Rng::with_seed(seed));
-        Arc::new(Careless { honest, random, good: Arc::clone(&good) })
+        Arc::new(UnreliableTransport { honest, random, good: Arc::clone(&good) })
     })
     .await;
-    world.speak();
+    world.start_exchanges();
     let mut keys = Vec::new();
     for _ in 0..KEYS {
         keys.push((replicate(&world.here, THERE).await, 1));
@@ -149,7 +149,7 @@ async fn one_world(seed: u64) -> (usize, usize) {
         tokio::time::sleep(Duration::from_millis(random.u64(0..40))).await;
     }
     good.store(true, Ordering::Relaxed);
-    world.agree().await;
+    world.wait_until_settled().await;
     let mut rotations = 0;
     for (id, materials) in keys {
         assert!(primary(&world, id).is_some(), "seed {seed}: {id} has no one primary");

@@ -7,7 +7,7 @@ use keystead_state::{RegionPeer, View};
 use keystead_types::{KeyId, KeyState};
 use prost::Message;
 
-use super::world::{Heard, Kind, Recorder, THERE, World, peer_of, region, replicate, rotate};
+use super::world::{Kind, Recorder, THERE, Transcript, World, peer_of, region, replicate, rotate};
 use crate::tests::world::trail;
 use crate::transport::RegionTransport;
 use crate::wire::{Between, Delivery, Greeting, Receipt, Signed, Welcome};
@@ -47,14 +47,14 @@ fn flip(random: &mut Rng, bytes: &mut [u8]) {
 }
 
 /// A transport that returns a prepared response once.
-struct Liar {
+struct ForgingTransport {
     honest: Recorder,
     welcome: Mutex<Option<Signed>>,
     receipt: Mutex<Option<Signed>>,
 }
 
 #[async_trait::async_trait]
-impl RegionTransport for Liar {
+impl RegionTransport for ForgingTransport {
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError> {
         let lie = self.welcome.lock().unwrap().take();
         match lie {
@@ -88,7 +88,7 @@ fn seeded() -> Rng {
 
 #[tokio::test]
 async fn nothing_altered_or_said_before_is_taken() {
-    let heard = Arc::new(Heard::default());
+    let heard = Arc::new(Transcript::default());
     let world = World::new(|inner| Arc::new(Recorder { inner, heard: Arc::clone(&heard) })).await;
     let id = replicate(&world.here, THERE).await;
     world.settle().await;
@@ -98,7 +98,7 @@ async fn nothing_altered_or_said_before_is_taken() {
     }
     assert!(rotate(&world.here, id).await);
     let (view, peer) = (world.here.view(), peer_of(&world.here, &world.there));
-    let standing = world.here.ask_about(&view, &peer, id).await.unwrap().unwrap();
+    let standing = world.here.describe_replica(&view, &peer, id).await.unwrap().unwrap();
     assert_eq!(standing.state, KeyState::Enabled);
     let said = heard.all();
     let before = shared_of(&world.there.view(), "us-east-1", id);
@@ -116,7 +116,7 @@ async fn nothing_altered_or_said_before_is_taken() {
         }
         if *kind != Kind::Greeting {
             tried += 1;
-            taken += usize::from(world.from_there.take_delivery(&forged).await.is_ok());
+            taken += usize::from(world.from_there.receive_delivery(&forged).await.is_ok());
             taken += usize::from(world.from_there.answer_question(&forged).await.is_ok());
         }
     }
@@ -129,12 +129,12 @@ async fn nothing_altered_or_said_before_is_taken() {
 
 #[tokio::test]
 async fn no_altered_answer_is_believed() {
-    let heard = Arc::new(Heard::default());
+    let heard = Arc::new(Transcript::default());
     let liars = Mutex::new(Vec::new());
     let world = World::new(|inner| {
         let honest = Recorder { inner, heard: Arc::clone(&heard) };
         let (welcome, receipt) = (Mutex::default(), Mutex::default());
-        let liar = Arc::new(Liar { honest, welcome, receipt });
+        let liar = Arc::new(ForgingTransport { honest, welcome, receipt });
         liars.lock().unwrap().push(Arc::clone(&liar));
         liar
     })
@@ -182,7 +182,7 @@ async fn a_stranger_is_not_heard() {
         let forged = exchange.sign(&view, &greeting).unwrap();
         assert!(world.from_there.welcome(&forged).await.is_err());
         let forged = exchange.sign(&view, &delivery).unwrap();
-        assert!(world.from_there.take_delivery(&forged).await.is_err());
+        assert!(world.from_there.receive_delivery(&forged).await.is_err());
     }
 }
 

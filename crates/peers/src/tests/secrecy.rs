@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use prost::Message;
 
-use super::world::{Heard, Recorder, THERE, World, create_key, promote, replicate, rotate};
+use super::world::{Recorder, THERE, Transcript, World, create_key, promote, replicate, rotate};
 
 /// Whether `what` occurs in `bytes`.
 fn is_in(what: &[u8], bytes: &[u8]) -> bool {
@@ -13,7 +13,7 @@ fn is_in(what: &[u8], bytes: &[u8]) -> bool {
 
 #[tokio::test]
 async fn what_regions_say_has_no_material_and_nothing_of_other_keys() {
-    let heard = Arc::new(Heard::default());
+    let heard = Arc::new(Transcript::default());
     let world = World::new(|inner| Arc::new(Recorder { inner, heard: Arc::clone(&heard) })).await;
     let own = create_key(&world.here, false).await;
     let shared = replicate(&world.here, THERE).await;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use keystead_region::peer_news::PeersHeard;
+use keystead_region::peer_status::PeerTracker;
 
 use super::world::{THERE, World, replicate, rotate};
 
@@ -16,14 +16,14 @@ async fn a_view_from_before_the_first_answer_is_too_old() {
     let after = world.here.view();
     let (old, new) = (before.key(&id).unwrap(), after.key(&id).unwrap());
 
-    let heard = PeersHeard::new();
-    assert!(!heard.know(&after, new));
-    heard.note_heard(&THERE.parse().unwrap(), &after);
-    assert!(!heard.know(&before, old) && heard.wait(&before, old).await);
-    assert!(heard.know(&after, new) && !heard.wait(&after, new).await);
+    let heard = PeerTracker::new();
+    assert!(!heard.peers_have_responded(&after, new));
+    heard.record_success(&THERE.parse().unwrap(), &after);
+    assert!(!heard.peers_have_responded(&before, old) && heard.wait_for_peers(&before, old).await);
+    assert!(heard.peers_have_responded(&after, new) && !heard.wait_for_peers(&after, new).await);
 
     // Later responses do not make a View too old.
     world.settle().await;
-    heard.note_heard(&THERE.parse().unwrap(), &world.here.view());
-    assert!(heard.know(&after, new));
+    heard.record_success(&THERE.parse().unwrap(), &world.here.view());
+    assert!(heard.peers_have_responded(&after, new));
 }

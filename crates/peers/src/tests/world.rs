@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use keystead_crypto::random;
 use keystead_crypto::seal::Seal;
-use keystead_lifecycle::boot::{Place, Setup};
+use keystead_lifecycle::boot::{DataLocation, Setup};
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::audit::AuditTrail;
 use keystead_region::region::RegionServer;
@@ -23,7 +23,7 @@ pub(super) const HERE: &str = "us-east-1";
 pub(super) const THERE: &str = "eu-west-1";
 const ACCOUNT: &str = "000000000000";
 /// The time within which undisturbed Regions converge.
-const PATIENCE: Duration = Duration::from_secs(30);
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Two regions, `here` and `there`.
 pub(super) struct World {
@@ -33,12 +33,12 @@ pub(super) struct World {
     pub(super) from_here: Arc<Exchange>,
     pub(super) from_there: Arc<Exchange>,
     /// The tasks that run the exchanges. They are aborted when the world is dropped.
-    speaking: Mutex<JoinSet<()>>,
+    tasks: Mutex<JoinSet<()>>,
 }
 
 /// All statements that were sent, in order.
 #[derive(Default)]
-pub(super) struct Heard(Mutex<Vec<(Kind, Signed)>>);
+pub(super) struct Transcript(Mutex<Vec<(Kind, Signed)>>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -50,7 +50,7 @@ pub(super) enum Kind {
     Answer,
 }
 
-impl Heard {
+impl Transcript {
     pub(super) fn all(&self) -> Vec<(Kind, Signed)> {
         self.0.lock().unwrap().clone()
     }
@@ -63,7 +63,7 @@ impl Heard {
 /// A transport that forwards and records every statement.
 pub(super) struct Recorder {
     pub(super) inner: LocalRegionTransport,
-    pub(super) heard: Arc<Heard>,
+    pub(super) heard: Arc<Transcript>,
 }
 
 #[async_trait::async_trait]
@@ -96,7 +96,7 @@ pub(super) fn trail() -> Arc<AuditTrail> {
 
 pub(super) async fn region(name: &str) -> Arc<RegionServer> {
     let (name, seals) = (name.parse().unwrap(), [Seal::in_memory().unwrap()]);
-    let setup = Setup::alone(&name, &Place::Memory, &seals);
+    let setup = Setup::alone(&name, &DataLocation::Memory, &seals);
     let region = Arc::new(setup.open_or_initialise().await.unwrap());
     let account = NewAccount {
         account: ACCOUNT.parse().unwrap(),
@@ -122,14 +122,14 @@ impl World {
         }
         LocalRegionTransport::connect(&exchanges).await.unwrap();
         let [from_here, from_there] = exchanges;
-        Self { here, there, from_here, from_there, speaking: Mutex::default() }
+        Self { here, there, from_here, from_there, tasks: Mutex::default() }
     }
 
     /// Starts the background exchange of both Regions.
-    pub(super) fn speak(&self) {
-        let mut speaking = self.speaking.lock().unwrap();
+    pub(super) fn start_exchanges(&self) {
+        let mut tasks = self.tasks.lock().unwrap();
         for exchange in [&self.from_here, &self.from_there] {
-            speaking.spawn(Arc::clone(exchange).run());
+            tasks.spawn(Arc::clone(exchange).run());
         }
     }
 
@@ -144,20 +144,20 @@ impl World {
     }
 
     /// Waits until both outboxes are empty and no key is changing.
-    pub(super) async fn agree(&self) {
+    pub(super) async fn wait_until_settled(&self) {
         let agreed = async {
             while !self.is_settled() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, agreed).await.expect("they agree");
+        tokio::time::timeout(CONVERGENCE_TIMEOUT, agreed).await.expect("they agree");
     }
 
     fn is_settled(&self) -> bool {
         [(&self.here, THERE), (&self.there, HERE)].into_iter().all(|(region, peer)| {
             let view = region.view();
             let settled = |key: &Arc<Key>| {
-                !matches!(key.state, KeyState::Creating | KeyState::Updating) && !key.spreads()
+                !matches!(key.state, KeyState::Creating | KeyState::Updating) && !key.is_spreading()
             };
             view.outbox_len(&peer.parse().unwrap()) == 0
                 && view.multi_region_keys().filter_map(|id| view.key(&id)).all(settled)

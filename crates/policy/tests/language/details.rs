@@ -2,8 +2,8 @@
 
 use keystead_policy::{
     Attached, By, Caller, Context, Document, Grant, Kind, MAX_IDENTITY_POLICY_BYTES,
-    MAX_KEY_POLICY_BYTES, Miss, Missing, NamedPrincipal, Policies, Query, Reason, Rules, Source,
-    StatementRef, Verdict, decide, may_retire,
+    MAX_KEY_POLICY_BYTES, Mismatch, Missing, NamedPrincipal, Policies, Query, Reason, Rules,
+    Source, StatementRef, Verdict, decide, may_retire,
 };
 
 use crate::traps::ask;
@@ -345,6 +345,6 @@ fn decisions_are_told_in_words() {
     ] {
         assert_eq!(verdict.to_string(), text);
     }
-    let miss = Miss::Condition { operator: "Bool", key: "aws:SecureTransport" };
+    let miss = Mismatch::Condition { operator: "Bool", key: "aws:SecureTransport" };
     assert_eq!(miss.to_string(), "the condition Bool on aws:SecureTransport does not hold");
 }

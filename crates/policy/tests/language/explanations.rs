@@ -1,8 +1,8 @@
 //! Tests of explanations, and of the checks that are built on decisions.
 
 use keystead_policy::{
-    Attached, By, Caller, Context, Document, Effect, Kind, Miss, Missing, Policies, Query, Rules,
-    Source, StatementRef, Verdict, can_put_key_policy, decide, explain,
+    Attached, By, Caller, Context, Document, Effect, Kind, Mismatch, Missing, Policies, Query,
+    Rules, Source, StatementRef, Verdict, can_put_key_policy, decide, explain,
 };
 
 use crate::{KEY, alice, key, statement};
@@ -43,10 +43,10 @@ fn explanations_name_the_statement_and_the_reasons() {
     let admin = StatementRef { source: Source::Identity, document: "admin", index: 0, sid: None };
     let expected = Verdict::Allow { by: By::Statement(all), and: Some(By::Statement(admin)) };
     assert_eq!(verdict, expected);
-    let condition = Miss::Condition { operator: "StringEquals", key: "kms:ViaService" };
+    let condition = Mismatch::Condition { operator: "StringEquals", key: "kms:ViaService" };
     let misses: Vec<_> = steps.iter().map(|step| step.miss).collect();
-    let (inert, principal) = (Some(Miss::Inert), Some(Miss::Principal));
-    let expected = [None, inert, principal, Some(condition), Some(Miss::Action), None];
+    let (inert, principal) = (Some(Mismatch::Inert), Some(Mismatch::Principal));
+    let expected = [None, inert, principal, Some(condition), Some(Mismatch::Action), None];
     assert_eq!(misses, expected);
     assert!(steps.iter().all(|step| step.effect == Effect::Allow));
 

@@ -169,7 +169,8 @@ pub fn drawn(rng: &mut dyn Draw) -> Case {
         _ => None,
     };
     let trust = chance(rng, 15);
-    let (own, of_resource) = (Of { resource: false, trust }, Of { resource: true, trust });
+    let (own, of_resource) =
+        (DocumentTarget { resource: false, trust }, DocumentTarget { resource: true, trust });
     let identities = |rng: &mut dyn Draw, most: usize| {
         let count = rng.below(most + 1);
         (0..count).map(|_| document(rng, own)).collect::<Vec<_>>()
@@ -289,14 +290,14 @@ fn not_principal(rng: &mut dyn Draw) -> Value {
 
 /// The kind of document to generate.
 #[derive(Clone, Copy)]
-struct Of {
+struct DocumentTarget {
     /// Whether it is the resource's policy, which names principals.
     resource: bool,
     /// Whether the resource is a role.
     trust: bool,
 }
 
-fn document(rng: &mut dyn Draw, of: Of) -> Value {
+fn document(rng: &mut dyn Draw, of: DocumentTarget) -> Value {
     let mut document = Map::new();
     match rng.below(10) {
         0 => {}
@@ -312,7 +313,7 @@ fn document(rng: &mut dyn Draw, of: Of) -> Value {
     Value::Object(document)
 }
 
-fn statement(rng: &mut dyn Draw, of: Of) -> Value {
+fn statement(rng: &mut dyn Draw, of: DocumentTarget) -> Value {
     let key = of.resource;
     let mut statement = Map::new();
     let mut put = |name: &str, value| {

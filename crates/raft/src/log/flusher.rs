@@ -8,16 +8,16 @@ use std::thread::JoinHandle;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::promised::{End, Promises};
+use super::ack_watermark::{LogEnd, WatermarkStore};
 use crate::failpoint::{self, crash_point};
 use crate::health::Health;
 use crate::seams::{Clock, Store};
 use crate::types::{IoFlushed, Vote};
 
 /// A write that waits for a sync.
-pub(super) enum Done {
+pub(super) enum SyncWaiter {
     /// Entries that were appended.
-    Append { callback: IoFlushed, entries: usize, end: End },
+    Append { callback: IoFlushed, entries: usize, end: LogEnd },
     /// A vote that was saved.
     Vote { vote: Vote, waiter: oneshot::Sender<io::Result<()>> },
 }
@@ -33,13 +33,13 @@ pub(super) struct Flusher {
 
 struct Thread {
     // Taken when the flusher stops. The thread ends once the sender is dropped.
-    waiting: Mutex<Option<Sender<Done>>>,
+    waiting: Mutex<Option<Sender<SyncWaiter>>>,
     handle: Mutex<Option<JoinHandle<()>>>,
 }
 
 struct Syncer {
     store: Arc<dyn Store>,
-    promises: Arc<Promises>,
+    watermarks: Arc<WatermarkStore>,
     health: Health,
     clock: Arc<dyn Clock>,
 }
@@ -49,12 +49,12 @@ impl Flusher {
     /// No thread could be started.
     pub(super) fn start(
         store: Arc<dyn Store>,
-        promises: Arc<Promises>,
+        watermarks: Arc<WatermarkStore>,
         health: Health,
         clock: Arc<dyn Clock>,
     ) -> io::Result<Self> {
         let blocks = store.blocks();
-        let syncer = Arc::new(Syncer { store, promises, health, clock });
+        let syncer = Arc::new(Syncer { store, watermarks, health, clock });
         let thread = if blocks { Some(Thread::start(Arc::clone(&syncer))?) } else { None };
         Ok(Self { syncer, thread })
     }
@@ -62,7 +62,7 @@ impl Flusher {
     /// Completes `done` once everything written before this call is on disk.
     ///
     /// Calls must come in the order of the writes they stand for.
-    pub(super) fn submit(&self, done: Done) {
+    pub(super) fn submit(&self, done: SyncWaiter) {
         let Some(thread) = &self.thread else {
             return self.syncer.begin(done);
         };
@@ -100,7 +100,7 @@ impl Thread {
 }
 
 impl Syncer {
-    fn run(&self, arrivals: &Receiver<Done>) {
+    fn run(&self, arrivals: &Receiver<SyncWaiter>) {
         while let Ok(first) = arrivals.recv() {
             let mut waiting = vec![first];
             waiting.extend(arrivals.try_iter());
@@ -108,7 +108,7 @@ impl Syncer {
         }
     }
 
-    fn round(&self, waiting: Vec<Done>) {
+    fn round(&self, waiting: Vec<SyncWaiter>) {
         let began = self.clock.monotonic();
         self.end(began, waiting, || {
             crash_point(failpoint::SYNC_BEFORE);
@@ -118,17 +118,17 @@ impl Syncer {
         });
     }
 
-    fn begin(self: &Arc<Self>, done: Done) {
+    fn begin(self: &Arc<Self>, done: SyncWaiter) {
         let (syncer, began) = (Arc::clone(self), self.clock.monotonic());
         self.store.sync_then(Box::new(move |synced| syncer.end(began, vec![done], || synced)));
     }
 
-    fn end(&self, began: Instant, waiting: Vec<Done>, sync: impl FnOnce() -> io::Result<()>) {
+    fn end(&self, began: Instant, waiting: Vec<SyncWaiter>, sync: impl FnOnce() -> io::Result<()>) {
         let synced = self.health.run("syncing the disk", sync);
         let synced = synced
-            .and_then(|()| self.health.run("noting what is promised", || self.note(&waiting)));
+            .and_then(|()| self.health.run("noting what is promised", || self.record(&waiting)));
         let took = self.clock.monotonic().duration_since(began);
-        let entries: usize = waiting.iter().map(Done::entries).sum();
+        let entries: usize = waiting.iter().map(SyncWaiter::entries).sum();
         metrics::histogram!("keystead_raft_sync_duration_seconds").record(took);
         metrics::histogram!("keystead_raft_sync_batch_entries").record(entries as f64);
         metrics::histogram!("keystead_raft_sync_seconds").record(took.as_secs_f64());
@@ -142,13 +142,13 @@ impl Syncer {
     }
 
     /// Advances the watermark to the writes that are about to be acknowledged.
-    fn note(&self, waiting: &[Done]) -> io::Result<()> {
-        let vote = waiting.iter().rev().find_map(Done::vote);
-        self.promises.note(waiting.iter().filter_map(Done::end), vote)
+    fn record(&self, waiting: &[SyncWaiter]) -> io::Result<()> {
+        let vote = waiting.iter().rev().find_map(SyncWaiter::vote);
+        self.watermarks.record(waiting.iter().filter_map(SyncWaiter::end), vote)
     }
 }
 
-impl Done {
+impl SyncWaiter {
     fn entries(&self) -> usize {
         match self {
             Self::Append { entries, .. } => *entries,
@@ -156,7 +156,7 @@ impl Done {
         }
     }
 
-    fn end(&self) -> Option<End> {
+    fn end(&self) -> Option<LogEnd> {
         match self {
             Self::Append { end, .. } => Some(*end),
             Self::Vote { .. } => None,

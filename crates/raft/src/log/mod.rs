@@ -6,20 +6,20 @@
 //! purge  ─┘   (ordered)        └─► flusher: one sync for all that wait ─► acknowledged
 //! ```
 
+mod ack_watermark;
 mod cache;
 mod flusher;
-mod promised;
 mod reader;
 
 use std::io;
 use std::ops::{Bound, RangeInclusive};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use ack_watermark::{Watermark, WatermarkStore};
 use cache::Cache;
-use flusher::{Done, Flusher};
+use flusher::{Flusher, SyncWaiter};
 use openraft::LogState;
 use openraft::storage::RaftLogStorage;
-use promised::{Promised, Promises};
 
 use crate::failpoint::{self, crash_point};
 use crate::health::Health;
@@ -47,7 +47,7 @@ struct Shared {
     store: Arc<dyn Store>,
     health: Health,
     flusher: Flusher,
-    promises: Arc<Promises>,
+    watermarks: Arc<WatermarkStore>,
     state: Mutex<State>,
 }
 
@@ -77,11 +77,11 @@ impl LogStore {
     ) -> io::Result<Self> {
         let state = State::read(&*store)?;
         state.check_rows(&*store)?;
-        let found = Promised { vote: state.vote, last: state.last };
-        let promises = Arc::new(Promises::open(Arc::clone(&store), found)?);
+        let found = Watermark { vote: state.vote, last: state.last };
+        let watermarks = Arc::new(WatermarkStore::open(Arc::clone(&store), found)?);
         let flusher =
-            Flusher::start(Arc::clone(&store), Arc::clone(&promises), health.clone(), clock)?;
-        let shared = Shared { store, health, flusher, promises, state: Mutex::new(state) };
+            Flusher::start(Arc::clone(&store), Arc::clone(&watermarks), health.clone(), clock)?;
+        let shared = Shared { store, health, flusher, watermarks, state: Mutex::new(state) };
         Ok(Self { shared: Arc::new(shared) })
     }
 
@@ -124,7 +124,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             crash_point(failpoint::VOTE_AFTER_WRITE);
             state.vote = Some(*vote);
             let (done, durable) = tokio::sync::oneshot::channel();
-            self.shared.flusher.submit(Done::Vote { vote: *vote, waiter: done });
+            self.shared.flusher.submit(SyncWaiter::Vote { vote: *vote, waiter: done });
             durable
         };
         durable.await.map_err(|_| io::Error::other("the flusher has stopped"))?
@@ -163,8 +163,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             crash_point(failpoint::LOG_AFTER_WRITE);
         }
         state.append(entries);
-        let end = self.shared.promises.end(state.last);
-        self.shared.flusher.submit(Done::Append { callback, entries: count, end });
+        let end = self.shared.watermarks.end(state.last);
+        self.shared.flusher.submit(SyncWaiter::Append { callback, entries: count, end });
         Ok(())
     }
 
@@ -174,8 +174,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if next >= state.next_index() {
             return self.shared.health.check();
         }
-        let promises = &self.shared.promises;
-        self.shared.health.run("noting a shorter log", || promises.truncate(last_log_id))?;
+        let watermarks = &self.shared.watermarks;
+        self.shared.health.run("noting a shorter log", || watermarks.truncate(last_log_id))?;
         let mut batch = Batch::default();
         batch.delete_range(Column::RaftLog, log_key(next), LOG_END);
         self.shared.write("truncating the log", batch)?;

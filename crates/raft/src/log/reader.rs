@@ -35,7 +35,7 @@ impl LogReader {
     async fn read(&self, start: u64, end: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
         self.shared.health.check()?;
         loop {
-            let part = Part::take(&self.shared, start, end, max_bytes);
+            let part = CachedRange::take(&self.shared, start, end, max_bytes);
             if part.start == part.from_memory {
                 return Ok(part.entries);
             }
@@ -48,7 +48,7 @@ impl LogReader {
         }
     }
 
-    async fn complete(&self, part: Part, max_bytes: usize) -> io::Result<Vec<Entry>> {
+    async fn complete(&self, part: CachedRange, max_bytes: usize) -> io::Result<Vec<Entry>> {
         let shared = Arc::clone(&self.shared);
         let (start, end) = (part.start, part.from_memory);
         let blocks = self.shared.store.blocks();
@@ -107,7 +107,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
 }
 
 /// The part of a read that the cache can serve.
-struct Part {
+struct CachedRange {
     // The first requested index that the log still has.
     start: u64,
     // From here on the entries come from memory.
@@ -116,7 +116,7 @@ struct Part {
     removals: u64,
 }
 
-impl Part {
+impl CachedRange {
     fn take(shared: &Shared, start: u64, end: u64, max_bytes: usize) -> Self {
         let state = shared.lock();
         let start = start.max(state.first);

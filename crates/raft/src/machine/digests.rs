@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use keystead_state::StateDigest;
 
 /// A member can compare its state with that of a member that is this many entries ahead.
-const KEPT: usize = 32_768;
+const MAX_DIGESTS: usize = 32_768;
 
 /// One digest for each index up to the last.
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ impl RecentDigests {
         if index != self.next {
             self.digests.clear();
         }
-        if self.digests.len() == KEPT {
+        if self.digests.len() == MAX_DIGESTS {
             self.digests.pop_front();
         }
         self.digests.push_back(digest);
@@ -45,7 +45,7 @@ mod tests {
 
     #[test]
     fn keeps_the_last_digests_by_index() {
-        let (mut recent, last) = (RecentDigests::default(), KEPT as u64 + 10);
+        let (mut recent, last) = (RecentDigests::default(), MAX_DIGESTS as u64 + 10);
         (5..=last).for_each(|index| recent.push(index, digest(index)));
         let found = [10, 11, last, last + 1, last + 2].map(|index| recent.at(index));
         assert_eq!(found, [None, Some(digest(11)), Some(digest(last)), None, None]);

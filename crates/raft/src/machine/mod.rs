@@ -29,10 +29,10 @@ use tokio::time::timeout;
 
 use crate::blocking::run_blocking;
 use crate::codec::Codec;
-use crate::departed::Departed;
 use crate::failpoint::{self, crash_point};
 use crate::format;
 use crate::health::Health;
+use crate::removed_members::RemovedMembers;
 use crate::seams::{Batch, Store};
 use crate::snapshot_data::SnapshotData;
 use crate::types::{
@@ -57,7 +57,7 @@ pub(crate) struct Machine {
     snapshots: Arc<SnapshotStore>,
     published: Arc<Published>,
     position: Position,
-    departed: Arc<Departed>,
+    removed_members: Arc<RemovedMembers>,
     /// Held while the state is changed or written to a snapshot. A [`Replacer`] takes it exclusively.
     in_use: Arc<RwLock<()>>,
     // Nothing is ever sent: the receiver only detects that the machine was dropped.
@@ -65,9 +65,9 @@ pub(crate) struct Machine {
 }
 
 /// Signals that the machine was dropped. Openraft applies on its own task, which may outlive Raft.
-pub(crate) struct Ended(oneshot::Receiver<()>);
+pub(crate) struct StopSignal(oneshot::Receiver<()>);
 
-impl Ended {
+impl StopSignal {
     /// Waits until the machine is dropped, but not longer than `limit`.
     pub(crate) async fn wait(self, limit: Duration) {
         if timeout(limit, self.0).await.is_err() {
@@ -103,7 +103,7 @@ impl Machine {
         codec: Codec,
         health: Health,
         snapshots: Arc<SnapshotStore>,
-    ) -> io::Result<(Self, Ended)> {
+    ) -> io::Result<(Self, StopSignal)> {
         let (blocks, load_store, load_codec) = (store.blocks(), Arc::clone(&store), codec.clone());
         let kept = Arc::clone(&snapshots);
         let (position, view) = run_blocking(blocks, move || {
@@ -112,7 +112,7 @@ impl Machine {
         })
         .await?;
         let published = Arc::new(Published::new(view, position.applied));
-        let departed = Arc::new(Departed::load(&*store)?);
+        let removed_members = Arc::new(RemovedMembers::load(&*store)?);
         let (alive, ended) = oneshot::channel();
         let machine = Self {
             store,
@@ -121,11 +121,11 @@ impl Machine {
             snapshots,
             published,
             position,
-            departed,
+            removed_members,
             in_use: Arc::default(),
             _alive: alive,
         };
-        Ok((machine, Ended(ended)))
+        Ok((machine, StopSignal(ended)))
     }
 
     /// Returns the handle through which the current View is read.
@@ -145,12 +145,12 @@ impl Machine {
         }
     }
 
-    pub(crate) fn departed(&self) -> Arc<Departed> {
-        Arc::clone(&self.departed)
+    pub(crate) fn removed_members(&self) -> Arc<RemovedMembers> {
+        Arc::clone(&self.removed_members)
     }
 
     /// Writes one batch, publishes the View, and responds to the proposers, in this order.
-    fn commit(&mut self, pending: Pending) -> io::Result<()> {
+    fn commit(&mut self, pending: PendingBatch) -> io::Result<()> {
         if pending.answers.is_empty() {
             return Ok(());
         }
@@ -158,7 +158,7 @@ impl Machine {
         pending.changes.write_to(&mut batch, &self.codec)?;
         rows::write_position(&mut batch, &pending.position);
         for former in &pending.former {
-            self.departed.note(&mut batch, former, &pending.position.membership);
+            self.removed_members.record(&mut batch, former, &pending.position.membership);
         }
         if pending.view.sealed_roots() != self.published.view().sealed_roots() {
             format::put_sealed_roots(&mut batch, pending.view.sealed_roots());
@@ -179,8 +179,8 @@ impl Machine {
         Ok(())
     }
 
-    fn pending(&self) -> Pending {
-        Pending {
+    fn pending(&self) -> PendingBatch {
+        PendingBatch {
             view: (*self.published.view()).clone(),
             position: self.position.clone(),
             changes: Changes::default(),
@@ -192,7 +192,7 @@ impl Machine {
 }
 
 /// Entries that have been applied in memory only.
-struct Pending {
+struct PendingBatch {
     view: View,
     position: Position,
     changes: Changes,
@@ -202,7 +202,7 @@ struct Pending {
     former: Vec<StoredMembership>,
 }
 
-impl Pending {
+impl PendingBatch {
     /// # Errors
     /// The entry cannot be decoded or applied. Skipping it would make this node diverge, so the
     /// node stops. Also fails if the entry activates a root key that this node does not have.
@@ -219,11 +219,11 @@ impl Pending {
                 self.changes.extend(applied.changes);
                 Reply(Some(applied.outcome))
             }
-            EntryPayload::Blank => self.pass(index),
+            EntryPayload::Blank => self.advance_to(index),
             EntryPayload::Membership(membership) => {
                 let new = StoredMembership::new(Some(entry.log_id), membership);
                 self.former.push(std::mem::replace(&mut self.position.membership, new));
-                self.pass(index)
+                self.advance_to(index)
             }
         };
         self.position.applied = Some(entry.log_id);
@@ -235,7 +235,7 @@ impl Pending {
 
     /// Advances the View past an entry without a command. Right after an election, readers wait for
     /// the index of such an entry.
-    fn pass(&mut self, index: u64) -> Reply {
+    fn advance_to(&mut self, index: u64) -> Reply {
         self.view = self.view.at_index(index);
         Reply(None)
     }
@@ -319,7 +319,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         let view = run_blocking(blocks, move || installation.run(&snapshot)).await?;
         metrics::counter!("keystead_raft_snapshots_installed_total").increment(1);
         let mut batch = Batch::default();
-        self.departed.note(&mut batch, &self.position.membership, &meta.last_membership);
+        self.removed_members.record(&mut batch, &self.position.membership, &meta.last_membership);
         self.health.run("writing who has left", || self.store.write(batch))?;
         self.position =
             Position { applied: meta.last_log_id, membership: meta.last_membership.clone() };

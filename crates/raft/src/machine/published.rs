@@ -12,7 +12,7 @@ use crate::types::LogId;
 /// The current View, and a way to wait for one that includes an index.
 #[derive(Debug)]
 pub(crate) struct Published {
-    shown: ArcSwap<PublishedView>,
+    current: ArcSwap<PublishedView>,
     moved: Notify,
     digests: Mutex<RecentDigests>,
 }
@@ -37,17 +37,17 @@ impl Published {
         if let Some(applied) = applied {
             digests.push(applied.index, view.digest());
         }
-        let shown = ArcSwap::from_pointee(PublishedView::new(view, applied));
-        Self { shown, moved: Notify::new(), digests: Mutex::new(digests) }
+        let current = ArcSwap::from_pointee(PublishedView::new(view, applied));
+        Self { current, moved: Notify::new(), digests: Mutex::new(digests) }
     }
 
     pub(crate) fn view(&self) -> Arc<View> {
-        Arc::clone(&self.shown.load().view)
+        Arc::clone(&self.current.load().view)
     }
 
     /// Index of the last applied entry. The View includes it.
     pub(crate) fn applied(&self) -> Option<u64> {
-        self.shown.load().applied
+        self.current.load().applied
     }
 
     /// The digest that the state had at a log index, if that is recent and this process applied it.
@@ -75,22 +75,22 @@ impl Published {
         let mut recent = self.digests();
         digests.iter().for_each(|(index, digest)| recent.push(*index, *digest));
         drop(recent);
-        let shown = PublishedView::new(view, applied);
-        metrics::gauge!("keystead_raft_applied_index").set(shown.applied.unwrap_or(0) as f64);
-        self.shown.store(Arc::new(shown));
+        let current = PublishedView::new(view, applied);
+        metrics::gauge!("keystead_raft_applied_index").set(current.applied.unwrap_or(0) as f64);
+        self.current.store(Arc::new(current));
         self.moved.notify_waiters();
     }
 
     /// Waits until the View includes this index, and returns the View.
-    pub(crate) async fn at_least(&self, index: u64) -> Arc<View> {
+    pub(crate) async fn wait_for(&self, index: u64) -> Arc<View> {
         loop {
             // This future sees every later notification, even before it is polled.
             let moved = self.moved.notified();
-            let shown = self.shown.load();
-            if shown.applied.is_some_and(|applied| applied >= index) {
-                return Arc::clone(&shown.view);
+            let current = self.current.load();
+            if current.applied.is_some_and(|applied| applied >= index) {
+                return Arc::clone(&current.view);
             }
-            drop(shown);
+            drop(current);
             moved.await;
         }
     }

@@ -27,20 +27,20 @@ use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status, Streaming};
 
+use super::multiplexer::Multiplexer;
 use super::proto::answer::Told;
 use super::proto::peer_client::PeerClient;
 use super::proto::question::Asked;
-use super::questions::Questions;
-use super::seeds::Search;
-use super::{MAX_MESSAGE, PeerIdentity, TO, convert, proto, snapshot_stream};
+use super::seeds::SeedSearch;
+use super::{MAX_MESSAGE, PeerIdentity, TARGET_NODE_HEADER, convert, proto, snapshot_stream};
 use crate::requests::{
-    AckReport, Change, ChangeError, Condition, NextRoot, NotLeading, ProposeError, Standing,
+    AckReport, Change, ChangeError, MemberInfo, NextRoot, NotLeading, ProposeError, Standing,
 };
 use crate::seams::{
-    Appended, Appends, Cancel, Confirmation, Link, NoAnswer, Peer, PeerSnapshot, Pipeline,
-    Transport,
+    AppendRequests, AppendResponses, Cancel, Confirmation, Link, NoAnswer, Peer, PeerSnapshot,
+    Pipeline, Transport,
 };
-use crate::snapshot_data::Incoming;
+use crate::snapshot_data::IncomingSnapshot;
 use crate::types::{Proposal, RpcError, StreamingError, TypeConfig, Vote};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -80,22 +80,22 @@ impl Transport for GrpcTransport {
     fn peer(&self, node_id: Option<NodeId>, address: &str, _link: Link) -> Box<dyn Peer> {
         let (identity, seeds) = (Arc::clone(&self.identity), Arc::clone(&self.seeds));
         let (address, search) = (address.to_owned(), Arc::default());
-        let connect = Connect { identity, address, node_id, seeds, search };
-        Box::new(GrpcPeer { node_id, client: connect.client(), questions: Questions::default() })
+        let connect = Connector { identity, address, node_id, seeds, search };
+        Box::new(GrpcPeer { node_id, client: connect.client(), questions: Multiplexer::default() })
     }
 }
 
 /// Opens connections to one peer.
 #[derive(Clone)]
-struct Connect {
+struct Connector {
     identity: Arc<ArcSwapOption<PeerIdentity>>,
     address: String,
     node_id: Option<NodeId>,
     seeds: Arc<[String]>,
-    search: Arc<Search>,
+    search: Arc<SeedSearch>,
 }
 
-impl Connect {
+impl Connector {
     fn client(self) -> Option<PeerClient<Channel>> {
         // The scheme is `http` because the connector adds TLS itself.
         let endpoint = Endpoint::from_shared(format!("http://{}", self.address)).ok()?;
@@ -141,7 +141,7 @@ struct GrpcPeer {
     node_id: Option<NodeId>,
     // `None` if the address is invalid.
     client: Option<PeerClient<Channel>>,
-    questions: Questions,
+    questions: Multiplexer,
 }
 
 impl GrpcPeer {
@@ -155,7 +155,7 @@ impl GrpcPeer {
         if let Some(id) = self.node_id
             && let Ok(value) = MetadataValue::try_from(id.to_string())
         {
-            request.metadata_mut().insert(TO, value);
+            request.metadata_mut().insert(TARGET_NODE_HEADER, value);
         }
         request
     }
@@ -169,12 +169,12 @@ impl GrpcPeer {
     }
 }
 
-fn beside() -> NoAnswer {
+fn wrong_response() -> NoAnswer {
     NoAnswer("the answer is to another question".into())
 }
 
 /// Waits for the response to a call, for at most `limit`.
-async fn answered<T>(
+async fn await_response<T>(
     limit: Duration,
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, NoAnswer> {
@@ -189,7 +189,7 @@ async fn answered<T>(
 macro_rules! call {
     ($peer:expr, $method:ident, $message:expr, $limit:expr) => {{
         let (mut client, request) = ($peer.client()?, $peer.request($message));
-        answered($limit, client.$method(request)).await
+        await_response($limit, client.$method(request)).await
     }};
 }
 
@@ -278,27 +278,35 @@ impl Peer for GrpcPeer {
 
     async fn confirm(&self, vote: Vote, limit: Duration) -> Result<Confirmation, NoAnswer> {
         let asked = Asked::Confirm(proto::ConfirmRequest { vote: convert::to_bytes(&vote) });
-        let Told::Confirm(answer) = self.ask(asked, limit).await? else { return Err(beside()) };
+        let Told::Confirm(answer) = self.ask(asked, limit).await? else {
+            return Err(wrong_response());
+        };
         Ok(Confirmation { follows: answer.follows, clock: UnixMillis(answer.clock_ms) })
     }
 
     async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeading>, NoAnswer> {
         let asked = Asked::ReadIndex(proto::ReadIndexRequest { limit_ms: millis(limit) });
-        let Told::ReadIndex(answer) = self.ask(asked, limit).await? else { return Err(beside()) };
+        let Told::ReadIndex(answer) = self.ask(asked, limit).await? else {
+            return Err(wrong_response());
+        };
         Ok(convert::read_read_index_response(answer)?)
     }
 
-    async fn condition(&self, limit: Duration) -> Result<Condition, NoAnswer> {
+    async fn member_info(&self, limit: Duration) -> Result<MemberInfo, NoAnswer> {
         let asked = Asked::Understands(proto::UnderstandsRequest {});
-        let Told::Understands(answer) = self.ask(asked, limit).await? else { return Err(beside()) };
+        let Told::Understands(answer) = self.ask(asked, limit).await? else {
+            return Err(wrong_response());
+        };
         let proto::UnderstandsResponse { version, is_short_of_space, authority, has_diverged } =
             answer;
-        Ok(Condition { understands: version, is_short_of_space, has_diverged, authority })
+        Ok(MemberInfo { max_cluster_version: version, is_short_of_space, has_diverged, authority })
     }
 
     async fn digest(&self, index: u64, limit: Duration) -> Result<Option<StateDigest>, NoAnswer> {
         let asked = Asked::Digest(proto::DigestRequest { index });
-        let Told::Digest(answer) = self.ask(asked, limit).await? else { return Err(beside()) };
+        let Told::Digest(answer) = self.ask(asked, limit).await? else {
+            return Err(wrong_response());
+        };
         let bytes = answer.digest.map(|bytes| bytes[..].try_into()).transpose();
         Ok(bytes.map_err(|_| convert::malformed("a digest"))?.map(StateDigest::from_bytes))
     }
@@ -306,7 +314,7 @@ impl Peer for GrpcPeer {
     async fn fetch_snapshot(
         &self,
         at_least: u64,
-        incoming: Incoming,
+        incoming: IncomingSnapshot,
         limit: Duration,
     ) -> Result<PeerSnapshot, NoAnswer> {
         let mut client = self.client()?;
@@ -322,29 +330,33 @@ impl Peer for GrpcPeer {
             let snapshot = snapshot_stream::receive(parts, incoming).await?;
             Ok(Response::new(PeerSnapshot { meta, snapshot }))
         };
-        answered(limit, fetching).await
+        await_response(limit, fetching).await
     }
 
-    async fn testify(&self, limit: Duration) -> Result<AckReport, NoAnswer> {
+    async fn ack_report(&self, limit: Duration) -> Result<AckReport, NoAnswer> {
         let asked = Asked::Testify(proto::TestifyRequest {});
-        let Told::Testify(answer) = self.ask(asked, limit).await? else { return Err(beside()) };
-        Ok(convert::read_testimony(answer)?)
+        let Told::Testify(answer) = self.ask(asked, limit).await? else {
+            return Err(wrong_response());
+        };
+        Ok(convert::read_ack_report(answer)?)
     }
 
-    async fn remember(
+    async fn record_acks(
         &self,
         acknowledged: BTreeMap<u64, u64>,
         term: u64,
         limit: Duration,
     ) -> Result<(), NoAnswer> {
         let asked = Asked::Remember(proto::RememberRequest { acknowledged, term });
-        let Told::Remember(_) = self.ask(asked, limit).await? else { return Err(beside()) };
+        let Told::Remember(_) = self.ask(asked, limit).await? else { return Err(wrong_response()) };
         Ok(())
     }
 
-    async fn letter_keys(&self, limit: Duration) -> Result<Vec<u8>, NoAnswer> {
+    async fn new_receiver_keys(&self, limit: Duration) -> Result<Vec<u8>, NoAnswer> {
         let asked = Asked::LetterKeys(proto::LetterKeysRequest {});
-        let Told::LetterKeys(answer) = self.ask(asked, limit).await? else { return Err(beside()) };
+        let Told::LetterKeys(answer) = self.ask(asked, limit).await? else {
+            return Err(wrong_response());
+        };
         Ok(answer.keys.into())
     }
 
@@ -356,7 +368,7 @@ impl Peer for GrpcPeer {
         let sealed = next.sealed.into_iter().map(Into::into).collect();
         let asked = proto::ExpectRootRequest { letter: next.letter.into(), sealed };
         let answer = self.ask(Asked::ExpectRoot(asked), limit).await?;
-        let Told::ExpectRoot(answer) = answer else { return Err(beside()) };
+        let Told::ExpectRoot(answer) = answer else { return Err(wrong_response()) };
         Ok(answer.sealed.into_iter().map(Into::into).collect())
     }
 
@@ -366,7 +378,9 @@ impl Peer for GrpcPeer {
         limit: Duration,
     ) -> Result<Result<(Outcome, u64), ProposeError>, NoAnswer> {
         let asked = Asked::Propose(convert::propose_request(command, millis(limit)));
-        let Told::Propose(answer) = self.ask(asked, limit).await? else { return Err(beside()) };
+        let Told::Propose(answer) = self.ask(asked, limit).await? else {
+            return Err(wrong_response());
+        };
         Ok(convert::read_propose_response(answer)?)
     }
 
@@ -382,16 +396,20 @@ impl Peer for GrpcPeer {
 
 #[async_trait::async_trait]
 impl Pipeline for GrpcPeer {
-    async fn append_all(&self, requests: Appends, limit: Duration) -> Result<Appended, RpcError> {
+    async fn append_all(
+        &self,
+        requests: AppendRequests,
+        limit: Duration,
+    ) -> Result<AppendResponses, RpcError> {
         let (mut client, request) = (self.client()?, self.request(Outgoing(requests)));
         let call = client.append(request);
-        Ok(read(answered(limit.max(APPEND_TIMEOUT), call).await?))
+        Ok(read(await_response(limit.max(APPEND_TIMEOUT), call).await?))
     }
 }
 
 /// Converts append requests to their wire form. This is a named type because the compiler cannot
 /// prove that a mapped stream is `Send`.
-struct Outgoing(Appends);
+struct Outgoing(AppendRequests);
 
 impl Stream for Outgoing {
     type Item = proto::AppendRequest;
@@ -402,7 +420,7 @@ impl Stream for Outgoing {
     }
 }
 
-fn read(answers: Streaming<proto::AppendResponse>) -> Appended {
+fn read(answers: Streaming<proto::AppendResponse>) -> AppendResponses {
     let answers = stream::unfold(Some(answers), |answers| async {
         let mut answers = answers?;
         let answer = match answers.next().await? {

@@ -161,7 +161,7 @@ pub(super) fn read_vote_response(
     Ok(VoteResponse::new(vote(answer.vote)?, log_id(answer.last)?, answer.granted))
 }
 
-pub(super) fn testimony(known: &AckReport) -> proto::TestifyResponse {
+pub(super) fn ack_report_response(known: &AckReport) -> proto::TestifyResponse {
     let AckReport { acknowledged, term, last, membership } = known;
     proto::TestifyResponse {
         acknowledged: *acknowledged,
@@ -171,7 +171,7 @@ pub(super) fn testimony(known: &AckReport) -> proto::TestifyResponse {
     }
 }
 
-pub(super) fn read_testimony(answer: proto::TestifyResponse) -> io::Result<AckReport> {
+pub(super) fn read_ack_report(answer: proto::TestifyResponse) -> io::Result<AckReport> {
     let proto::TestifyResponse { acknowledged, term, last, membership } = answer;
     // The first release does not send the membership.
     let membership =

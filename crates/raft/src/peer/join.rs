@@ -31,7 +31,7 @@ use zeroize::Zeroizing;
 use super::proto::join_client::JoinClient;
 use super::{Realm, is_member, member_name, proto, tls};
 
-pub use crate::realm::letter_to;
+pub use crate::realm::root_message_binding;
 
 /// The TLS server name that selects a join connection instead of a member connection.
 pub(super) const SERVER_NAME: &str = "join.keystead.internal";
@@ -80,11 +80,11 @@ impl Secret {
         !self.token.is_empty()
     }
 
-    fn prove(&self, label: &[u8], binding: &Binding) -> Bytes {
+    fn prove(&self, label: &[u8], binding: &ChannelBinding) -> Bytes {
         hmac_sha256(&self.bytes, &[label, &binding.0].concat()).to_vec().into()
     }
 
-    fn is_proven(&self, label: &[u8], binding: &Binding, proof: &[u8]) -> bool {
+    fn is_proven(&self, label: &[u8], binding: &ChannelBinding, proof: &[u8]) -> bool {
         constant_time_eq(&self.prove(label, binding), proof)
     }
 }
@@ -97,9 +97,9 @@ impl std::fmt::Debug for Secret {
 
 /// Exported keying material, which is unique to one TLS connection.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Binding([u8; 32]);
+pub(super) struct ChannelBinding([u8; 32]);
 
-impl Binding {
+impl ChannelBinding {
     pub(super) fn of(connection: &ServerConnection) -> io::Result<Self> {
         let exported = connection.export_keying_material([0; 32], EXPORT_LABEL, None);
         exported.map(Self).map_err(io::Error::other)
@@ -199,7 +199,7 @@ pub fn greet<'a>(
         let (mut client, binding) = connect(address).await?;
         let (proof, token) = (secret.prove(CALLER, &binding), secret.token.clone());
         let request = proto::GreetRequest { proof, token };
-        let answer = answered(client.greet(request)).await?;
+        let answer = await_response(client.greet(request)).await?;
         if !secret.is_proven(HOST, &binding, &answer.proof) {
             return Err(AskError::Unproven);
         }
@@ -225,7 +225,7 @@ pub fn ask<'a>(
             token: secret.token.clone(),
             letter_keys: applicant.letter_keys.into(),
         };
-        let answer = answered(client.join(request)).await?;
+        let answer = await_response(client.join(request)).await?;
         if !secret.is_proven(HOST, &binding, &answer.proof) {
             return Err(AskError::Unproven);
         }
@@ -251,7 +251,7 @@ pub fn add_seal<'a>(
             node_id: node.0,
             root: Some(root.into()),
         };
-        let answer = answered(client.add_seal(request)).await?;
+        let answer = await_response(client.add_seal(request)).await?;
         if !secret.is_proven(HOST, &binding, &answer.proof) {
             return Err(AskError::Unproven);
         }
@@ -263,7 +263,7 @@ pub fn add_seal<'a>(
 ///
 /// # Errors
 /// See [`AskError`].
-pub fn ask_root<'a>(
+pub fn request_root_key<'a>(
     address: &'a str,
     secret: &'a Secret,
     node: NodeId,
@@ -277,7 +277,7 @@ pub fn ask_root<'a>(
             node_id: node.0,
             letter_keys: letter_keys.into(),
         };
-        let answer = answered(client.unseal(request)).await?;
+        let answer = await_response(client.unseal(request)).await?;
         if !secret.is_proven(HOST, &binding, &answer.proof) {
             return Err(AskError::Unproven);
         }
@@ -298,7 +298,7 @@ fn read_admission(answer: proto::JoinResponse) -> Option<Admission> {
     })
 }
 
-async fn answered<T>(
+async fn await_response<T>(
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, AskError> {
     match timeout(ASK_TIMEOUT, call).await {
@@ -312,7 +312,7 @@ async fn answered<T>(
     }
 }
 
-async fn connect(address: &str) -> Result<(JoinClient<Channel>, Binding), AskError> {
+async fn connect(address: &str) -> Result<(JoinClient<Channel>, ChannelBinding), AskError> {
     let failed = |error: &dyn std::fmt::Display| AskError::NoAnswer(error.to_string());
     let config = anonymous_client().map_err(|error| failed(&error))?;
     let name = ServerName::try_from(SERVER_NAME).map_err(|error| failed(&error))?;
@@ -325,7 +325,7 @@ async fn connect(address: &str) -> Result<(JoinClient<Channel>, Binding), AskErr
         .map_err(|_| AskError::NoAnswer("it did not answer in time".into()))?
         .map_err(|error| failed(&error))?;
     let exported = stream.get_ref().1.export_keying_material([0; 32], EXPORT_LABEL, None);
-    let binding = exported.map(Binding).map_err(|error| failed(&error))?;
+    let binding = exported.map(ChannelBinding).map_err(|error| failed(&error))?;
     // The proofs are bound to this connection, so the channel must never reconnect.
     let mut stream = Some(TokioIo::new(stream));
     let connector = tower::service_fn(move |_| {
@@ -354,8 +354,8 @@ impl JoinService {
         request: &Request<T>,
         proof: &[u8],
         token: &[u8],
-    ) -> Result<(Binding, Secret), Status> {
-        let binding = request.extensions().get::<Binding>().copied();
+    ) -> Result<(ChannelBinding, Secret), Status> {
+        let binding = request.extensions().get::<ChannelBinding>().copied();
         let binding = binding.ok_or_else(|| Status::internal("a connection without a binding"))?;
         let secret =
             if token.is_empty() { self.secret.clone() } else { self.host.secret_of(token) };
@@ -529,7 +529,7 @@ mod tests {
     #[test]
     fn a_proof_is_worth_nothing_on_another_connection_or_for_the_other_side() {
         let secret = Secret::new(&[b'x'; MIN_SECRET]).unwrap();
-        let (one, other) = (Binding([1; 32]), Binding([2; 32]));
+        let (one, other) = (ChannelBinding([1; 32]), ChannelBinding([2; 32]));
         let proof = secret.prove(CALLER, &one);
         assert!(secret.is_proven(CALLER, &one, &proof));
         assert!(!secret.is_proven(CALLER, &other, &proof));

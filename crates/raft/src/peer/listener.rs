@@ -24,7 +24,7 @@ use tonic::transport::server::Connected;
 use super::join::{self, JoinHost, JoinService, Secret};
 use super::proto::join_server::JoinServer;
 use super::proto::peer_server::PeerServer;
-use super::service::{Caller, PeerService};
+use super::service::{CallerNodeId, PeerService};
 use super::{MAX_MESSAGE, PeerIdentity};
 use crate::inbox::Inbox;
 
@@ -34,9 +34,9 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_CONNECTIONS: usize = 256;
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// How often a rejection is logged for one address and kind of error.
-const TELL_AGAIN: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// How many rejections are logged within `LOG_INTERVAL`.
-const MAX_TOLD: usize = 256;
+const MAX_LOGGED: usize = 256;
 /// Connections that wait to be served.
 const BACKLOG: usize = 16;
 /// Join calls are open to anyone, so concurrent calls and message sizes are tightly limited.
@@ -117,18 +117,18 @@ impl PeerListener {
     ) {
         let (peers, peer_streams) = mpsc::channel(BACKLOG);
         let (joiners, join_streams) = mpsc::channel(BACKLOG);
-        let door = Arc::new(ConnectionRouter { identity, anonymous, peers, joiners });
-        let refused = Arc::new(Refused::default());
+        let router = Arc::new(ConnectionRouter { identity, anonymous, peers, joiners });
+        let refused = Arc::new(RejectionLog::default());
         let accepting = async {
             let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
             loop {
                 let Ok(slot) = Arc::clone(&slots).acquire_owned().await else { return };
                 match self.listener.accept().await {
                     Ok((stream, from)) => {
-                        let (door, refused) = (Arc::clone(&door), Arc::clone(&refused));
+                        let (router, refused) = (Arc::clone(&router), Arc::clone(&refused));
                         tokio::spawn(async move {
-                            if let Err(error) = door.enter(stream, slot).await {
-                                refused.tell(from.ip(), &error);
+                            if let Err(error) = router.route(stream, slot).await {
+                                refused.log(from.ip(), &error);
                             }
                         });
                     }
@@ -153,15 +153,15 @@ type Slot = tokio::sync::OwnedSemaphorePermit;
 
 /// Recent rejections. Members of another cluster retry several times a second, indefinitely.
 #[derive(Default)]
-struct Refused(Mutex<HashMap<(IpAddr, io::ErrorKind), Instant>>);
+struct RejectionLog(Mutex<HashMap<(IpAddr, io::ErrorKind), Instant>>);
 
-impl Refused {
+impl RejectionLog {
     /// Logs a rejected connection, with a rate limit.
-    fn tell(&self, from: IpAddr, error: &io::Error) {
-        let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        told.retain(|_, at| at.elapsed() < TELL_AGAIN);
-        if told.len() < MAX_TOLD
-            && let Entry::Vacant(new) = told.entry((from, error.kind()))
+    fn log(&self, from: IpAddr, error: &io::Error) {
+        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        logged.retain(|_, at| at.elapsed() < LOG_INTERVAL);
+        if logged.len() < MAX_LOGGED
+            && let Entry::Vacant(new) = logged.entry((from, error.kind()))
         {
             new.insert(Instant::now());
             tracing::warn!(%error, %from, "a connection of a peer was refused");
@@ -173,14 +173,14 @@ impl Refused {
 struct ConnectionRouter {
     identity: Option<Arc<PeerIdentity>>,
     anonymous: Arc<ServerConfig>,
-    peers: mpsc::Sender<(Accepted<Caller>, Slot)>,
-    joiners: mpsc::Sender<(Accepted<join::Binding>, Slot)>,
+    peers: mpsc::Sender<(Accepted<CallerNodeId>, Slot)>,
+    joiners: mpsc::Sender<(Accepted<join::ChannelBinding>, Slot)>,
 }
 
 impl ConnectionRouter {
     /// # Errors
     /// The handshake failed, or the certificate is not a member's.
-    async fn enter(&self, stream: TcpStream, slot: Slot) -> io::Result<()> {
+    async fn route(&self, stream: TcpStream, slot: Slot) -> io::Result<()> {
         stream.set_nodelay(true)?;
         let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream);
         let hello = within(HANDSHAKE_TIMEOUT, hello).await?;
@@ -188,7 +188,7 @@ impl ConnectionRouter {
         if joins {
             let config = Arc::clone(&self.anonymous);
             let stream = within(HANDSHAKE_TIMEOUT, hello.into_stream(config)).await?;
-            let caller = join::Binding::of(stream.get_ref().1)?;
+            let caller = join::ChannelBinding::of(stream.get_ref().1)?;
             return self
                 .joiners
                 .send((Accepted { stream, caller }, slot))
@@ -201,7 +201,7 @@ impl ConnectionRouter {
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let caller = certificate.and_then(|found| identity.realm().node_of(found));
         let caller = caller.ok_or_else(|| io::Error::other("the certificate names no node"))?;
-        let caller = Caller(caller);
+        let caller = CallerNodeId(caller);
         self.peers.send((Accepted { stream, caller }, slot)).await.map_err(|_| gone())
     }
 }
@@ -214,7 +214,7 @@ async fn within<T>(limit: Duration, step: impl Future<Output = io::Result<T>>) -
     timeout(limit, step).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
-async fn serve_peers(inbox: Inbox, streams: mpsc::Receiver<(Accepted<Caller>, Slot)>) {
+async fn serve_peers(inbox: Inbox, streams: mpsc::Receiver<(Accepted<CallerNodeId>, Slot)>) {
     let service = PeerServer::new(PeerService::new(inbox))
         .max_decoding_message_size(MAX_MESSAGE)
         .max_encoding_message_size(MAX_MESSAGE);
@@ -232,7 +232,7 @@ async fn serve_peers(inbox: Inbox, streams: mpsc::Receiver<(Accepted<Caller>, Sl
 async fn serve_joiners(
     secret: Option<Secret>,
     host: Arc<dyn JoinHost>,
-    streams: mpsc::Receiver<(Accepted<join::Binding>, Slot)>,
+    streams: mpsc::Receiver<(Accepted<join::ChannelBinding>, Slot)>,
 ) {
     let service = JoinServer::new(JoinService::new(secret, host))
         .max_decoding_message_size(JOIN_BYTES as usize);
@@ -249,20 +249,20 @@ async fn serve_joiners(
 
 fn incoming<C: Clone + Send + Sync + 'static>(
     streams: mpsc::Receiver<(Accepted<C>, Slot)>,
-) -> impl Stream<Item = io::Result<Held<C>>> {
+) -> impl Stream<Item = io::Result<LimitedConnection<C>>> {
     stream::unfold(streams, |mut streams| async move {
         let (accepted, slot) = streams.recv().await?;
-        Some((Ok(Held { accepted, _slot: slot }), streams))
+        Some((Ok(LimitedConnection { accepted, _slot: slot }), streams))
     })
 }
 
 /// A connection that holds one of the `MAX_CONNECTIONS` slots.
-struct Held<C> {
+struct LimitedConnection<C> {
     accepted: Accepted<C>,
     _slot: Slot,
 }
 
-impl<C: Clone + Send + Sync + 'static> Connected for Held<C> {
+impl<C: Clone + Send + Sync + 'static> Connected for LimitedConnection<C> {
     type ConnectInfo = C;
 
     fn connect_info(&self) -> C {
@@ -270,7 +270,7 @@ impl<C: Clone + Send + Sync + 'static> Connected for Held<C> {
     }
 }
 
-impl<C: Unpin> AsyncRead for Held<C> {
+impl<C: Unpin> AsyncRead for LimitedConnection<C> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -280,7 +280,7 @@ impl<C: Unpin> AsyncRead for Held<C> {
     }
 }
 
-impl<C: Unpin> AsyncWrite for Held<C> {
+impl<C: Unpin> AsyncWrite for LimitedConnection<C> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

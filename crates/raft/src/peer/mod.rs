@@ -9,7 +9,7 @@ mod client;
 mod convert;
 pub mod join;
 mod listener;
-mod questions;
+mod multiplexer;
 mod seeds;
 mod service;
 mod snapshot_stream;
@@ -28,6 +28,6 @@ pub(crate) mod proto {
 }
 
 /// The gRPC metadata key that names the target node of a call.
-const TO: &str = "keystead-to";
+const TARGET_NODE_HEADER: &str = "keystead-to";
 /// The largest message: a batch of log entries.
 const MAX_MESSAGE: usize = 64 << 20;

@@ -36,9 +36,9 @@ pub fn addresses(seeds: &[String]) -> BoxFuture<'_, Vec<String>> {
 /// Searches the seeds for a member that has moved. If all members have new addresses, there is no
 /// leader that could write them to the log.
 #[derive(Debug, Default)]
-pub(super) struct Search(Mutex<Option<Instant>>);
+pub(super) struct SeedSearch(Mutex<Option<Instant>>);
 
-impl Search {
+impl SeedSearch {
     /// Connects to this member, if it responds at one of the seeds.
     pub(super) async fn find(
         &self,

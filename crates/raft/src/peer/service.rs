@@ -10,15 +10,15 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::proto::answer::Told;
 use super::proto::question::Asked;
-use super::{TO, convert, proto, snapshot_stream};
+use super::{TARGET_NODE_HEADER, convert, proto, snapshot_stream};
 use crate::inbox::Inbox;
-use crate::requests::{Change, Condition, NextRoot, Standing};
+use crate::requests::{Change, MemberInfo, NextRoot, Standing};
 use crate::seams::{NoAnswer, PeerSnapshot};
 use crate::types::Vote;
 
 /// The node at the other end of a connection, by its certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Caller(pub(super) NodeId);
+pub(super) struct CallerNodeId(pub(super) NodeId);
 
 /// How many requests of one stream are processed concurrently.
 const MAX_QUESTIONS: usize = 1024;
@@ -45,15 +45,19 @@ impl PeerService {
     /// Returns the caller's id. Rejects a call that is addressed to another node.
     fn identity<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let own = self.inbox.node_id().to_string();
-        if request.metadata().get(TO).is_some_and(|to| to.as_bytes() != own.as_bytes()) {
+        if request
+            .metadata()
+            .get(TARGET_NODE_HEADER)
+            .is_some_and(|to| to.as_bytes() != own.as_bytes())
+        {
             return Err(Status::failed_precondition(format!("this is node {own}")));
         }
-        let caller = request.extensions().get::<Caller>();
+        let caller = request.extensions().get::<CallerNodeId>();
         caller.map(|caller| caller.0).ok_or_else(|| Status::unauthenticated("no certificate"))
     }
 
     /// Rejects a caller that is not a member. Guards the requests that only members need.
-    fn member(&self, caller: NodeId) -> Result<(), Status> {
+    fn require_member(&self, caller: NodeId) -> Result<(), Status> {
         match self.inbox.standing(caller) {
             Standing::Absent => {
                 Err(Status::permission_denied(format!("node {caller} is not a member")))
@@ -68,59 +72,63 @@ impl PeerService {
         caller: NodeId,
         question: proto::Question,
     ) -> Result<proto::Answer, Status> {
-        let told = self.tell(caller, question.asked).await;
+        let told = self.dispatch(caller, question.asked).await;
         let told = told.unwrap_or_else(|status| Told::Refused(status.message().into()));
         Ok(proto::Answer { id: question.id, told: Some(told) })
     }
 
-    async fn tell(&self, caller: NodeId, asked: Option<Asked>) -> Result<Told, Status> {
+    async fn dispatch(&self, caller: NodeId, asked: Option<Asked>) -> Result<Told, Status> {
         match asked.ok_or_else(|| invalid(convert::malformed("an empty question")))? {
             Asked::Confirm(asked) => {
                 let vote = convert::vote(asked.vote).map_err(invalid)?;
-                own_vote(caller, &vote)?;
+                check_own_vote(caller, &vote)?;
                 let answer = self.inbox.confirm(vote).await.map_err(stopped)?;
                 let (follows, clock_ms) = (answer.follows, answer.clock.0);
                 Ok(Told::Confirm(proto::ConfirmResponse { follows, clock_ms }))
             }
             Asked::ReadIndex(asked) => {
-                self.member(caller)?;
+                self.require_member(caller)?;
                 let answer = self.inbox.read_index(limit(asked.limit_ms)).await.map_err(stopped)?;
                 Ok(Told::ReadIndex(convert::read_index_response(answer)))
             }
             Asked::Understands(proto::UnderstandsRequest {}) => {
-                self.member(caller)?;
-                let Condition { understands: version, is_short_of_space, has_diverged, authority } =
-                    self.inbox.condition();
-                let said = proto::UnderstandsResponse {
+                self.require_member(caller)?;
+                let MemberInfo {
+                    max_cluster_version: version,
+                    is_short_of_space,
+                    has_diverged,
+                    authority,
+                } = self.inbox.member_info();
+                let info = proto::UnderstandsResponse {
                     version,
                     is_short_of_space,
                     authority,
                     has_diverged,
                 };
-                Ok(Told::Understands(said))
+                Ok(Told::Understands(info))
             }
             Asked::Digest(proto::DigestRequest { index }) => {
-                self.member(caller)?;
+                self.require_member(caller)?;
                 let digest = self.inbox.digest(index).await;
                 let digest = digest.map(|digest| Bytes::copy_from_slice(&digest.to_bytes()));
                 Ok(Told::Digest(proto::DigestResponse { digest }))
             }
             Asked::Testify(proto::TestifyRequest {}) => {
-                let known = self.inbox.testify(caller).await.map_err(stopped)?;
-                Ok(Told::Testify(convert::testimony(&known)))
+                let known = self.inbox.ack_report(caller).await.map_err(stopped)?;
+                Ok(Told::Testify(convert::ack_report_response(&known)))
             }
             // No membership check: a node that was down may not know the leader yet.
             Asked::Remember(proto::RememberRequest { acknowledged, term }) => {
-                self.inbox.remember(&acknowledged, term).await.map_err(stopped)?;
+                self.inbox.record_acks(&acknowledged, term).await.map_err(stopped)?;
                 Ok(Told::Remember(proto::RememberResponse {}))
             }
             Asked::LetterKeys(proto::LetterKeysRequest {}) => {
-                self.member(caller)?;
-                let keys = self.inbox.letter_keys().map_err(stopped)?.into();
+                self.require_member(caller)?;
+                let keys = self.inbox.new_receiver_keys().map_err(stopped)?.into();
                 Ok(Told::LetterKeys(proto::LetterKeysResponse { keys }))
             }
             Asked::ExpectRoot(proto::ExpectRootRequest { letter, sealed }) => {
-                self.member(caller)?;
+                self.require_member(caller)?;
                 let sealed = sealed.into_iter().map(Into::into).collect();
                 let next = NextRoot { letter: letter.into(), sealed };
                 let sealed = self.inbox.expect_root(next).map_err(stopped)?;
@@ -128,7 +136,7 @@ impl PeerService {
                 Ok(Told::ExpectRoot(proto::ExpectRootResponse { sealed }))
             }
             Asked::Propose(asked) => {
-                self.member(caller)?;
+                self.require_member(caller)?;
                 let limit = limit(asked.limit_ms);
                 let command = convert::read_propose_request(asked).map_err(invalid)?;
                 let answer = self.inbox.propose(command, limit).await;
@@ -139,7 +147,7 @@ impl PeerService {
 }
 
 /// Checks that a vote names the caller, because a node may act only for itself.
-fn own_vote(caller: NodeId, vote: &Vote) -> Result<(), Status> {
+fn check_own_vote(caller: NodeId, vote: &Vote) -> Result<(), Status> {
     if vote.leader_id.node_id == caller.0 {
         return Ok(());
     }
@@ -169,7 +177,7 @@ impl proto::peer_server::Peer for PeerService {
         // The first invalid request ends the stream, and the leader opens a new one.
         let requests = request.into_inner().map(move |request| {
             let request = convert::read_append_request(request?).map_err(invalid)?;
-            own_vote(caller, &request.vote)?;
+            check_own_vote(caller, &request.vote)?;
             Ok::<_, Status>(request)
         });
         let requests = requests
@@ -194,7 +202,7 @@ impl proto::peer_server::Peer for PeerService {
     ) -> Result<Response<proto::AppendResponse>, Status> {
         let caller = self.caller(&request)?;
         let request = convert::read_append_request(request.into_inner()).map_err(invalid)?;
-        own_vote(caller, &request.vote)?;
+        check_own_vote(caller, &request.vote)?;
         let answer = self.inbox.append(request).await.map_err(stopped)?;
         Ok(Response::new(convert::single_response(&answer)))
     }
@@ -206,7 +214,7 @@ impl proto::peer_server::Peer for PeerService {
         let caller = self.caller(&request)?;
         let pre = request.get_ref().pre;
         let request = convert::read_vote_request(request.into_inner()).map_err(invalid)?;
-        own_vote(caller, &request.vote)?;
+        check_own_vote(caller, &request.vote)?;
         let answer = self.inbox.vote(request, pre).await.map_err(stopped)?;
         Ok(Response::new(convert::vote_response(&answer)))
     }
@@ -217,7 +225,7 @@ impl proto::peer_server::Peer for PeerService {
     ) -> Result<Response<proto::TransferLeaderResponse>, Status> {
         let caller = self.caller(&request)?;
         let request = convert::read_transfer_request(request.into_inner()).map_err(invalid)?;
-        own_vote(caller, request.from_leader())?;
+        check_own_vote(caller, request.from_leader())?;
         let answer = self.inbox.transfer_leader(request).await.map_err(stopped)?;
         let refusal = answer.err().map(|error| error.to_string());
         Ok(Response::new(proto::TransferLeaderResponse { refusal }))
@@ -231,7 +239,7 @@ impl proto::peer_server::Peer for PeerService {
         let mut parts = request.into_inner();
         let (vote, meta) = snapshot_stream::read_begin(&mut parts).await?;
         let vote = convert::vote(vote).map_err(invalid)?;
-        own_vote(caller, &vote)?;
+        check_own_vote(caller, &vote)?;
         let incoming = self.inbox.snapshots().incoming();
         let incoming = incoming.map_err(|error| Status::internal(error.to_string()))?;
         let snapshot = snapshot_stream::receive(parts, incoming).await?;
@@ -244,7 +252,7 @@ impl proto::peer_server::Peer for PeerService {
         &self,
         request: Request<proto::FetchSnapshotRequest>,
     ) -> Result<Response<Self::FetchSnapshotStream>, Status> {
-        self.member(self.caller(&request)?)?;
+        self.require_member(self.caller(&request)?)?;
         let snapshot = self.inbox.fetch_snapshot(request.get_ref().at_least).await;
         let parts = snapshot_stream::parts(Bytes::new(), snapshot.map_err(stopped)?);
         Ok(Response::new(parts.map(Ok).boxed()))

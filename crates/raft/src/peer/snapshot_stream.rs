@@ -9,7 +9,7 @@ use tonic::{Status, Streaming};
 use super::{convert, proto};
 use crate::machine::check_bytes;
 use crate::seams::PeerSnapshot;
-use crate::snapshot_data::{Incoming, SnapshotData};
+use crate::snapshot_data::{IncomingSnapshot, SnapshotData};
 use crate::types::{LogId, SnapshotMeta, StoredMembership};
 use crate::wire::Wire;
 
@@ -75,7 +75,7 @@ pub(super) async fn read_begin(
 /// Reads the other messages, and checks the bytes.
 pub(super) async fn receive(
     mut parts: Streaming<proto::SnapshotPart>,
-    mut incoming: Incoming,
+    mut incoming: IncomingSnapshot,
 ) -> Result<SnapshotData, Status> {
     let failed =
         |error: io::Error| Status::internal(format!("the receiver cannot store it: {error}"));

@@ -53,19 +53,19 @@ pub enum IdentityError {
 pub struct PeerIdentity {
     realm: Realm,
     node: NodeId,
-    trust: ArcSwap<Trust>,
-    own: Arc<Own>,
+    trust: ArcSwap<TlsConfigs>,
+    own: Arc<CertResolver>,
     key: PrivateKeyDer<'static>,
 }
 
 /// The server and client configurations for one set of trusted CAs.
-struct Trust {
+struct TlsConfigs {
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
 }
 
-impl Trust {
-    fn new(roots: RootCertStore, own: &Arc<Own>) -> Result<Self, IdentityError> {
+impl TlsConfigs {
+    fn new(roots: RootCertStore, own: &Arc<CertResolver>) -> Result<Self, IdentityError> {
         let roots = Arc::new(roots);
         let verifier = member_verifier(roots.clone())?;
         Ok(Self {
@@ -77,9 +77,9 @@ impl Trust {
 
 /// The node's current certificate, which all new connections present.
 #[derive(Debug)]
-struct Own(ArcSwap<CertifiedKey>);
+struct CertResolver(ArcSwap<CertifiedKey>);
 
-impl Own {
+impl CertResolver {
     fn certified(
         certificate: CertificateDer<'static>,
         key: &PrivateKeyDer<'static>,
@@ -89,13 +89,13 @@ impl Own {
     }
 }
 
-impl ResolvesServerCert for Own {
+impl ResolvesServerCert for CertResolver {
     fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         Some(self.0.load_full())
     }
 }
 
-impl ResolvesClientCert for Own {
+impl ResolvesClientCert for CertResolver {
     fn resolve(
         &self,
         _authorities: &[&[u8]],
@@ -134,8 +134,8 @@ impl PeerIdentity {
         }
         let roots = roots_of(trusted)?;
         check_signature(&*member_verifier(Arc::new(roots.clone()))?, &certificate)?;
-        let own = Arc::new(Own(ArcSwap::new(Own::certified(certificate, &key)?)));
-        let trust = ArcSwap::from_pointee(Trust::new(roots, &own)?);
+        let own = Arc::new(CertResolver(ArcSwap::new(CertResolver::certified(certificate, &key)?)));
+        let trust = ArcSwap::from_pointee(TlsConfigs::new(roots, &own)?);
         Ok(Self { realm, node, trust, own, key })
     }
 
@@ -144,7 +144,10 @@ impl PeerIdentity {
     ///
     /// # Errors
     /// See [`IdentityError`].
-    pub fn client_of(&self, authority: &[u8]) -> Result<Arc<ClientConfig>, IdentityError> {
+    pub fn cross_region_client_config(
+        &self,
+        authority: &[u8],
+    ) -> Result<Arc<ClientConfig>, IdentityError> {
         let roots = roots_of([CertificateDer::from(authority)])?;
         let trusted = (Arc::new(roots), hybrid_provider());
         Ok(Arc::new(client_config(trusted, self.own.clone())?))
@@ -155,7 +158,7 @@ impl PeerIdentity {
     ///
     /// # Errors
     /// See [`IdentityError`].
-    pub fn server_of(
+    pub fn cross_region_server_config(
         &self,
         verifier: Arc<dyn ClientCertVerifier>,
     ) -> Result<Arc<ServerConfig>, IdentityError> {
@@ -172,7 +175,7 @@ impl PeerIdentity {
         if self.realm.node_of(&certificate) != Some(self.node) {
             return Err(IdentityError::OtherNode(self.node));
         }
-        self.own.0.store(Own::certified(certificate, &self.key)?);
+        self.own.0.store(CertResolver::certified(certificate, &self.key)?);
         Ok(())
     }
 
@@ -182,7 +185,7 @@ impl PeerIdentity {
     /// See [`IdentityError`]. The previous CAs stay trusted.
     pub fn trust(&self, authorities: &[&[u8]]) -> Result<(), IdentityError> {
         let roots = roots_of(authorities.iter().map(|one| CertificateDer::from(*one)))?;
-        self.trust.store(Arc::new(Trust::new(roots, &self.own)?));
+        self.trust.store(Arc::new(TlsConfigs::new(roots, &self.own)?));
         Ok(())
     }
 
@@ -290,7 +293,7 @@ fn hybrid_provider() -> Arc<CryptoProvider> {
 
 fn server_config(
     (verifier, provider): (Arc<dyn ClientCertVerifier>, Arc<CryptoProvider>),
-    own: Arc<Own>,
+    own: Arc<CertResolver>,
 ) -> Result<ServerConfig, IdentityError> {
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&version::TLS13])?
@@ -306,7 +309,7 @@ fn server_config(
 
 fn client_config(
     (roots, provider): (Arc<RootCertStore>, Arc<CryptoProvider>),
-    own: Arc<Own>,
+    own: Arc<CertResolver>,
 ) -> Result<ClientConfig, IdentityError> {
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&version::TLS13])?

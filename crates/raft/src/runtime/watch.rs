@@ -17,7 +17,7 @@ pub struct OrderedWatch;
 pub struct Sender<T> {
     // Dropped first, so that a receiver woken by `changed` finds the channel closed.
     inner: watch::Sender<T>,
-    changed: WakesAtEnd,
+    changed: NotifyOnDrop,
 }
 
 /// The receiving half of the channel.
@@ -28,9 +28,9 @@ pub struct Receiver<T> {
 }
 
 #[derive(Debug, Clone)]
-struct WakesAtEnd(Arc<Notify>);
+struct NotifyOnDrop(Arc<Notify>);
 
-impl Drop for WakesAtEnd {
+impl Drop for NotifyOnDrop {
     fn drop(&mut self) {
         self.0.notify_waiters();
     }
@@ -56,7 +56,7 @@ impl Watch for OrderedWatch {
     fn channel<T: Send + Sync>(init: T) -> (Sender<T>, Receiver<T>) {
         let (sender, receiver) = watch::channel(init);
         let changed = Arc::new(Notify::new());
-        let sender = Sender { inner: sender, changed: WakesAtEnd(Arc::clone(&changed)) };
+        let sender = Sender { inner: sender, changed: NotifyOnDrop(Arc::clone(&changed)) };
         (sender, Receiver { inner: receiver, changed })
     }
 }

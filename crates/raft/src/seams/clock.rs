@@ -30,7 +30,7 @@ pub trait Clock: Send + Sync + fmt::Debug + 'static {
     }
 
     /// The monotonic clock plus the time for which the machine was suspended.
-    fn unsuspended(&self) -> Instant {
+    fn boottime(&self) -> Instant {
         self.monotonic() + self.suspended()
     }
 }

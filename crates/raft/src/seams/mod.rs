@@ -11,10 +11,10 @@ mod transport;
 pub use archive::Archive;
 pub use clock::{Clock, SystemClock};
 pub use entropy::{Entropy, EntropyError, SystemEntropy};
-pub use store::{Batch, Column, KeyRange, Operation, Order, Row, Store, Synced};
+pub use store::{Batch, Column, KeyRange, Operation, Order, Row, Store, SyncCallback};
 pub use transport::{
-    AppendRequest, AppendResponse, Appended, Appends, Cancel, Confirmation, Link, NoAnswer,
-    NoPeers, Peer, PeerSnapshot, Pipeline, Proposal, ReplicationClosed, RpcError, SnapshotResponse,
-    StreamAppended, StreamingError, TransferRequest, TransferResponse, Transport, Vote,
-    VoteRequest, VoteResponse,
+    AppendRequest, AppendRequests, AppendResponse, AppendResponses, Cancel, Confirmation, Link,
+    NoAnswer, NoPeers, Peer, PeerSnapshot, Pipeline, Proposal, ReplicationClosed, RpcError,
+    SnapshotResponse, StreamAppended, StreamingError, TransferRequest, TransferResponse, Transport,
+    Vote, VoteRequest, VoteResponse,
 };

@@ -96,7 +96,7 @@ impl Batch {
 pub type KeyRange = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
 /// A callback that receives the result of a sync.
-pub type Synced = Box<dyn FnOnce(io::Result<()>) + Send>;
+pub type SyncCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// In which direction to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -127,7 +127,7 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
 
     /// Like [`Store::sync`] for a non-blocking store, but passes the result to `done`. Calls
     /// complete in order. A simulated disk may delay them.
-    fn sync_then(&self, done: Synced) {
+    fn sync_then(&self, done: SyncCallback) {
         done(self.sync());
     }
 
@@ -137,7 +137,7 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
     ///
     /// # Errors
     /// The watermark may be lost.
-    fn promise(&self, _note: &[u8], _durable: bool) -> io::Result<()> {
+    fn write_watermark(&self, _watermark: &[u8], _durable: bool) -> io::Result<()> {
         Ok(())
     }
 
@@ -145,7 +145,7 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
     ///
     /// # Errors
     /// The disk failed.
-    fn promised(&self) -> io::Result<Option<Vec<u8>>> {
+    fn read_watermark(&self) -> io::Result<Option<Vec<u8>>> {
         Ok(None)
     }
 

@@ -12,9 +12,9 @@ use keystead_state::{Outcome, StateDigest};
 use keystead_types::{NodeId, UnixMillis};
 
 use crate::requests::{
-    AckReport, Change, ChangeError, Condition, NextRoot, NotLeading, ProposeError, Standing,
+    AckReport, Change, ChangeError, MemberInfo, NextRoot, NotLeading, ProposeError, Standing,
 };
-use crate::snapshot_data::{Incoming, SnapshotData};
+use crate::snapshot_data::{IncomingSnapshot, SnapshotData};
 use crate::types::{Snapshot, TypeConfig};
 
 /// The messages, so that a transport outside of this crate can name them.
@@ -31,10 +31,10 @@ pub type PeerSnapshot = Snapshot<SnapshotData>;
 pub type Cancel = Pin<Box<dyn Future<Output = ReplicationClosed> + Send>>;
 
 /// An ordered stream of append requests.
-pub type Appends = BoxStream<'static, AppendRequest>;
+pub type AppendRequests = BoxStream<'static, AppendRequest>;
 
 /// The responses to a stream of append requests, in the same order.
-pub type Appended = BoxStream<'static, Result<StreamAppended, RpcError>>;
+pub type AppendResponses = BoxStream<'static, Result<StreamAppended, RpcError>>;
 
 /// The purpose of a connection. Each purpose has its own connection, so that a large transfer never
 /// delays the small messages that keep a leader in office.
@@ -119,7 +119,7 @@ pub trait Peer: Send + Sync + 'static {
     async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeading>, NoAnswer>;
 
     /// Asks a member which cluster version it supports, and whether it can lead.
-    async fn condition(&self, limit: Duration) -> Result<Condition, NoAnswer>;
+    async fn member_info(&self, limit: Duration) -> Result<MemberInfo, NoAnswer>;
 
     /// Asks a member for the digest that its state had at a log index.
     async fn digest(&self, index: u64, limit: Duration) -> Result<Option<StateDigest>, NoAnswer>;
@@ -129,16 +129,16 @@ pub trait Peer: Send + Sync + 'static {
     async fn fetch_snapshot(
         &self,
         at_least: u64,
-        incoming: Incoming,
+        incoming: IncomingSnapshot,
         limit: Duration,
     ) -> Result<PeerSnapshot, NoAnswer>;
 
     /// Asks a member up to which index this node has acknowledged the log.
-    async fn testify(&self, limit: Duration) -> Result<AckReport, NoAnswer>;
+    async fn ack_report(&self, limit: Duration) -> Result<AckReport, NoAnswer>;
 
     /// Sends a member the log index that each node has acknowledged. Called by the leader of
     /// `term`.
-    async fn remember(
+    async fn record_acks(
         &self,
         acknowledged: BTreeMap<u64, u64>,
         term: u64,
@@ -146,7 +146,7 @@ pub trait Peer: Send + Sync + 'static {
     ) -> Result<(), NoAnswer>;
 
     /// Asks a member for new public keys, with which the next root key is encrypted for it.
-    async fn letter_keys(&self, limit: Duration) -> Result<Vec<u8>, NoAnswer>;
+    async fn new_receiver_keys(&self, limit: Duration) -> Result<Vec<u8>, NoAnswer>;
 
     /// Sends a member the next root key. Returns the key wrapped by that member's open seals.
     async fn expect_root(
@@ -175,7 +175,11 @@ pub trait Peer: Send + Sync + 'static {
 #[async_trait::async_trait]
 pub trait Pipeline: Send + Sync {
     /// Sends the requests as they arrive, and returns their responses in the same order.
-    async fn append_all(&self, requests: Appends, limit: Duration) -> Result<Appended, RpcError>;
+    async fn append_all(
+        &self,
+        requests: AppendRequests,
+        limit: Duration,
+    ) -> Result<AppendResponses, RpcError>;
 }
 
 /// The transport of a single node. Every request fails.
@@ -184,15 +188,15 @@ pub struct NoPeers;
 
 impl Transport for NoPeers {
     fn peer(&self, _node_id: Option<NodeId>, address: &str, _link: Link) -> Box<dyn Peer> {
-        Box::new(Nobody { address: address.to_owned() })
+        Box::new(UnreachablePeer { address: address.to_owned() })
     }
 }
 
-struct Nobody {
+struct UnreachablePeer {
     address: String,
 }
 
-impl Nobody {
+impl UnreachablePeer {
     fn why(&self) -> String {
         format!("{:?} cannot be reached: this node has no transport", self.address)
     }
@@ -203,7 +207,7 @@ impl Nobody {
 }
 
 #[async_trait::async_trait]
-impl Peer for Nobody {
+impl Peer for UnreachablePeer {
     async fn append(
         &self,
         _request: AppendRequest,
@@ -251,7 +255,7 @@ impl Peer for Nobody {
         Err(NoAnswer(self.why()))
     }
 
-    async fn condition(&self, _limit: Duration) -> Result<Condition, NoAnswer> {
+    async fn member_info(&self, _limit: Duration) -> Result<MemberInfo, NoAnswer> {
         Err(NoAnswer(self.why()))
     }
 
@@ -262,17 +266,17 @@ impl Peer for Nobody {
     async fn fetch_snapshot(
         &self,
         _at_least: u64,
-        _incoming: Incoming,
+        _incoming: IncomingSnapshot,
         _limit: Duration,
     ) -> Result<PeerSnapshot, NoAnswer> {
         Err(NoAnswer(self.why()))
     }
 
-    async fn testify(&self, _limit: Duration) -> Result<AckReport, NoAnswer> {
+    async fn ack_report(&self, _limit: Duration) -> Result<AckReport, NoAnswer> {
         Err(NoAnswer(self.why()))
     }
 
-    async fn remember(
+    async fn record_acks(
         &self,
         _acknowledged: BTreeMap<u64, u64>,
         _term: u64,
@@ -281,7 +285,7 @@ impl Peer for Nobody {
         Err(NoAnswer(self.why()))
     }
 
-    async fn letter_keys(&self, _limit: Duration) -> Result<Vec<u8>, NoAnswer> {
+    async fn new_receiver_keys(&self, _limit: Duration) -> Result<Vec<u8>, NoAnswer> {
         Err(NoAnswer(self.why()))
     }
 

@@ -1,8 +1,8 @@
 //! The stores behind [`crate::seams::Store`].
 
 mod columns;
+mod marker_file;
 mod memory;
-mod note;
 mod rewrite;
 mod rocks;
 #[cfg(any(test, feature = "testkit"))]

@@ -14,8 +14,8 @@ use crate::store::columns::{handle, io_error};
 const WRITE_AHEAD_LOG: &str = "log";
 const TABLE: &str = "sst";
 /// RocksDB removes obsolete files after a short delay.
-const LOOK: Duration = Duration::from_millis(50);
-const LOOKS: usize = 200;
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const MAX_POLLS: usize = 200;
 
 /// Flushes the memtables, which retires the current write-ahead log. Compacts all table files,
 /// including the last level, which compaction normally skips. Then waits until all old files are
@@ -43,13 +43,13 @@ pub(super) fn run(db: &DB, folder: &Path) -> io::Result<()> {
     }
 
     let mut old = [logs, tables].concat();
-    for _ in 0..LOOKS {
+    for _ in 0..MAX_POLLS {
         // A log to which nothing was written is not replaced.
         old.retain(|path| fs::metadata(path).is_ok_and(|file| file.len() > 0));
         if old.is_empty() {
             return Ok(());
         }
-        sleep(LOOK);
+        sleep(POLL_INTERVAL);
     }
     Err(io::Error::other(format!("{} files are still there", old.len())))
 }

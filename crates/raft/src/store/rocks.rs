@@ -13,13 +13,13 @@ use rocksdb::{
     ReadOptions, WriteBatch,
 };
 
-use super::note::Note;
+use super::marker_file::MarkerFile;
 use super::rewrite;
 use crate::seams::{Batch, Column, KeyRange, Operation, Order, Row, Store};
 use crate::store::columns::{handle, io_error};
 
 /// The name of the watermark file, which is stored beside RocksDB's files.
-const NOTE: &str = "promised";
+const WATERMARK_FILE: &str = "promised";
 const MEMTABLE_BYTES: usize = 32 << 20;
 const MAX_WAL_BYTES: u64 = 256 << 20;
 const INFO_LOG_BYTES: usize = 8 << 20;
@@ -56,7 +56,7 @@ pub struct RocksStore {
     path: PathBuf,
     // `None` once the store is closed.
     db: RwLock<Option<DB>>,
-    note: Note,
+    marker: MarkerFile,
 }
 
 impl RocksStore {
@@ -72,8 +72,9 @@ impl RocksStore {
         let options = database_options().map_err(|error| failed(error.to_string()))?;
         let db = DB::open_cf_descriptors(&options, path, columns);
         let db = RwLock::new(Some(db.map_err(|error| open_error(path, &error))?));
-        let note = Note::open(&path.join(NOTE)).map_err(|error| failed(error.to_string()))?;
-        Ok(Self { path: path.to_owned(), db, note })
+        let marker = MarkerFile::open(&path.join(WATERMARK_FILE))
+            .map_err(|error| failed(error.to_string()))?;
+        Ok(Self { path: path.to_owned(), db, marker })
     }
 
     fn with<T>(&self, run: impl FnOnce(&DB) -> io::Result<T>) -> io::Result<T> {
@@ -114,12 +115,12 @@ impl Store for RocksStore {
         self.with(|db| db.flush_wal(true).map_err(io_error))
     }
 
-    fn promise(&self, note: &[u8], durable: bool) -> io::Result<()> {
-        self.note.write(note, durable)
+    fn write_watermark(&self, marker: &[u8], durable: bool) -> io::Result<()> {
+        self.marker.write(marker, durable)
     }
 
-    fn promised(&self) -> io::Result<Option<Vec<u8>>> {
-        self.note.read()
+    fn read_watermark(&self) -> io::Result<Option<Vec<u8>>> {
+        self.marker.read()
     }
 
     fn get(&self, column: Column, key: &[u8]) -> io::Result<Option<Vec<u8>>> {

@@ -11,7 +11,7 @@ use crate::seams::{Batch, Column, KeyRange, Order, Row, Store};
 /// How many of the batches synced last a damaged disk can lose.
 const LOSABLE: usize = 64;
 /// How many unsynced watermarks are kept.
-const NOTES: usize = 16;
+const MAX_WATERMARKS: usize = 16;
 
 /// A simulated disk.
 ///
@@ -32,7 +32,7 @@ struct State {
     synced: VecDeque<Batch>,
     unsynced: VecDeque<Batch>,
     // The last durable watermark, followed by all later ones.
-    notes: Vec<Vec<u8>>,
+    watermarks: Vec<Vec<u8>>,
     writes: u64,
     syncs: u64,
     fail_write: Option<u64>,
@@ -59,24 +59,24 @@ impl SimStore {
         let state = self.lock();
         let batches = state.synced.len().saturating_add(survivors);
         // Any of the watermarks may be on the disk.
-        let note = state.notes.get(survivors % state.notes.len().max(1));
-        self.after(&state, batches, note)
+        let watermark = state.watermarks.get(survivors % state.watermarks.len().max(1));
+        self.after(&state, batches, watermark)
     }
 
     /// Returns the disk after the process was killed and the device lost the last `lost` synced
     /// batches, and all later ones.
     pub fn damage(&self, lost: usize) -> Self {
         let state = self.lock();
-        self.after(&state, state.synced.len().saturating_sub(lost), state.notes.last())
+        self.after(&state, state.synced.len().saturating_sub(lost), state.watermarks.last())
     }
 
-    fn after(&self, state: &State, batches: usize, note: Option<&Vec<u8>>) -> Self {
+    fn after(&self, state: &State, batches: usize, watermark: Option<&Vec<u8>>) -> Self {
         let mut durable = state.durable.clone();
         for batch in state.synced.iter().chain(&state.unsynced).take(batches) {
             durable.apply(batch);
         }
-        let notes = note.into_iter().cloned().collect();
-        let state = State { visible: durable.clone(), durable, notes, ..State::default() };
+        let watermarks = watermark.into_iter().cloned().collect();
+        let state = State { visible: durable.clone(), durable, watermarks, ..State::default() };
         Self { state: Mutex::new(state), changed: Condvar::new(), blocks: self.blocks }
     }
 
@@ -165,18 +165,18 @@ impl Store for SimStore {
         Ok(())
     }
 
-    fn promise(&self, note: &[u8], durable: bool) -> io::Result<()> {
+    fn write_watermark(&self, watermark: &[u8], durable: bool) -> io::Result<()> {
         let mut state = self.lock();
         state.check_open()?;
-        if durable || state.notes.len() == NOTES {
-            state.notes.clear();
+        if durable || state.watermarks.len() == MAX_WATERMARKS {
+            state.watermarks.clear();
         }
-        state.notes.push(note.to_vec());
+        state.watermarks.push(watermark.to_vec());
         Ok(())
     }
 
-    fn promised(&self) -> io::Result<Option<Vec<u8>>> {
-        Ok(self.lock().notes.last().cloned())
+    fn read_watermark(&self) -> io::Result<Option<Vec<u8>>> {
+        Ok(self.lock().watermarks.last().cloned())
     }
 
     fn get(&self, column: Column, key: &[u8]) -> io::Result<Option<Vec<u8>>> {

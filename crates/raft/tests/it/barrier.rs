@@ -99,7 +99,7 @@ async fn a_full_disk_refuses_mutations_only() {
     tokio::time::sleep(Duration::from_millis(600)).await;
     let refused = node.propose(tick()).await.unwrap_err();
     assert_eq!(refused, ProposeError::DiskFull);
-    assert!(!refused.is_open());
+    assert!(!refused.may_take_effect());
     assert!(node.status().disk_full);
     node.barrier(soon()).await.unwrap();
 

@@ -56,7 +56,7 @@ fn import() -> Command {
 }
 
 /// Returns the command after which the state tracks deletions that need erasure.
-fn tell() -> Command {
+fn track_erasures() -> Command {
     authorised(Operation::RecordErased(RecordErased::default()))
 }
 
@@ -111,7 +111,7 @@ impl Disk {
     }
 }
 
-async fn made(node: &Node, command: Command) -> u64 {
+async fn propose_ok(node: &Node, command: Command) -> u64 {
     let (outcome, index) = node.propose(command).await.unwrap();
     assert!(!matches!(outcome.result, Some(outcome::Result::Rejected(_))), "{outcome:?}");
     index
@@ -130,11 +130,11 @@ async fn lost_material_is_in_no_file_once_it_is_erased() {
     let (store, snapshots) = disk.open();
     let node = Node::start(disk.world.options(store.clone(), snapshots)).await.unwrap();
     node.initialize().await.unwrap();
-    made(&node, disk.world.initialise()).await;
-    made(&node, tell()).await;
-    made(&node, create_account(1)).await;
-    made(&node, create_key()).await;
-    let imported = made(&node, import()).await;
+    propose_ok(&node, disk.world.initialise()).await;
+    propose_ok(&node, track_erasures()).await;
+    propose_ok(&node, create_account(1)).await;
+    propose_ok(&node, create_key()).await;
+    let imported = propose_ok(&node, import()).await;
 
     let key_row = |store: &dyn Store| {
         let found = values(store, Column::State).into_iter().find(|(key, _)| key[0] == KEY_ROW);
@@ -144,7 +144,7 @@ async fn lost_material_is_in_no_file_once_it_is_erased() {
     let entry = values(&*store, Column::RaftLog).pop().unwrap().1;
     snapshot(&node, imported).await;
     let snapshotted = disk.snapshot_sample();
-    let lost = made(&node, delete()).await;
+    let lost = propose_ok(&node, delete()).await;
     assert_eq!(node.view().erasures().latest(), lost);
     for (bytes, what) in [(&row, "row"), (&entry, "log entry"), (&snapshotted, "snapshot")] {
         assert!(disk.files_with(bytes) > 0, "the {what} is there before");

@@ -10,7 +10,7 @@ use keystead_raft::seams::{Column, Order, Row, Store};
 use keystead_raft::{Format, MemStore};
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{DomainKeyRecord, RotateRoot};
-use keystead_state::{Command, least_version};
+use keystead_state::{Command, required_version};
 
 fn state_of(store: &MemStore) -> Vec<Row> {
     let all = (Bound::Unbounded, Bound::Unbounded);
@@ -33,7 +33,7 @@ fn rotate(world: &World, by: &Seal) -> Command {
             .collect(),
     });
     world.keyring.expect_root(next, sealed);
-    Command { version: least_version(&operation), ..command(operation) }
+    Command { version: required_version(&operation), ..command(operation) }
 }
 
 #[tokio::test]

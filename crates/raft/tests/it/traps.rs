@@ -1,15 +1,11 @@
 //! Tests for the known pitfalls of Raft and openraft that affect a single node. `trap_12`,
 //! `trap_17` and `trap_26` need the crate's internals, and are in `src/pitfall_tests.rs`.
 //!
-//! These pitfalls need more than one node, and belong to the cluster tests:
-//!
-//! * 13 (a follower's read needs a confirmed index): there is no follower; every read index comes
-//!   from openraft's confirmed read on the leader itself.
-//! * 14 (leases assume clock rates): no lease is ever read; the barrier asks with age zero.
-//! * 19 (a snapshot transfer does not hold the purge), 20 (one bridge node can block five),
-//!   23 (the peer must be the one that was dialled), 27 (a channel per call),
-//!   29 (leadership transfer), 30 (the length of an outage), 31 (a barrier waits for the
-//!   followers' disks): there are no peers.
+//! These pitfalls need more than one node, and belong to the cluster tests: 13 (a follower's read
+//! needs a confirmed index), 14 (leases assume clock rates), 19 (a snapshot transfer does not hold
+//! the purge), 20 (one bridge node can block five), 23 (the peer must be the one that was dialled),
+//! 27 (a channel per call), 29 (leadership transfer), 30 (the length of an outage) and 31 (a barrier
+//! waits for the followers' disks).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -377,7 +373,7 @@ async fn trap_24_a_command_that_failed_may_take_effect_and_never_twice() {
     store.hold_syncs();
     let failed = node.propose(create_account(1)).await.unwrap_err();
     assert_eq!(failed, ProposeError::Timeout);
-    assert!(failed.is_open());
+    assert!(failed.may_take_effect());
     store.release_syncs();
     let (outcome, second) = node.propose(create_account(1)).await.unwrap();
     assert!(is_done(&outcome), "the first result is repeated: {outcome:?}");

@@ -73,7 +73,7 @@ impl KeyEvent {
     ///
     /// # Errors
     /// The random generator failed.
-    pub fn by_relative(
+    pub fn by_related_key(
         region: &Region,
         key: &Key,
         operation: &'static str,

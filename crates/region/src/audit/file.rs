@@ -11,15 +11,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 #[derive(Debug)]
 pub(super) struct LineFile {
     path: PathBuf,
-    open: Mutex<Open>,
+    open: Mutex<OpenFile>,
 }
 
 #[derive(Debug)]
-struct Open {
+struct OpenFile {
     file: File,
     id: FileId,
     /// Whether the last line of the file is incomplete.
-    torn: bool,
+    ends_mid_line: bool,
 }
 
 /// Device and inode, which identify a file even after a rename.
@@ -31,7 +31,7 @@ impl LineFile {
         if let Some(folder) = path.parent() {
             DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
         }
-        Ok(Self { path: path.to_owned(), open: Mutex::new(Open::at(path)?) })
+        Ok(Self { path: path.to_owned(), open: Mutex::new(OpenFile::at(path)?) })
     }
 
     /// Appends a line and its newline in one write, so that lines never mix. If the file was moved,
@@ -39,7 +39,7 @@ impl LineFile {
     pub(super) fn append(&self, line: &[u8]) -> io::Result<()> {
         let mut open = self.lock();
         if fs::metadata(&self.path).map_or(true, |named| id(&named) != open.id) {
-            *open = Open::at(&self.path)?;
+            *open = OpenFile::at(&self.path)?;
         }
         open.append(line)
     }
@@ -58,28 +58,28 @@ impl LineFile {
 
     /// Reopens the file by its path.
     pub(super) fn reopen(&self) -> io::Result<()> {
-        *self.lock() = Open::at(&self.path)?;
+        *self.lock() = OpenFile::at(&self.path)?;
         Ok(())
     }
 
-    fn lock(&self) -> MutexGuard<'_, Open> {
+    fn lock(&self) -> MutexGuard<'_, OpenFile> {
         // A panic leaves at worst an incomplete line, as a full disk does.
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Open {
+impl OpenFile {
     fn at(path: &Path) -> io::Result<Self> {
         let file = OpenOptions::new().append(true).create(true).mode(0o600).open(path)?;
-        let about = file.metadata()?;
-        let torn = about.is_file() && about.len() > 0 && last_byte(path)? != b'\n';
-        Ok(Self { file, id: id(&about), torn })
+        let metadata = file.metadata()?;
+        let ends_mid_line = metadata.is_file() && metadata.len() > 0 && last_byte(path)? != b'\n';
+        Ok(Self { file, id: id(&metadata), ends_mid_line })
     }
 
     fn append(&mut self, line: &[u8]) -> io::Result<()> {
         let ended;
         let mut left = line;
-        if self.torn {
+        if self.ends_mid_line {
             ended = [b"\n", line].concat();
             left = &ended;
         }
@@ -88,7 +88,7 @@ impl Open {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
                 Ok(written) => {
                     let (done, rest) = left.split_at(written);
-                    self.torn = done.last() != Some(&b'\n');
+                    self.ends_mid_line = done.last() != Some(&b'\n');
                     left = rest;
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -99,8 +99,8 @@ impl Open {
     }
 }
 
-fn id(about: &Metadata) -> FileId {
-    (about.dev(), about.ino())
+fn id(metadata: &Metadata) -> FileId {
+    (metadata.dev(), metadata.ino())
 }
 
 fn last_byte(path: &Path) -> io::Result<u8> {

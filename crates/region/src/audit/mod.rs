@@ -1,11 +1,11 @@
 //! The audit trail: one JSON line in CloudTrail's format per request, written before the response.
 
 mod event;
+mod fields;
 mod file;
 mod operator;
 mod parameters;
 mod recent;
-mod shown;
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -15,10 +15,10 @@ use file::LineFile;
 use serde::Serialize;
 
 pub use event::KeyEvent;
+pub use fields::{AsText, ResourceEntry};
 pub use operator::{Operator, OperatorRecord};
 pub use parameters::Parameters;
 pub use recent::Recent;
-pub use shown::{AsText, ResourceEntry};
 
 /// The initial capacity of a line buffer, enough for most lines.
 const LINE_BYTES: usize = 1536;

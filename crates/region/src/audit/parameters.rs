@@ -103,10 +103,10 @@ impl Parameters {
 impl Parameters {
     /// Limits the values to about `room` bytes of JSON in total. A value that is too long is
     /// replaced by its prefix, its length and its hash.
-    pub fn within(mut self, mut room: usize) -> Self {
+    pub fn truncate_to(mut self, mut room: usize) -> Self {
         for (_, item) in &mut self.0 {
             let length = item.length();
-            if length > room.max(SHORTENED) {
+            if length > room.max(MAX_SHORTENED_BYTES) {
                 *item = Item::Text(item.shortened().into());
             }
             room = room.saturating_sub(length.min(room));
@@ -116,14 +116,14 @@ impl Parameters {
 }
 
 /// The number of characters that are kept of a value that is too long.
-const KEPT: usize = 256;
+const PREFIX_CHARS: usize = 256;
 /// The maximum size of a shortened value.
-const SHORTENED: usize = 2048;
+const MAX_SHORTENED_BYTES: usize = 2048;
 
 impl Item {
     /// Returns the size of the value as JSON, in bytes.
     fn length(&self) -> usize {
-        let mut counted = Counted(0);
+        let mut counted = ByteCounter(0);
         let written = match self {
             Self::Text(text) => serde_json::to_writer(&mut counted, text),
             Self::Value(value) => serde_json::to_writer(&mut counted, value),
@@ -136,16 +136,16 @@ impl Item {
             Self::Text(text) => text.to_string(),
             Self::Value(value) => value.to_string(),
         };
-        let start: String = text.chars().take(KEPT).collect();
+        let start: String = text.chars().take(PREFIX_CHARS).collect();
         let hash = keystead_types::lower_hex(&digest::sha256(text.as_bytes()));
         format!("{start}... ({} bytes, SHA-256 {hash})", text.len())
     }
 }
 
 /// A writer that only counts bytes.
-struct Counted(usize);
+struct ByteCounter(usize);
 
-impl io::Write for Counted {
+impl io::Write for ByteCounter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0 += bytes.len();
         Ok(bytes.len())
@@ -225,13 +225,13 @@ mod tests {
     fn what_is_too_long_is_told_by_its_beginning_and_its_hash() {
         let (short, long) = ("x".repeat(500), "\n".repeat(5000));
         let all = Parameters::new().text("keyId", &Some(short.clone())).text("policy", &Some(long));
-        let told = serde_json::to_value(all.clone().within(4096)).unwrap();
+        let told = serde_json::to_value(all.clone().truncate_to(4096)).unwrap();
         assert_eq!(told["keyId"], short);
         let policy = told["policy"].as_str().unwrap();
         assert!(policy.starts_with("\n\n") && policy.len() < 400, "{policy}");
         assert!(policy.contains("... (5000 bytes, SHA-256 "), "{policy}");
         let whole = serde_json::to_string(&all).unwrap();
-        assert_eq!(serde_json::to_string(&all.within(20_000)).unwrap(), whole);
+        assert_eq!(serde_json::to_string(&all.truncate_to(20_000)).unwrap(), whole);
     }
 
     #[test]

@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 const MAX_BYTES: usize = 32 * 1024 * 1024;
 
 #[derive(Debug, Default)]
-pub struct Recent(Mutex<Kept>);
+pub struct Recent(Mutex<RecentLines>);
 
 #[derive(Debug, Default, Clone)]
-pub struct Kept {
+pub struct RecentLines {
     /// The records as JSON, oldest first.
     pub lines: VecDeque<Arc<[u8]>>,
     /// The number of older records that were evicted.
@@ -31,15 +31,15 @@ impl Recent {
         }
     }
 
-    pub fn read(&self) -> Kept {
+    pub fn read(&self) -> RecentLines {
         self.lock().clone()
     }
 
     pub fn clear(&self) {
-        *self.lock() = Kept::default();
+        *self.lock() = RecentLines::default();
     }
 
-    fn lock(&self) -> MutexGuard<'_, Kept> {
+    fn lock(&self) -> MutexGuard<'_, RecentLines> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use http::uri::Authority;
-use keystead_hsm::{Logins, Pool, Request, Token};
+use keystead_hsm::{LoginState, Pool, Request, Token};
 use keystead_net::client::PooledClient;
 use keystead_state::proto::{HsmBackend, ProxyBackend};
 use keystead_types::{AccountId, Region};
@@ -95,7 +95,7 @@ impl Hsm {
     }
 
     async fn ask(&self, request: &Request) -> Result<Vec<u8>, Fault> {
-        let pool = Pool::new(self.token.clone(), None, Logins::default(), self.timeout);
+        let pool = Pool::new(self.token.clone(), None, LoginState::default(), self.timeout);
         Ok(pool.call(request).await?)
     }
 }

@@ -97,7 +97,7 @@ impl Fault {
     }
 
     /// Converts to the error of CreateCustomKeyStore and UpdateCustomKeyStore.
-    pub fn in_settings(self) -> Error {
+    pub fn into_settings_error(self) -> Error {
         let code = match (&self, self.connection_error()) {
             (Self::UnknownHsm, _) => ErrorCode::CloudHsmClusterNotFoundException,
             (Self::Hsm(Failure::NoKey), _) => ErrorCode::CloudHsmClusterNotRelatedException,
@@ -124,7 +124,7 @@ impl Fault {
     }
 
     /// Converts to the error of CreateKey and GenerateRandom.
-    pub fn in_store(self) -> Error {
+    pub fn into_store_error(self) -> Error {
         self.error(match self {
             Self::Rejected(ErrorName::KeyNotFoundException) => ErrorCode::XksKeyNotFoundException,
             Self::Rejected(ErrorName::AccessDeniedException) => ErrorCode::KMSInvalidStateException,
@@ -139,7 +139,7 @@ impl Fault {
     }
 
     /// Converts to the error of an operation that uses a key.
-    pub fn in_use(self) -> Error {
+    pub fn into_key_use_error(self) -> Error {
         self.error(ErrorCode::KMSInvalidStateException)
     }
 

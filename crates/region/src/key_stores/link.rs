@@ -3,8 +3,8 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use keystead_crypto::double::Outer;
-use keystead_hsm::{IV_LEN, Logins, Pool, Request};
+use keystead_crypto::double_encryption::OuterLayer;
+use keystead_hsm::{IV_LEN, LoginState, Pool, Request};
 use keystead_state::{Backend, KeyStore, View};
 use keystead_types::KeyId;
 use keystead_xks::RequestMetadata;
@@ -17,7 +17,7 @@ use crate::metrics;
 
 /// The maximum number of concurrent calls to one store. Even if all ten stores of an account hang,
 /// the account can still send requests for its other keys.
-const IN_FLIGHT: usize = 128;
+const MAX_IN_FLIGHT: usize = 128;
 /// A failing store is logged at most once in this interval.
 const LOG_EVERY: Duration = Duration::from_secs(60);
 
@@ -32,7 +32,7 @@ pub struct Link {
     pub(super) revision: u64,
     store_id: String,
     kind: Kind,
-    places: Semaphore,
+    permits: Semaphore,
     logged: Mutex<Option<Instant>>,
 }
 
@@ -46,7 +46,7 @@ impl Link {
         backends: &Backends,
         store: &KeyStore,
         secret: String,
-        logins: Logins,
+        logins: LoginState,
     ) -> Result<Self, Fault> {
         let kind = match &store.backend {
             Backend::Proxy(backend) => {
@@ -63,7 +63,7 @@ impl Link {
             revision,
             store_id,
             kind,
-            places: Semaphore::new(IN_FLIGHT),
+            permits: Semaphore::new(MAX_IN_FLIGHT),
             logged: Mutex::default(),
         })
     }
@@ -112,7 +112,7 @@ impl Link {
         plaintext: Vec<u8>,
         aad: &[u8],
         cause: RequestMetadata,
-    ) -> Result<Outer, Fault> {
+    ) -> Result<OuterLayer, Fault> {
         if let Kind::Proxy(proxy) = &self.kind {
             return self.call("proxy", proxy.encrypt(key, plaintext, aad, cause)).await;
         }
@@ -122,7 +122,7 @@ impl Link {
         let outer = encrypted.split_at_checked(IV_LEN).and_then(|(iv, rest)| {
             let (ciphertext, tag) = rest.split_at_checked(length)?;
             let (ciphertext, tag) = (ciphertext.into(), tag.try_into().ok()?);
-            Some(Outer { iv: iv.into(), metadata: Vec::new(), ciphertext, tag })
+            Some(OuterLayer { iv: iv.into(), metadata: Vec::new(), ciphertext, tag })
         });
         outer.ok_or(Fault::InvalidResponse("the ciphertext has the wrong length"))
     }
@@ -130,7 +130,7 @@ impl Link {
     pub async fn decrypt(
         &self,
         key: &str,
-        outer: Outer,
+        outer: OuterLayer,
         aad: &[u8],
         cause: RequestMetadata,
     ) -> Result<Vec<u8>, Fault> {
@@ -161,7 +161,7 @@ impl Link {
         kind: &'static str,
         call: impl Future<Output = Result<T, Fault>>,
     ) -> Result<T, Fault> {
-        let Ok(_place) = self.places.try_acquire() else {
+        let Ok(_permit) = self.permits.try_acquire() else {
             metrics::throttled("key_store", "none");
             return Err(Fault::Busy);
         };

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use keystead_api::{Error, messages};
 use keystead_crypto::keyring::{Keyring, Purpose};
-use keystead_hsm::Logins;
+use keystead_hsm::LoginState;
 use keystead_state::limits::KEY_STORES_PER_ACCOUNT;
 use keystead_state::proto::{Connection, KeyStoreSettings};
 use keystead_state::{Backend, KeyStore, View};
@@ -25,16 +25,16 @@ pub use backends::{Accounts, Backends, Hsm, Proxy};
 pub use fault::Fault;
 pub use keystead_xks::RequestMetadata;
 pub use link::{Link, label};
-pub use pin_tries::Occasion;
-use pin_tries::{PinTries, PinTry};
+pub use pin_tries::TrialReason;
+use pin_tries::{PinAttempt, PinLimiter};
 
 /// This node's links to custom key stores, by store id.
 #[derive(Default)]
 pub struct Links {
     pub backends: Backends,
     /// The login state of each store. It outlives links, so only new settings retry a wrong PIN.
-    logins: Mutex<HashMap<String, (KeyStoreSettings, Logins)>>,
-    pin_tries: PinTries,
+    logins: Mutex<HashMap<String, (KeyStoreSettings, LoginState)>>,
+    pin_tries: PinLimiter,
     trials: Mutex<HashMap<AccountId, Arc<Semaphore>>>,
     open: Mutex<HashMap<String, Arc<Link>>>,
 }
@@ -72,7 +72,7 @@ impl Links {
         view: &View,
         store: &KeyStore,
         keyring: &Keyring,
-        occasion: Occasion,
+        reason: TrialReason,
     ) -> Result<Link, Fault> {
         let link = self.new_link(store, keyring).inspect_err(|fault| fault.log(&store.id))?;
         let Some(hsm) = self.hsm_of(store) else { return Ok(link) };
@@ -93,7 +93,7 @@ impl Links {
             .filter_map(|other| self.new_link(other, keyring).ok())
             .find(|link| !link.has_wrong_pin());
         let (hsm, account) = (hsm.clone(), store.account);
-        self.pin_tries.log_in(PinTry { hsm, account, occasion, link, is_shared, connected }).await
+        self.pin_tries.log_in(PinAttempt { hsm, account, reason, link, is_shared, connected }).await
     }
 
     fn hsm_of(&self, store: &KeyStore) -> Option<&Hsm> {
@@ -111,7 +111,7 @@ impl Links {
         // Renaming a store must not retry a wrong PIN.
         let new = KeyStoreSettings { name: String::new(), ..store.settings() };
         if *settings != new {
-            (*settings, *logins) = (new, Logins::default());
+            (*settings, *logins) = (new, LoginState::default());
         }
         Link::new(&self.backends, store, secret, logins.clone())
     }

@@ -17,12 +17,12 @@ use crate::clock;
 
 /// The maximum number of wrong PINs per account and token within `WINDOW_MS`. The node's own logins
 /// reset the token's count, so only this constant limits guessing.
-const WRONG_PINS: usize = 3;
+const MAX_WRONG_PINS: usize = 3;
 const WINDOW_MS: u64 = 3_600_000;
 
 /// The reason for trying settings that are not known to work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Occasion {
+pub enum TrialReason {
     /// The store is being connected. Only the leader connects stores.
     Connect,
     /// New settings are being checked, for example when a store moves to another token. Any node
@@ -32,7 +32,7 @@ pub enum Occasion {
 
 /// This node's wrong PIN attempts, by token label: several `[[hsm]]` entries may name one token.
 #[derive(Default)]
-pub(super) struct PinTries(Mutex<HashMap<String, Arc<tokio::sync::Mutex<Accounts>>>>);
+pub(super) struct PinLimiter(Mutex<HashMap<String, Arc<tokio::sync::Mutex<Accounts>>>>);
 
 type Accounts = HashMap<AccountId, WrongPins>;
 
@@ -45,10 +45,10 @@ struct WrongPins {
 }
 
 /// A login with a PIN that may be wrong.
-pub(super) struct PinTry {
+pub(super) struct PinAttempt {
     pub hsm: Hsm,
     pub account: AccountId,
-    pub occasion: Occasion,
+    pub reason: TrialReason,
     pub link: Link,
     /// Whether another account has a connected store or keys on the token.
     pub is_shared: bool,
@@ -56,9 +56,9 @@ pub(super) struct PinTry {
     pub connected: Option<Link>,
 }
 
-impl PinTries {
+impl PinLimiter {
     /// Logs in if the account is within its limits. Attempts on one token run one at a time.
-    pub(super) async fn log_in(&self, attempt: PinTry) -> Result<Link, Fault> {
+    pub(super) async fn log_in(&self, attempt: PinAttempt) -> Result<Link, Fault> {
         let token = {
             let mut tokens = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             tokens.entry(attempt.hsm.token.label.clone()).or_default().clone()
@@ -70,7 +70,7 @@ impl PinTries {
     }
 }
 
-impl PinTry {
+impl PinAttempt {
     async fn run(self, accounts: &mut Accounts) -> Result<Link, Fault> {
         if self.link.has_wrong_pin() {
             return Err(Failure::WrongPin.into());
@@ -78,7 +78,7 @@ impl PinTry {
         let wrong = accounts.entry(self.account).or_default();
         let now = clock::now();
         wrong.recent.retain(|at| at.0.abs_diff(now.0) < WINDOW_MS);
-        if wrong.recent.len() >= WRONG_PINS {
+        if wrong.recent.len() >= MAX_WRONG_PINS {
             return Err(self.refused(Fault::TooManyPins));
         }
         if wrong.since_login >= self.unchecked_tries() {
@@ -103,10 +103,10 @@ impl PinTry {
     /// Returns how many wrong PINs the account may leave in the token's count. Beyond that number,
     /// it may try only while the token reports no wrong PINs.
     fn unchecked_tries(&self) -> usize {
-        match (self.is_shared, self.occasion) {
-            (false, _) => WRONG_PINS,
-            (true, Occasion::Connect) => 1,
-            (true, Occasion::NewSettings) => 0,
+        match (self.is_shared, self.reason) {
+            (false, _) => MAX_WRONG_PINS,
+            (true, TrialReason::Connect) => 1,
+            (true, TrialReason::NewSettings) => 0,
         }
     }
 

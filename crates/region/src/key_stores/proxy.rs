@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use http::header::{CONTENT_TYPE, HOST};
 use http::{HeaderMap, HeaderValue};
-use keystead_crypto::double::Outer;
+use keystead_crypto::double_encryption::OuterLayer;
 use keystead_state::proto::ProxyBackend;
 use keystead_xks::{self as xks, Blob, HealthStatus, RequestMetadata};
 use quick_cache::sync::Cache;
@@ -55,7 +55,7 @@ impl ProxyClient {
         plaintext: Vec<u8>,
         aad: &[u8],
         cause: RequestMetadata,
-    ) -> Result<Outer, Fault> {
+    ) -> Result<OuterLayer, Fault> {
         let request = xks::Encrypt {
             plaintext: Blob(plaintext),
             encryption_algorithm: xks::AES_GCM.into(),
@@ -80,13 +80,13 @@ impl ProxyClient {
         let used = (key.to_owned(), metadata.clone(), iv.clone());
         ensure(self.recent.get(&used).is_none(), "the IV was used before")?;
         self.recent.insert(used, ());
-        Ok(Outer { iv, metadata, ciphertext, tag })
+        Ok(OuterLayer { iv, metadata, ciphertext, tag })
     }
 
     pub(super) async fn decrypt(
         &self,
         key: &str,
-        outer: Outer,
+        outer: OuterLayer,
         aad: &[u8],
         cause: RequestMetadata,
     ) -> Result<Vec<u8>, Fault> {

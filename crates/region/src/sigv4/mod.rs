@@ -19,8 +19,8 @@ use keystead_types::{UnixMillis, lower_hex};
 
 pub use key::SigningKey;
 pub use keystead_api::sigv4::{
-    ALGORITHM, AbsentHeader, AmzDate, Authorization, Codes, Expect, MAX_SKEW_SECONDS, PathRule,
-    Presigned, Rejection, Request, TERMINATOR, canonical_request, parse, scoped_region,
+    ALGORITHM, AbsentHeader, AmzDate, Authorization, Codes, ExpectedScope, MAX_SKEW_SECONDS,
+    PathRule, Presigned, Rejection, Request, TERMINATOR, canonical_request, parse, scoped_region,
 };
 pub use sign::{Credentials, SignError, sign};
 
@@ -42,7 +42,7 @@ pub fn verify(
     authorization: &Authorization<'_>,
     key: &SigningKey,
     now: UnixMillis,
-    expect: &Expect<'_>,
+    expect: &ExpectedScope<'_>,
 ) -> Result<(), Rejection> {
     authorization.check(now, expect)?;
     require_signed(request, authorization)?;
@@ -61,7 +61,7 @@ pub fn verify_forwarded(
     authorization: &Authorization<'_>,
     key: &SigningKey,
     payload: Option<&str>,
-    expect: &Expect<'_>,
+    expect: &ExpectedScope<'_>,
 ) -> Result<(), Rejection> {
     require_signed(request, authorization)?;
     let declared = request.headers.get(CONTENT_HASH).and_then(|value| value.to_str().ok());

@@ -6,8 +6,8 @@
 
 mod bucket;
 mod class;
-mod places;
-mod turns;
+mod fair_scheduler;
+mod fair_semaphore;
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -21,17 +21,17 @@ use keystead_types::AccountId;
 use quick_cache::sync::Cache;
 
 pub use class::Class;
-pub use places::Places;
-pub use turns::{Connection, Turns};
+pub use fair_scheduler::{Connection, FairScheduler};
+pub use fair_semaphore::FairSemaphore;
 
 /// The maximum number of concurrent requests, including unauthenticated ones.
-const INSIDE: usize = 10_000;
+const MAX_IN_FLIGHT: usize = 10_000;
 /// The maximum number of concurrent authenticated requests. More would only add latency: a hundred
 /// keep a node busy.
-const WORKED_ON: usize = 4096;
+const MAX_ADMITTED: usize = 4096;
 /// The maximum number of accounts whose usage is tracked. An evicted account starts again with full
 /// buckets.
-const ACCOUNTS: usize = 16_384;
+const MAX_TRACKED_ACCOUNTS: usize = 16_384;
 
 /// How many requests per second each account may make, by class.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,21 +88,21 @@ impl RequestQuotas {
 pub struct Throttle {
     quotas: RequestQuotas,
     started: Instant,
-    inside: AtomicUsize,
-    worked_on: AtomicUsize,
+    in_flight: AtomicUsize,
+    admitted_count: AtomicUsize,
     accounts: Cache<AccountId, Arc<Usage>>,
 }
 
 /// An account's concurrent requests and token buckets.
 #[derive(Debug, Default)]
 struct Usage {
-    worked_on: AtomicUsize,
+    admitted_count: AtomicUsize,
     buckets: [Bucket; Class::COUNT],
 }
 
 /// A guard that counts a request as in flight until it is dropped.
 #[derive(Debug)]
-pub struct Inside<'a>(&'a Throttle);
+pub struct InFlight<'a>(&'a Throttle);
 
 /// A guard that counts a request as admitted for its account until it is dropped.
 #[derive(Debug)]
@@ -116,9 +116,9 @@ impl Throttle {
         Self {
             quotas,
             started: Instant::now(),
-            inside: AtomicUsize::new(0),
-            worked_on: AtomicUsize::new(0),
-            accounts: Cache::new(ACCOUNTS),
+            in_flight: AtomicUsize::new(0),
+            admitted_count: AtomicUsize::new(0),
+            accounts: Cache::new(MAX_TRACKED_ACCOUNTS),
         }
     }
 
@@ -127,12 +127,12 @@ impl Throttle {
     ///
     /// # Errors
     /// `ThrottlingException`.
-    pub fn enter(&self) -> Result<Inside<'_>, Error> {
-        let inside = Inside(self);
-        if self.inside.fetch_add(1, Ordering::Relaxed) >= INSIDE {
+    pub fn enter(&self) -> Result<InFlight<'_>, Error> {
+        let in_flight = InFlight(self);
+        if self.in_flight.fetch_add(1, Ordering::Relaxed) >= MAX_IN_FLIGHT {
             return Err(refused("inside", "none"));
         }
-        Ok(inside)
+        Ok(in_flight)
     }
 
     /// Counts a request against the account's quota.
@@ -156,10 +156,10 @@ impl Throttle {
     /// `ThrottlingException`.
     pub fn admit(&self, account: AccountId) -> Result<Admitted<'_>, Error> {
         let usage = self.usage(account);
-        let all = self.worked_on.fetch_add(1, Ordering::Relaxed);
-        let own = usage.worked_on.fetch_add(1, Ordering::Relaxed);
+        let all = self.admitted_count.fetch_add(1, Ordering::Relaxed);
+        let own = usage.admitted_count.fetch_add(1, Ordering::Relaxed);
         let admitted = Admitted { throttle: self, usage };
-        if own >= WORKED_ON.saturating_sub(all) {
+        if own >= MAX_ADMITTED.saturating_sub(all) {
             return Err(refused("share", "none"));
         }
         Ok(admitted)
@@ -175,16 +175,16 @@ impl Throttle {
     }
 }
 
-impl Drop for Inside<'_> {
+impl Drop for InFlight<'_> {
     fn drop(&mut self) {
-        self.0.inside.fetch_sub(1, Ordering::Relaxed);
+        self.0.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 impl Drop for Admitted<'_> {
     fn drop(&mut self) {
-        self.usage.worked_on.fetch_sub(1, Ordering::Relaxed);
-        self.throttle.worked_on.fetch_sub(1, Ordering::Relaxed);
+        self.usage.admitted_count.fetch_sub(1, Ordering::Relaxed);
+        self.throttle.admitted_count.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -209,11 +209,11 @@ mod tests {
     fn no_account_takes_all_places() {
         let throttle = Throttle::new(RequestQuotas::default());
         let first = taken(&throttle, 1);
-        assert_eq!(first.len(), WORKED_ON / 2);
+        assert_eq!(first.len(), MAX_ADMITTED / 2);
         let others: Vec<_> = (2..8).map(|number| taken(&throttle, number)).collect();
         assert!(others.iter().all(|other| !other.is_empty()), "there is a place for each");
         drop((first, others));
-        assert_eq!(taken(&throttle, 9).len(), WORKED_ON / 2, "all places are given back");
+        assert_eq!(taken(&throttle, 9).len(), MAX_ADMITTED / 2, "all places are given back");
     }
 
     #[test]
@@ -231,10 +231,10 @@ mod tests {
     #[test]
     fn so_many_are_inside_and_no_more() {
         let throttle = Throttle::new(RequestQuotas::default());
-        let inside: Vec<_> = std::iter::from_fn(|| throttle.enter().ok()).collect();
-        assert_eq!(inside.len(), INSIDE);
+        let in_flight: Vec<_> = std::iter::from_fn(|| throttle.enter().ok()).collect();
+        assert_eq!(in_flight.len(), MAX_IN_FLIGHT);
         assert!(throttle.enter().is_err());
-        drop(inside);
+        drop(in_flight);
         assert!(throttle.enter().is_ok());
     }
 }

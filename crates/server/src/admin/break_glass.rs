@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use keystead_admin_api::proto;
 use keystead_admin_api::proto::break_glass_request::What;
 use keystead_crypto::seal::{Kind, SealedRoot};
-use keystead_lifecycle::seals::{Secrets, Wrong};
+use keystead_lifecycle::seals::{FailedAttempts, Secrets};
 use keystead_region::access_key;
 use keystead_region::audit::Parameters;
 use keystead_region::region::RegionServer;
@@ -29,7 +29,7 @@ pub(super) async fn authorise(
     cluster: Option<ClusterId>,
     roots: &[SealedRoot],
     secrets: Vec<String>,
-    wrong: &Mutex<Wrong>,
+    wrong: &Mutex<FailedAttempts>,
 ) -> Result<(), Status> {
     let wrong = || wrong.lock().unwrap_or_else(PoisonError::into_inner);
     {
@@ -42,7 +42,7 @@ pub(super) async fn authorise(
         wrong.note();
     }
     let secrets: Vec<_> = secrets.into_iter().map(Zeroizing::new).collect();
-    let people = |id: &str| Kind::of(id).is_some_and(Kind::needs_people);
+    let people = |id: &str| Kind::of(id).is_some_and(Kind::is_manual);
     let roots = roots.iter().filter(|root| people(&root.seal_id)).cloned().collect::<Vec<_>>();
     let cluster = cluster.ok_or_else(|| Status::unavailable("the region has no state yet"))?;
     let trying = move || {
@@ -53,7 +53,7 @@ pub(super) async fn authorise(
     let tried = tokio::task::spawn_blocking(trying).await;
     match tried.map_err(|_| Status::internal("The secrets were not tried."))? {
         Ok(true) => {
-            wrong().take_back();
+            wrong().undo_last();
             Ok(())
         }
         Ok(false) => Err(Status::permission_denied(
@@ -80,7 +80,7 @@ pub(super) async fn run(
                 policy: keystead_policy::default_key_policy(known.account),
                 lockout_check: None,
             });
-            region.carry_out(operation).await.map_err(refused)?;
+            region.apply_system(operation).await.map_err(refused)?;
             Ok(proto::BreakGlassResponse::default())
         }
         What::AccountRoot(account) => {
@@ -112,11 +112,11 @@ async fn new_root_key(
         let access_key_id = oldest.id.to_string();
         let delete = state::DeleteAccessKey { account, user: user.clone(), access_key_id };
         let delete = command::Operation::DeleteAccessKey(delete);
-        region.carry_out(delete).await.map_err(refused)?;
+        region.apply_system(delete).await.map_err(refused)?;
     }
     let access_key_id = id.to_string();
     let create = state::CreateAccessKey { account, user, access_key_id, sealed_secret };
-    region.carry_out(command::Operation::CreateAccessKey(create)).await.map_err(refused)?;
+    region.apply_system(command::Operation::CreateAccessKey(create)).await.map_err(refused)?;
     let (access_key_id, secret_access_key) = (id.to_string(), secret.to_string());
     Ok(proto::BreakGlassResponse { access_key_id, secret_access_key })
 }

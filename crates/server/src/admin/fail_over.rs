@@ -23,7 +23,7 @@ pub(super) async fn answer(
         return Err(Status::invalid_argument(format!("{lost} is the Region that was asked")));
     }
     if let Some(peer) = view.region_peer(&lost)
-        && region.reaches(view, peer).await
+        && region.is_peer_reachable(view, peer).await
     {
         return Err(Status::failed_precondition(format!(
             "{lost} is reachable. Use UpdatePrimaryRegion to move its primary keys without data \
@@ -50,7 +50,7 @@ pub(super) async fn answer(
             return Err(refused(rejected.reason()));
         }
     }
-    let heard_ms = region.peers_heard.of(&lost).heard.map(|heard| heard.0);
+    let heard_ms = region.peer_tracker.of(&lost).last_response.map(|last_response| last_response.0);
     Ok(proto::FailOverResponse { keys, heard_ms })
 }
 
@@ -105,12 +105,13 @@ fn incidents(key: &Key) -> Vec<proto::RegionIncident> {
         .iter()
         .map(|offer| incident(&offer.region, offer.at.0, What::Refused(offer.reason.to_string())));
     let given_up = relatives.given_up.as_deref();
-    let given_up = given_up
-        .map(|given_up| incident(&given_up.region, given_up.at.0, What::GivenUp(shown(given_up))));
+    let given_up = given_up.map(|given_up| {
+        incident(&given_up.region, given_up.at.0, What::GivenUp(given_up_to_proto(given_up)))
+    });
     refused.chain(given_up).collect()
 }
 
-fn shown(given_up: &GivenUp) -> proto::GivenUp {
+fn given_up_to_proto(given_up: &GivenUp) -> proto::GivenUp {
     proto::GivenUp {
         key_material_ids: given_up.materials.iter().map(ToString::to_string).collect(),
         rotation_period_in_days: given_up.period_days,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use http::Request;
 use hyper::body::Incoming;
-use keystead_net::listener::{Answering, Listener, ListenerError, Service};
+use keystead_net::listener::{Listener, ListenerError, ResponseFuture, Service};
 use keystead_region::audit::{AuditTrail, Operator};
 use rustls::ServerConnection;
 use tonic::Status;
@@ -31,7 +31,7 @@ impl AdminListener {
     /// # Errors
     /// The address is in use or does not belong to this machine.
     pub async fn bind(address: SocketAddr, tls: OperatorTls) -> Result<Self, ListenerError> {
-        Listener::bind_for(address, Some(tls.into_identity()), MAX_CONNECTIONS).await.map(Self)
+        Listener::bind_trusted(address, Some(tls.into_identity()), MAX_CONNECTIONS).await.map(Self)
     }
 
     /// Returns the bound address, with the actual port.
@@ -49,7 +49,7 @@ impl AdminListener {
         grace: Duration,
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let calls = super::calls(AdminService::new(served, audit));
+            let calls = super::routes(AdminService::new(served, audit));
             self.0.serve(Arc::new(Remote { calls }), stop, grace).await;
         })
     }
@@ -62,15 +62,23 @@ struct Remote {
 
 impl Service for Remote {
     /// The handshake rules out `None`, and every call would reject it.
-    type Caller = Option<Operator>;
+    type ConnectionInfo = Option<Operator>;
 
-    fn caller(&self, peer: IpAddr, session: Option<&ServerConnection>) -> Self::Caller {
+    fn connection_info(
+        &self,
+        peer: IpAddr,
+        session: Option<&ServerConnection>,
+    ) -> Self::ConnectionInfo {
         let certificate = session?.peer_certificates()?.first()?;
         let name = operator_name(certificate)?.into();
         Some(Operator::Remote { name, address: peer })
     }
 
-    fn answer(self: Arc<Self>, mut request: Request<Incoming>, caller: Self::Caller) -> Answering {
+    fn answer(
+        self: Arc<Self>,
+        mut request: Request<Incoming>,
+        caller: Self::ConnectionInfo,
+    ) -> ResponseFuture {
         Box::pin(async move {
             if let Some(operator) = caller {
                 request.extensions_mut().insert(operator);

@@ -35,7 +35,7 @@ use tonic::transport::Server;
 use crate::readiness::Readiness;
 
 pub use certificate::OperatorTls;
-pub use keystead_admin_api::client::{AdminClient, AdminClientError, Answers, RemoteNode};
+pub use keystead_admin_api::client::{AdminClient, AdminClientError, RemoteNode, ResponseStream};
 pub use keystead_admin_api::proto;
 pub use listener::AdminListener;
 
@@ -118,7 +118,7 @@ impl AdminSocket {
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let Self { listener, file, own_user } = self;
-            let calls = calls(service::AdminService::new(served, audit));
+            let calls = routes(service::AdminService::new(served, audit));
             let incoming = futures::stream::unfold(listener, move |listener| async move {
                 let stream = accept(&listener, own_user).await;
                 Some((Ok::<_, io::Error>(stream), listener))
@@ -148,7 +148,7 @@ impl AdminSocket {
 }
 
 /// Builds the gRPC routes that the socket and the listener share.
-fn calls(service: service::AdminService) -> Routes {
+fn routes(service: service::AdminService) -> Routes {
     let service = Arc::new(service);
     let root_of_trust = RootOfTrustServer::from_arc(Arc::clone(&service));
     let admin = AdminServer::from_arc(service).max_decoding_message_size(MAX_CALL);
@@ -156,11 +156,11 @@ fn calls(service: service::AdminService) -> Routes {
 }
 
 /// A lock that prevents nodes from starting on a data directory until it is dropped.
-pub struct FolderHold {
+pub struct DataDirectoryLock {
     _lock: File,
 }
 
-impl FolderHold {
+impl DataDirectoryLock {
     /// Locks a data directory whose node is not running.
     ///
     /// # Errors

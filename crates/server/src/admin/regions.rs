@@ -63,7 +63,7 @@ pub(super) async fn add(
 /// Removes a peer, which stops replication to it.
 pub(super) async fn remove(region: &RegionServer, peer: &str) -> Result<(), Status> {
     let remove = state::RemoveRegionPeer { region: peer.to_owned() };
-    region.carry_out(command::Operation::RemoveRegionPeer(remove)).await.map_err(refused)
+    region.apply_system(command::Operation::RemoveRegionPeer(remove)).await.map_err(refused)
 }
 
 /// Lists the peer Regions, with their status as this node sees it.
@@ -71,7 +71,7 @@ pub(super) fn list(region: &RegionServer) -> proto::ListRegionPeersResponse {
     let (view, status) = (region.view(), region.node().status());
     let peers = view.region_peers().map(|peer| {
         let (waiting, oldest_ms) = keystead_peers::lag(region, &view, &peer.region);
-        let news = region.peers_heard.of(&peer.region);
+        let news = region.peer_tracker.of(&peer.region);
         proto::RegionPeer {
             region: peer.region.to_string(),
             cluster_id: peer.cluster.bytes().to_vec(),
@@ -79,10 +79,10 @@ pub(super) fn list(region: &RegionServer) -> proto::ListRegionPeersResponse {
             added_ms: peer.added.0,
             waiting,
             oldest_ms,
-            heard_ms: news.heard.map(|heard| heard.0),
+            heard_ms: news.last_response.map(|last_response| last_response.0),
             failure: news.failure,
             asked: view.region_stream(&peer.region).is_some_and(|stream| stream.is_behind()),
-            silent_since_ms: news.silent_since.map(|since| since.0),
+            silent_since_ms: news.unreachable_since.map(|since| since.0),
         }
     });
     let name_of = |id| status.members.iter().find(|known| known.id == id);

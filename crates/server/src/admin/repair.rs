@@ -17,7 +17,7 @@ pub(super) fn start(region: Arc<RegionServer>, source: Option<NodeId>) -> Answer
     let running = tokio::spawn(async move {
         let repaired = region.node().repair(source).await;
         let repaired = repaired.map_err(|error| Status::failed_precondition(error.to_string()))?;
-        region.forget_lost_material(&region.view());
+        region.evict_deleted_material(&region.view());
         Ok(RepairResponse {
             source: repaired.source,
             index: repaired.index,

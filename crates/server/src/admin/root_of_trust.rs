@@ -11,7 +11,7 @@ use keystead_admin_api::proto::root_of_trust_server::RootOfTrust;
 use keystead_crypto::seal::{self, SealedRoot};
 use keystead_lifecycle::cluster::Ticket;
 use keystead_lifecycle::seals::{
-    self, AutomaticSeals, GateError, NewSeal, PeopleSeals, Progress, SealState, have_people,
+    self, AutomaticSeals, GateError, ManualSeals, NewSeal, Progress, SealState, has_manual_seal,
     states, warnings,
 };
 use keystead_lifecycle::{backup, backup_folder, rewrap};
@@ -34,7 +34,7 @@ impl RootOfTrust for AdminService {
         &self,
         request: Request<proto::SealStatusRequest>,
     ) -> Result<Response<proto::SealStatusResponse>, Status> {
-        self.note(&request, "SealStatus")?;
+        self.audit_call(&request, "SealStatus")?;
         let waiting = self.gate().and_then(|gate| gate.waiting());
         let seals = match &waiting {
             Some(waiting) => self.seal_states(&waiting.roots).await?,
@@ -52,7 +52,7 @@ impl RootOfTrust for AdminService {
         Ok(Response::new(proto::SealStatusResponse {
             sealed: waiting.is_some(),
             seals: seals.collect(),
-            progress: waiting.and_then(|waiting| waiting.progress).map(told),
+            progress: waiting.and_then(|waiting| waiting.progress).map(progress_to_proto),
             warnings,
         }))
     }
@@ -61,34 +61,37 @@ impl RootOfTrust for AdminService {
         &self,
         request: Request<proto::UnsealRequest>,
     ) -> Result<Response<proto::UnsealResponse>, Status> {
-        self.note(&request, "Unseal")?;
+        self.audit_call(&request, "Unseal")?;
         let gate = self.gate().cloned().ok_or_else(no_gate)?;
         let Some(secret) = request.into_inner().secret.map(Zeroizing::new) else {
-            gate.release().await.map_err(|error| not_opened(&error))?;
+            gate.unseal_automatically().await.map_err(|error| gate_error_status(&error))?;
             return Ok(Response::new(proto::UnsealResponse { progress: None }));
         };
         if let Ok(ticket) = Ticket::read(secret.as_bytes())
             && ticket.secret.is_of_token()
         {
-            let progress = gate.ask_members(&ticket).await.map_err(|error| not_opened(&error))?;
-            return Ok(Response::new(proto::UnsealResponse { progress: Some(told(progress)) }));
+            let progress =
+                gate.ask_members(&ticket).await.map_err(|error| gate_error_status(&error))?;
+            return Ok(Response::new(proto::UnsealResponse {
+                progress: Some(progress_to_proto(progress)),
+            }));
         }
         // Deriving a key from a passphrase is slow.
         let offered = tokio::task::spawn_blocking(move || gate.offer(&secret)).await;
         let offered = offered.map_err(|_| Status::internal("The secret was not tried."))?;
-        let progress = offered.map_err(|error| not_opened(&error))?;
-        Ok(Response::new(proto::UnsealResponse { progress: Some(told(progress)) }))
+        let progress = offered.map_err(|error| gate_error_status(&error))?;
+        Ok(Response::new(proto::UnsealResponse { progress: Some(progress_to_proto(progress)) }))
     }
 
     async fn seal_node(
         &self,
         request: Request<proto::SealNodeRequest>,
     ) -> Result<Response<proto::SealNodeResponse>, Status> {
-        self.note(&request, "SealNode")?;
-        for region in self.served.regions().unwrap_or_default() {
+        self.audit_call(&request, "SealNode")?;
+        for region in self.readiness.regions().unwrap_or_default() {
             let view = region.view();
             // Check for a manual seal first: an unreachable token or KMS must not delay sealing.
-            if !have_people(view.sealed_roots())
+            if !has_manual_seal(view.sealed_roots())
                 && !self.seal_states(view.sealed_roots()).await?.iter().any(|seal| seal.opens)
             {
                 let text = "this node could not be unsealed again: it has no usable seal of its \
@@ -96,7 +99,7 @@ impl RootOfTrust for AdminService {
                 return Err(Status::failed_precondition(text));
             }
         }
-        self.gate().ok_or_else(no_gate)?.close().map_err(|error| not_opened(&error))?;
+        self.gate().ok_or_else(no_gate)?.seal_node().map_err(|error| gate_error_status(&error))?;
         Ok(Response::new(proto::SealNodeResponse {}))
     }
 
@@ -104,7 +107,7 @@ impl RootOfTrust for AdminService {
         &self,
         request: Request<proto::AddSealRequest>,
     ) -> Result<Response<proto::AddSealResponse>, Status> {
-        self.note(&request, "AddSeal")?;
+        self.audit_call(&request, "AddSeal")?;
         let proto::AddSealRequest { region, kind, prepare } = request.into_inner();
         let region = self.region(&region)?;
         let made = seals::add_seal(region, new_seal(kind)?, self.automatic_seals(), prepare).await;
@@ -121,7 +124,7 @@ impl RootOfTrust for AdminService {
         &self,
         request: Request<proto::ConfirmSealRequest>,
     ) -> Result<Response<proto::ConfirmSealResponse>, Status> {
-        self.note(&request, "ConfirmSeal")?;
+        self.audit_call(&request, "ConfirmSeal")?;
         let proto::ConfirmSealRequest { region, seal, shares } = request.into_inner();
         let region = self.region(&region)?;
         seals::confirm_seal(region, &seal, &shares).await.map_err(refused)?;
@@ -133,17 +136,18 @@ impl RootOfTrust for AdminService {
         &self,
         request: Request<proto::RemoveSealsRequest>,
     ) -> Result<Response<proto::RemoveSealsResponse>, Status> {
-        self.note(&request, "RemoveSeals")?;
+        self.audit_call(&request, "RemoveSeals")?;
         let proto::RemoveSealsRequest { region, seals, careful, secrets } = request.into_inner();
         let region = self.region(&region)?;
-        if let Some(left) =
-            seals::unproven_without(region, &seals).filter(|left| careful && have_people(left))
+        if let Some(left) = seals::unverified_remaining_seals(region, &seals)
+            .filter(|left| careful && has_manual_seal(left))
         {
             if secrets.is_empty() {
                 let (warnings, unproven) = (Vec::new(), true);
                 return Ok(Response::new(proto::RemoveSealsResponse { warnings, unproven }));
             }
-            break_glass::authorise(region.view().cluster_id(), &left, secrets, &self.wrong).await?;
+            break_glass::authorise(region.view().cluster_id(), &left, secrets, &self.wrong_secrets)
+                .await?;
         }
         seals::remove_seals(region, seals).await.map_err(refused)?;
         let warnings = self.seal_warnings(region).await?;
@@ -154,7 +158,7 @@ impl RootOfTrust for AdminService {
         &self,
         request: Request<proto::DomainKeyStatusRequest>,
     ) -> Result<Response<proto::DomainKeyStatusResponse>, Status> {
-        self.note(&request, "DomainKeyStatus")?;
+        self.audit_call(&request, "DomainKeyStatus")?;
         let region = Arc::clone(self.region(&request.get_ref().region)?);
         let root_epoch = region.keyring().root_epoch();
         // This scans every key, so run it on a blocking thread.
@@ -174,7 +178,7 @@ impl RootOfTrust for AdminService {
         &self,
         request: Request<proto::RotateDomainKeyRequest>,
     ) -> Result<Response<proto::RotateDomainKeyResponse>, Status> {
-        self.note(&request, "RotateDomainKey")?;
+        self.audit_call(&request, "RotateDomainKey")?;
         let region = self.region(&request.get_ref().region)?;
         rewrap::rotate_domain_key(region).await.map_err(refused)?;
         Ok(Response::new(proto::RotateDomainKeyResponse {}))
@@ -184,10 +188,10 @@ impl RootOfTrust for AdminService {
         &self,
         request: Request<proto::PrepareRootRequest>,
     ) -> Result<Response<proto::PrepareRootResponse>, Status> {
-        self.note(&request, "PrepareRoot")?;
+        self.audit_call(&request, "PrepareRoot")?;
         let proto::PrepareRootRequest { region, shares, passphrase } = request.into_inner();
-        let shares = shares.map(division).transpose()?;
-        let people = PeopleSeals { shares, passphrase: passphrase.map(Zeroizing::new) };
+        let shares = shares.map(share_counts).transpose()?;
+        let people = ManualSeals { shares, passphrase: passphrase.map(Zeroizing::new) };
         let region = self.region(&region)?;
         let prepared = seals::prepare_root(region, people, self.automatic_seals()).await;
         let (next, shares) = prepared.map_err(refused)?;
@@ -203,7 +207,7 @@ impl RootOfTrust for AdminService {
         &self,
         request: Request<proto::RotateRootRequest>,
     ) -> Result<Response<proto::RotateRootResponse>, Status> {
-        self.note(&request, "RotateRoot")?;
+        self.audit_call(&request, "RotateRoot")?;
         let proto::RotateRootRequest { region, id } = request.into_inner();
         let untold = seals::rotate_root(self.region(&region)?, &id).await.map_err(refused)?;
         let untold = untold.iter().map(ToString::to_string).collect();
@@ -214,11 +218,11 @@ impl RootOfTrust for AdminService {
         &self,
         request: Request<proto::BreakGlassRequest>,
     ) -> Result<Response<proto::BreakGlassResponse>, Status> {
-        let operator = self.note(&request, "BreakGlass")?;
+        let operator = self.audit_call(&request, "BreakGlass")?;
         let proto::BreakGlassRequest { region, secrets, what } = request.into_inner();
-        let (region, view) = self.newest(&region).await?;
+        let (region, view) = self.region_after_barrier(&region).await?;
         let (cluster, roots) = (view.cluster_id(), view.sealed_roots());
-        break_glass::authorise(cluster, roots, secrets, &self.wrong).await?;
+        break_glass::authorise(cluster, roots, secrets, &self.wrong_secrets).await?;
         let what =
             what.ok_or_else(|| Status::invalid_argument("name the locked key or account"))?;
         break_glass::run(&region, &view, &what, |account, parameters| {
@@ -232,7 +236,7 @@ impl RootOfTrust for AdminService {
         &self,
         request: Request<proto::BackupScheduleRequest>,
     ) -> Result<Response<proto::BackupScheduleResponse>, Status> {
-        self.note(&request, "BackupSchedule")?;
+        self.audit_call(&request, "BackupSchedule")?;
         let region = self.region(&request.get_ref().region)?;
         let Some(schedule) = &region.backups else {
             return Ok(Response::new(proto::BackupScheduleResponse::default()));
@@ -256,11 +260,11 @@ impl RootOfTrust for AdminService {
         &self,
         request: Request<proto::CreateBackupRequest>,
     ) -> Result<Response<Self::CreateBackupStream>, Status> {
-        self.note(&request, "CreateBackup")?;
+        self.audit_call(&request, "CreateBackup")?;
         let proto::CreateBackupRequest { region, local } = request.get_ref();
         let (region, view) = match local {
             true => self.region(region).map(|region| (Arc::clone(region), region.view()))?,
-            false => self.newest(region).await?,
+            false => self.region_after_barrier(region).await?,
         };
         let parts = backup::stream(region, view).map(|part| match part {
             Ok(data) => Ok(proto::BackupPart { data }),
@@ -300,18 +304,18 @@ impl AdminService {
 fn new_seal(kind: Option<Kind>) -> Result<NewSeal, Status> {
     match kind {
         Some(Kind::File(path)) => Ok(NewSeal::File(path.into())),
-        Some(Kind::Pkcs11(_)) => Ok(NewSeal::Kept(seal::Kind::Pkcs11)),
-        Some(Kind::Kms(_)) => Ok(NewSeal::Kept(seal::Kind::Kms)),
+        Some(Kind::Pkcs11(_)) => Ok(NewSeal::External(seal::Kind::Pkcs11)),
+        Some(Kind::Kms(_)) => Ok(NewSeal::External(seal::Kind::Kms)),
         Some(Kind::Passphrase(text)) => Ok(NewSeal::Passphrase(text.into())),
         Some(Kind::Shares(shares)) => {
-            division(shares).map(|(needed, count)| NewSeal::Shares(needed, count))
+            share_counts(shares).map(|(needed, count)| NewSeal::Shares(needed, count))
         }
         None => Err(Status::invalid_argument("name the type of the seal")),
     }
 }
 
 /// Returns the number of shares that are needed, and the total number.
-fn division(shares: proto::Division) -> Result<(u8, u8), Status> {
+fn share_counts(shares: proto::Division) -> Result<(u8, u8), Status> {
     let [needed, count] = [shares.needed, shares.count].map(u8::try_from);
     let too_many = |_| Status::invalid_argument("there are at most 255 shares");
     Ok((needed.map_err(too_many)?, count.map_err(too_many)?))
@@ -321,7 +325,7 @@ fn no_gate() -> Status {
     Status::failed_precondition("`keystead dev` cannot be sealed")
 }
 
-fn not_opened(error: &GateError) -> Status {
+fn gate_error_status(error: &GateError) -> Status {
     let text = error.to_string();
     match error {
         GateError::NotSealed | GateError::Members(_) => Status::failed_precondition(text),
@@ -331,7 +335,7 @@ fn not_opened(error: &GateError) -> Status {
     }
 }
 
-fn told(progress: Progress) -> proto::UnsealProgress {
+fn progress_to_proto(progress: Progress) -> proto::UnsealProgress {
     let number = |count| u32::try_from(count).unwrap_or(u32::MAX);
     let (given, needed) = (number(progress.given), number(progress.needed));
     proto::UnsealProgress { seal_id: progress.seal_id, given, needed }

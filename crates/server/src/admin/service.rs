@@ -11,7 +11,7 @@ use keystead_admin_api::proto::{self, StatusRequest, StatusResponse};
 use keystead_crypto::random;
 use keystead_iam::declared::{DeclaredState, Plan, Problems, Run, StepError};
 use keystead_lifecycle::cluster::{self, Credentials};
-use keystead_lifecycle::seals::{Gate, Wrong};
+use keystead_lifecycle::seals::{FailedAttempts, Gate};
 use keystead_raft::{Change, ChangeError, Role};
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::audit::{AuditTrail, Operator, OperatorRecord, Parameters};
@@ -24,7 +24,7 @@ use tonic::{Request, Response, Status};
 
 use super::{fail_over, regions, repair, services, withdraw};
 use crate::admin::refusal::refused;
-use crate::explain::{Explainer, NoAnswer};
+use crate::explain::{ExplainError, Explainer};
 use crate::readiness::Readiness;
 
 /// The timeout of the barrier.
@@ -35,24 +35,24 @@ const MAX_JOIN_TOKEN_MS: u64 = UnixMillis::DAY;
 
 /// Implements the admin API.
 pub(super) struct AdminService {
-    pub(super) served: Arc<Readiness>,
+    pub(super) readiness: Arc<Readiness>,
     audit: Arc<AuditTrail>,
     /// Recent wrong passphrases and shares, to limit guessing with `keystead break-glass`.
-    pub(super) wrong: Mutex<Wrong>,
+    pub(super) wrong_secrets: Mutex<FailedAttempts>,
 }
 
 impl AdminService {
-    pub(super) fn new(served: Arc<Readiness>, audit: Arc<AuditTrail>) -> Self {
-        Self { served, audit, wrong: Mutex::default() }
+    pub(super) fn new(readiness: Arc<Readiness>, audit: Arc<AuditTrail>) -> Self {
+        Self { readiness, audit, wrong_secrets: Mutex::default() }
     }
 
     /// Returns the gate through which the node gets its root key. A development node has none.
     pub(super) fn gate(&self) -> Option<&Arc<Gate>> {
-        self.served.gate()
+        self.readiness.gate()
     }
 
     /// Writes the audit record of a call, and returns the operator. Every call starts with this.
-    pub(super) fn note<T>(
+    pub(super) fn audit_call<T>(
         &self,
         request: &Request<T>,
         operation: &'static str,
@@ -91,9 +91,10 @@ impl AdminService {
 
     /// Finds a served Region by name. An empty name selects the only Region.
     pub(super) fn region(&self, name: &str) -> Result<&Arc<RegionServer>, Status> {
-        let not_started =
-            || Status::unavailable(format!("the node is not ready: {}", self.served.not_started()));
-        let regions = self.served.regions().ok_or_else(not_started)?;
+        let not_started = || {
+            Status::unavailable(format!("the node is not ready: {}", self.readiness.not_started()))
+        };
+        let regions = self.readiness.regions().ok_or_else(not_started)?;
         let found = match (name, regions) {
             ("", [only]) => Some(only),
             ("", _) => {
@@ -106,23 +107,23 @@ impl AdminService {
     }
 
     /// Runs `answer` on a Region's latest View, on a blocking thread because it may be slow.
-    async fn look<T: Send + 'static>(
+    async fn with_explainer<T: Send + 'static>(
         &self,
         region: &str,
-        answer: impl FnOnce(Explainer<'_>) -> Result<T, NoAnswer> + Send + 'static,
+        answer: impl FnOnce(Explainer<'_>) -> Result<T, ExplainError> + Send + 'static,
     ) -> Result<Response<T>, Status> {
-        let (region, view) = self.newest(region).await?;
+        let (region, view) = self.region_after_barrier(region).await?;
         let looking =
             tokio::task::spawn_blocking(move || answer(Explainer { region: &region, view: &view }));
         let answer = looking.await.map_err(|_| Status::internal("The answer was not found."))?;
         answer.map(Response::new).map_err(|error| match error {
-            NoAnswer::Invalid(text) => Status::invalid_argument(text),
-            NoAnswer::Absent(text) => Status::not_found(text),
+            ExplainError::Invalid(text) => Status::invalid_argument(text),
+            ExplainError::Absent(text) => Status::not_found(text),
         })
     }
 
     /// Finds a Region, and waits at its barrier for the latest View.
-    pub(super) async fn newest(
+    pub(super) async fn region_after_barrier(
         &self,
         region: &str,
     ) -> Result<(Arc<RegionServer>, Arc<View>), Status> {
@@ -140,7 +141,7 @@ impl AdminService {
         wanted: Option<DeclaredState>,
         prune: bool,
     ) -> Result<(Arc<RegionServer>, Plan), Status> {
-        let (region, view) = self.newest(region).await?;
+        let (region, view) = self.region_after_barrier(region).await?;
         let planning = tokio::task::spawn_blocking(move || {
             let plan = Plan::new(&region, &view, &wanted.unwrap_or_default(), prune)?;
             Ok::<_, Problems>((region, plan))
@@ -196,15 +197,15 @@ impl Admin for AdminService {
         &self,
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
-        self.note(&request, "Status")?;
-        let regions = self.served.regions().unwrap_or_default();
+        self.audit_call(&request, "Status")?;
+        let regions = self.readiness.regions().unwrap_or_default();
         Ok(Response::new(StatusResponse {
             version: crate::build_info::VERSION.to_owned(),
             commit: crate::build_info::commit().to_owned(),
             regions: regions.iter().map(|region| region_status(region)).collect(),
             sealed: self.gate().is_some_and(|gate| gate.is_waiting()),
             not_ready: self
-                .served
+                .readiness
                 .check()
                 .await
                 .map_or_else(|why| why.to_string(), |()| String::new()),
@@ -215,7 +216,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::MembersRequest>,
     ) -> Result<Response<proto::MembersResponse>, Status> {
-        self.note(&request, "Members")?;
+        self.audit_call(&request, "Members")?;
         let region = self.region(&request.get_ref().region)?;
         let status = region.node().status();
         let majority = status.comparison.as_ref().and_then(|last| last.majority);
@@ -245,9 +246,9 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::RotateAuthorityRequest>,
     ) -> Result<Response<proto::RotateAuthorityResponse>, Status> {
-        self.note(&request, "RotateAuthority")?;
+        self.audit_call(&request, "RotateAuthority")?;
         let proto::RotateAuthorityRequest { region, begin } = request.get_ref();
-        let (region, view) = self.newest(region).await?;
+        let (region, view) = self.region_after_barrier(region).await?;
         let failed = |error: &dyn std::fmt::Display| Status::internal(error.to_string());
         if *begin {
             cluster::rotate_authority(&region).await.map_err(|error| failed(&error))?;
@@ -265,7 +266,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::RepairRequest>,
     ) -> Result<Response<Self::RepairStream>, Status> {
-        self.note(&request, "Repair")?;
+        self.audit_call(&request, "Repair")?;
         let proto::RepairRequest { region, source } = request.get_ref();
         let region = self.region(region)?;
         let source = (!source.is_empty()).then(|| member(region, source)).transpose()?;
@@ -276,7 +277,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::PromoteRequest>,
     ) -> Result<Response<proto::ChangeResponse>, Status> {
-        self.note(&request, "Promote")?;
+        self.audit_call(&request, "Promote")?;
         let proto::PromoteRequest { region, node } = request.get_ref();
         self.change(region, |region| Ok(Change::Promote(member(region, node)?))).await
     }
@@ -285,7 +286,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::RemoveRequest>,
     ) -> Result<Response<proto::ChangeResponse>, Status> {
-        self.note(&request, "Remove")?;
+        self.audit_call(&request, "Remove")?;
         let proto::RemoveRequest { region, node } = request.get_ref();
         self.change(region, |region| Ok(Change::Remove(member(region, node)?))).await
     }
@@ -294,7 +295,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::TransferLeadershipRequest>,
     ) -> Result<Response<proto::ChangeResponse>, Status> {
-        self.note(&request, "TransferLeadership")?;
+        self.audit_call(&request, "TransferLeadership")?;
         let proto::TransferLeadershipRequest { region, node } = request.get_ref();
         if node.is_empty() && !self.region(region)?.node().leads() {
             return Ok(Response::new(proto::ChangeResponse {}));
@@ -310,7 +311,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::IssueNodeCertificateRequest>,
     ) -> Result<Response<proto::IssueNodeCertificateResponse>, Status> {
-        self.note(&request, "IssueNodeCertificate")?;
+        self.audit_call(&request, "IssueNodeCertificate")?;
         let region = self.region(&request.get_ref().region)?;
         let failed = |error: &dyn std::fmt::Display| Status::internal(error.to_string());
         let node = random::bytes().map_err(|error| failed(&error))?;
@@ -340,7 +341,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::CreateJoinTokenRequest>,
     ) -> Result<Response<proto::CreateJoinTokenResponse>, Status> {
-        self.note(&request, "CreateJoinToken")?;
+        self.audit_call(&request, "CreateJoinToken")?;
         let proto::CreateJoinTokenRequest { region, valid_ms, sealed_node } = request.get_ref();
         let region = self.region(region)?;
         if !(1..=MAX_JOIN_TOKEN_MS).contains(valid_ms) {
@@ -356,7 +357,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::CreateAccountRequest>,
     ) -> Result<Response<proto::CreateAccountResponse>, Status> {
-        self.note(&request, "CreateAccount")?;
+        self.audit_call(&request, "CreateAccount")?;
         let proto::CreateAccountRequest { region, account } = request.get_ref();
         let region = self.region(region)?;
         let account = account_id(account)?;
@@ -375,7 +376,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::ListAccountsRequest>,
     ) -> Result<Response<proto::ListAccountsResponse>, Status> {
-        self.note(&request, "ListAccounts")?;
+        self.audit_call(&request, "ListAccounts")?;
         let view = self.region(&request.get_ref().region)?.view();
         let accounts = view.accounts().filter(|account| account.service.is_none());
         let accounts = accounts.map(|account| proto::Account {
@@ -391,7 +392,7 @@ impl Admin for AdminService {
         request: Request<proto::SetAccountSuspendedRequest>,
     ) -> Result<Response<proto::SetAccountSuspendedResponse>, Status> {
         let suspended = request.get_ref().suspended;
-        self.note(&request, if suspended { "SuspendAccount" } else { "ResumeAccount" })?;
+        self.audit_call(&request, if suspended { "SuspendAccount" } else { "ResumeAccount" })?;
         let proto::SetAccountSuspendedRequest { region, account, .. } = request.get_ref();
         let region = self.region(region)?;
         accounts::suspend_account(region, account_id(account)?, suspended)
@@ -404,7 +405,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::RevokeSessionsRequest>,
     ) -> Result<Response<proto::RevokeSessionsResponse>, Status> {
-        self.note(&request, "RevokeSessions")?;
+        self.audit_call(&request, "RevokeSessions")?;
         let proto::RevokeSessionsRequest { region, account, of, reached_too } =
             request.into_inner();
         let region = self.region(&region)?;
@@ -434,7 +435,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::ShowRegionRequest>,
     ) -> Result<Response<proto::RegionCard>, Status> {
-        self.note(&request, "ShowRegion")?;
+        self.audit_call(&request, "ShowRegion")?;
         let region = self.region(&request.get_ref().region)?;
         regions::card(region).await.map(Response::new)
     }
@@ -443,7 +444,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::AddRegionPeerRequest>,
     ) -> Result<Response<proto::ChangeResponse>, Status> {
-        self.note(&request, "AddRegionPeer")?;
+        self.audit_call(&request, "AddRegionPeer")?;
         let region = self.region(&request.get_ref().region)?;
         regions::add(region, request.get_ref()).await?;
         Ok(Response::new(proto::ChangeResponse {}))
@@ -453,7 +454,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::RemoveRegionPeerRequest>,
     ) -> Result<Response<proto::ChangeResponse>, Status> {
-        self.note(&request, "RemoveRegionPeer")?;
+        self.audit_call(&request, "RemoveRegionPeer")?;
         let proto::RemoveRegionPeerRequest { region, peer } = request.get_ref();
         regions::remove(self.region(region)?, peer).await?;
         Ok(Response::new(proto::ChangeResponse {}))
@@ -463,7 +464,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::ListRegionPeersRequest>,
     ) -> Result<Response<proto::ListRegionPeersResponse>, Status> {
-        self.note(&request, "ListRegionPeers")?;
+        self.audit_call(&request, "ListRegionPeers")?;
         let region = self.region(&request.get_ref().region)?;
         Ok(Response::new(regions::list(region)))
     }
@@ -473,8 +474,8 @@ impl Admin for AdminService {
         request: Request<proto::FailOverRequest>,
     ) -> Result<Response<proto::FailOverResponse>, Status> {
         let carry_out = request.get_ref().carry_out;
-        self.note(&request, if carry_out { "FailOver" } else { "PlanFailOver" })?;
-        let (region, view) = self.newest(&request.get_ref().region).await?;
+        self.audit_call(&request, if carry_out { "FailOver" } else { "PlanFailOver" })?;
+        let (region, view) = self.region_after_barrier(&request.get_ref().region).await?;
         fail_over::answer(&region, &view, request.get_ref()).await.map(Response::new)
     }
 
@@ -482,8 +483,8 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::ReportRegionsRequest>,
     ) -> Result<Response<proto::ReportRegionsResponse>, Status> {
-        self.note(&request, "ReportRegions")?;
-        let (_, view) = self.newest(&request.get_ref().region).await?;
+        self.audit_call(&request, "ReportRegions")?;
+        let (_, view) = self.region_after_barrier(&request.get_ref().region).await?;
         Ok(Response::new(fail_over::report(&view)))
     }
 
@@ -491,7 +492,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::AddServiceRequest>,
     ) -> Result<Response<proto::ServiceKey>, Status> {
-        self.note(&request, "AddService")?;
+        self.audit_call(&request, "AddService")?;
         let proto::AddServiceRequest { region, service } = request.get_ref();
         services::add(self.region(region)?, service).await.map(Response::new)
     }
@@ -500,7 +501,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::ListServicesRequest>,
     ) -> Result<Response<proto::ListServicesResponse>, Status> {
-        self.note(&request, "ListServices")?;
+        self.audit_call(&request, "ListServices")?;
         let region = self.region(&request.get_ref().region)?;
         Ok(Response::new(services::list(&region.view())))
     }
@@ -510,7 +511,7 @@ impl Admin for AdminService {
         request: Request<proto::SetServiceSuspendedRequest>,
     ) -> Result<Response<proto::SetServiceSuspendedResponse>, Status> {
         let proto::SetServiceSuspendedRequest { region, service, suspended } = request.get_ref();
-        self.note(&request, if *suspended { "SuspendService" } else { "ResumeService" })?;
+        self.audit_call(&request, if *suspended { "SuspendService" } else { "ResumeService" })?;
         services::suspend(self.region(region)?, service, *suspended).await?;
         Ok(Response::new(proto::SetServiceSuspendedResponse {}))
     }
@@ -519,7 +520,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::CreateServiceKeyRequest>,
     ) -> Result<Response<proto::ServiceKey>, Status> {
-        self.note(&request, "CreateServiceKey")?;
+        self.audit_call(&request, "CreateServiceKey")?;
         let proto::CreateServiceKeyRequest { region, service } = request.get_ref();
         services::create_key(self.region(region)?, service).await.map(Response::new)
     }
@@ -528,7 +529,7 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::DeleteServiceKeyRequest>,
     ) -> Result<Response<proto::DeleteServiceKeyResponse>, Status> {
-        self.note(&request, "DeleteServiceKey")?;
+        self.audit_call(&request, "DeleteServiceKey")?;
         let proto::DeleteServiceKeyRequest { region, service, access_key_id } = request.get_ref();
         services::delete_key(self.region(region)?, service, access_key_id).await?;
         Ok(Response::new(proto::DeleteServiceKeyResponse {}))
@@ -538,10 +539,10 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::PlanDeclaredRequest>,
     ) -> Result<Response<proto::PlanDeclaredResponse>, Status> {
-        self.note(&request, "PlanDeclared")?;
+        self.audit_call(&request, "PlanDeclared")?;
         let proto::PlanDeclaredRequest { region, state, prune } = request.into_inner();
         let (_, plan) = self.plan(&region, state, prune).await?;
-        Ok(Response::new(plan.shown()))
+        Ok(Response::new(plan.to_proto()))
     }
 
     type ApplyDeclaredStream = BoxStream<'static, Result<proto::AppliedStep, Status>>;
@@ -550,11 +551,11 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::ApplyDeclaredRequest>,
     ) -> Result<Response<Self::ApplyDeclaredStream>, Status> {
-        let operator = self.note(&request, "ApplyDeclared")?;
+        let operator = self.audit_call(&request, "ApplyDeclared")?;
         let proto::ApplyDeclaredRequest { region, state, prune, fingerprint } =
             request.into_inner();
         let (region, plan) = self.plan(&region, state, prune).await?;
-        if plan.shown().fingerprint != fingerprint {
+        if plan.to_proto().fingerprint != fingerprint {
             return Err(Status::aborted(
                 "the plan has changed since it was shown; nothing was changed",
             ));
@@ -567,47 +568,47 @@ impl Admin for AdminService {
         &self,
         request: Request<proto::ExplainRequest>,
     ) -> Result<Response<proto::ExplainResponse>, Status> {
-        self.note(&request, "Explain")?;
+        self.audit_call(&request, "Explain")?;
         let proto::ExplainRequest { region, principal, supposition } = request.into_inner();
         let asked = supposition.unwrap_or_default();
-        self.look(&region, move |at| at.explain(&principal, &asked)).await
+        self.with_explainer(&region, move |at| at.explain(&principal, &asked)).await
     }
 
     async fn who_can(
         &self,
         request: Request<proto::WhoCanRequest>,
     ) -> Result<Response<proto::WhoCanResponse>, Status> {
-        self.note(&request, "WhoCan")?;
+        self.audit_call(&request, "WhoCan")?;
         let proto::WhoCanRequest { region, supposition } = request.into_inner();
         let asked = supposition.unwrap_or_default();
-        self.look(&region, move |at| at.who_can(&asked)).await
+        self.with_explainer(&region, move |at| at.who_can(&asked)).await
     }
 
     async fn erasure_status(
         &self,
         request: Request<proto::ErasureStatusRequest>,
     ) -> Result<Response<proto::ErasureStatusResponse>, Status> {
-        self.note(&request, "ErasureStatus")?;
+        self.audit_call(&request, "ErasureStatus")?;
         let proto::ErasureStatusRequest { region, key } = request.into_inner();
-        self.look(&region, move |at| at.erasure_status(&key)).await
+        self.with_explainer(&region, move |at| at.erasure_status(&key)).await
     }
 
     async fn report(
         &self,
         request: Request<proto::ReportRequest>,
     ) -> Result<Response<proto::ReportResponse>, Status> {
-        self.note(&request, "Report")?;
+        self.audit_call(&request, "Report")?;
         let proto::ReportRequest { region, older_than_ms } = request.into_inner();
-        self.look(&region, move |at| Ok(at.report(older_than_ms))).await
+        self.with_explainer(&region, move |at| Ok(at.report(older_than_ms))).await
     }
 
     async fn withdraw_key(
         &self,
         request: Request<proto::WithdrawKeyRequest>,
     ) -> Result<Response<proto::WithdrawKeyResponse>, Status> {
-        let operator = self.note(&request, "WithdrawKey")?;
+        let operator = self.audit_call(&request, "WithdrawKey")?;
         let proto::WithdrawKeyRequest { region, key } = request.into_inner();
-        let (region, view) = self.newest(&region).await?;
+        let (region, view) = self.region_after_barrier(&region).await?;
         let record = |account, aliases| self.record(&operator, "WithdrawKey", account, aliases);
         withdraw::run(&region, &view, &key, record).await.map(Response::new)
     }
@@ -626,12 +627,12 @@ fn steps(run: Run) -> impl Stream<Item = Result<proto::AppliedStep, Status>> {
                 });
                 Some((Ok(proto::AppliedStep { step: taken.number, created }), Some(run)))
             }
-            Err(error) => Some((Err(not_taken(&error)), None)),
+            Err(error) => Some((Err(step_error_status(&error)), None)),
         }
     })
 }
 
-fn not_taken(error: &StepError) -> Status {
+fn step_error_status(error: &StepError) -> Status {
     let text = error.to_string();
     match error {
         StepError::Audit(_) => Status::internal(text),

@@ -38,7 +38,7 @@ pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::Serv
     }
     let new = NewAccount::of_service(name).map_err(refused)?;
     accounts::ensure_account(region, &new).await.map_err(refused)?;
-    Ok(shown(&new.access_key_id, &new.secret))
+    Ok(service_key(&new.access_key_id, &new.secret))
 }
 
 /// Lists all services, in order of their accounts.
@@ -82,8 +82,8 @@ pub(super) async fn create_key(
         sealed_secret,
     };
     let command = command::Operation::CreateAccessKey(command);
-    region.carry_out(command).await.map_err(refused)?;
-    Ok(shown(&id, &secret))
+    region.apply_system(command).await.map_err(refused)?;
+    Ok(service_key(&id, &secret))
 }
 
 /// Deletes an access key of a service.
@@ -95,7 +95,7 @@ pub(super) async fn delete_key(region: &RegionServer, name: &str, id: &str) -> R
         access_key_id: id.to_owned(),
     };
     let command = command::Operation::DeleteAccessKey(command);
-    region.carry_out(command).await.map_err(refused)
+    region.apply_system(command).await.map_err(refused)
 }
 
 fn service(name: &str) -> Result<ServiceName, Status> {
@@ -108,6 +108,6 @@ fn account(view: &View, name: &str) -> Result<Account, Status> {
     account.ok_or_else(|| Status::not_found(format!("there is no service {name}")))
 }
 
-fn shown(id: &AccessKeyId, secret: &Zeroizing<String>) -> proto::ServiceKey {
+fn service_key(id: &AccessKeyId, secret: &Zeroizing<String>) -> proto::ServiceKey {
     proto::ServiceKey { access_key_id: id.to_string(), secret_access_key: secret.to_string() }
 }

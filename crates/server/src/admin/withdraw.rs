@@ -33,7 +33,7 @@ pub(super) async fn run(
     record(account, parameters.texts("aliasNames", &aliases))?;
     for name in &aliases {
         let delete = DeleteAlias { account: account.number(), name: name.clone() };
-        match region.carry_out(command::Operation::DeleteAlias(delete)).await {
+        match region.apply_system(command::Operation::DeleteAlias(delete)).await {
             // Another caller may have deleted it meanwhile.
             Ok(()) | Err(RegionError::Rejected(Reason::AliasNotFound)) => {}
             Err(error) => return Err(refused(error)),

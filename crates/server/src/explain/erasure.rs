@@ -3,7 +3,7 @@
 use keystead_admin_api::proto;
 use keystead_types::{KeyArn, KeyId};
 
-use super::{Explainer, NoAnswer};
+use super::{ExplainError, Explainer};
 
 impl Explainer<'_> {
     /// Returns when a key's material was deleted, and when each member erased it from disk.
@@ -13,14 +13,14 @@ impl Explainer<'_> {
     pub(crate) fn erasure_status(
         &self,
         key: &str,
-    ) -> Result<proto::ErasureStatusResponse, NoAnswer> {
+    ) -> Result<proto::ErasureStatusResponse, ExplainError> {
         let id = self.key_id(key)?;
         let (present, lost) = (self.view.key(&id), self.view.erasures().of(&id));
         let account = present.map(|key| key.account).or(lost.map(|lost| lost.account));
         let account = account.ok_or_else(|| {
             let text =
                 format!("There is no key {key}, and none lost its material in the last year.");
-            NoAnswer::Absent(text)
+            ExplainError::Absent(text)
         })?;
         let members = self.region.node().status().members.into_iter().map(|member| {
             let erased =
@@ -44,15 +44,15 @@ impl Explainer<'_> {
     }
 
     /// Parses a key id, or a key ARN of this Region.
-    fn key_id(&self, text: &str) -> Result<KeyId, NoAnswer> {
+    fn key_id(&self, text: &str) -> Result<KeyId, ExplainError> {
         let invalid =
-            || NoAnswer::Invalid(format!("{text:?} is neither a key id nor a key's ARN."));
+            || ExplainError::Invalid(format!("{text:?} is neither a key id nor a key's ARN."));
         if !text.starts_with("arn:") {
             return text.parse().map_err(|_| invalid());
         }
         let arn: KeyArn = text.parse().map_err(|_| invalid())?;
         if arn.region != *self.region.name() {
-            return Err(NoAnswer::Invalid(format!(
+            return Err(ExplainError::Invalid(format!(
                 "{text} is not a key of {}.",
                 self.region.name()
             )));

@@ -1,32 +1,32 @@
 //! Explains to operators why a request is allowed or denied, and who may use a key. It runs the
 //! same authorisation query in `keystead_access` as real requests do.
 
-mod corrected;
+mod changed_semantics;
 mod erasure;
 mod report;
 mod roles;
-mod supposition;
+mod simulated_request;
 #[cfg(test)]
 mod tests;
-mod told;
+mod to_proto;
 mod who_can;
 
 use std::collections::HashSet;
 
-use keystead_access::conditions::{Circumstances, Sent, Supposed};
-use keystead_access::question::{Asker, PreparedGrant, Question};
+use keystead_access::authorisation_query::{AuthorisationQuery, PreparedGrant, Requester};
+use keystead_access::conditions::{ConditionContext, RequestSource, Simulation};
 use keystead_admin_api::proto;
 use keystead_kms::actions::Action;
 use keystead_region::region::RegionServer;
 use keystead_state::{Key, View};
 use keystead_types::{AccountId, IamArn, KeyState, Principal, PrincipalArn, SessionArn};
-use supposition::Supposition;
+use simulated_request::SimulatedRequest;
 
-pub use corrected::{CorrectedStatement, corrected_statements};
+pub use changed_semantics::{CorrectedStatement, corrected_statements};
 
 /// The reason why a query failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum NoAnswer {
+pub(crate) enum ExplainError {
     /// The query is invalid.
     #[error("{0}")]
     Invalid(String),
@@ -51,20 +51,22 @@ impl Explainer<'_> {
         &self,
         principal: &str,
         asked: &proto::Supposition,
-    ) -> Result<proto::ExplainResponse, NoAnswer> {
+    ) -> Result<proto::ExplainResponse, ExplainError> {
         let principal = self.principal(principal)?;
-        let supposition = Supposition::read(asked)?;
+        let supposition = SimulatedRequest::read(asked)?;
         let account = supposition.account.unwrap_or(principal.account());
         let resource = supposition.resource(self, account)?;
-        let key = resource.key().ok_or_else(|| NoAnswer::Absent("There is no such key.".into()))?;
-        let asker = Asker::new(&principal, self.circumstances(&supposition.supposed));
+        let key =
+            resource.key().ok_or_else(|| ExplainError::Absent("There is no such key.".into()))?;
+        let requester = Requester::new(&principal, self.condition_context(&supposition.supposed));
         let suspended = self.is_suspended(&principal).then(|| principal.account());
-        let answer = asker.ask(&resource, |question| self.answer(question, key, suspended));
+        let answer =
+            requester.evaluate(&resource, |question| self.answer(question, key, suspended));
         // An existing key always has an owner.
         let (decision, others) =
-            answer.ok_or_else(|| NoAnswer::Absent("Nobody owns the key.".into()))?;
+            answer.ok_or_else(|| ExplainError::Absent("Nobody owns the key.".into()))?;
         let mut notes = notes(supposition.action, key);
-        notes.extend(note_of_child(resource.action, &decision));
+        notes.extend(child_grant_note(resource.action, &decision));
         Ok(proto::ExplainResponse {
             principal: principal.to_string(),
             action: resource.action.to_owned(),
@@ -77,17 +79,17 @@ impl Explainer<'_> {
     }
 
     /// Returns a simulated request context with the current time and no other values.
-    fn now(&self) -> Supposed {
-        Supposed { time: keystead_region::clock::now(), given: Vec::new() }
+    fn now(&self) -> Simulation {
+        Simulation { time: keystead_region::clock::now(), given: Vec::new() }
     }
 
-    fn circumstances<'c>(&'c self, supposed: &'c Supposed) -> Circumstances<'c> {
-        Circumstances {
+    fn condition_context<'c>(&'c self, supposed: &'c Simulation) -> ConditionContext<'c> {
+        ConditionContext {
             view: self.view,
             region: self.region.name(),
             principal: None,
             session: None,
-            sent: Sent::Supposed(supposed),
+            source: RequestSource::Simulation(supposed),
         }
     }
 
@@ -98,7 +100,7 @@ impl Explainer<'_> {
     }
 
     /// Resolves an ARN to the principal that authentication would produce.
-    fn principal(&self, arn: &str) -> Result<Principal, NoAnswer> {
+    fn principal(&self, arn: &str) -> Result<Principal, ExplainError> {
         if let Ok(session) = arn.parse() {
             return self.session(&session);
         }
@@ -109,23 +111,26 @@ impl Explainer<'_> {
             let text = format!(
                 "{arn:?} is not the ARN of an account's root, a user, a role or a session."
             );
-            NoAnswer::Invalid(text)
+            ExplainError::Invalid(text)
         })?;
         let account = named.account();
         if self.view.account(account).is_none() {
-            return Err(NoAnswer::Absent(format!("There is no account {account}.")));
+            return Err(ExplainError::Absent(format!("There is no account {account}.")));
         }
         let PrincipalArn::User(user) = &named else { return Ok(Principal::Root(account)) };
-        let absent = || NoAnswer::Absent(format!("There is no user {arn}."));
+        let absent = || ExplainError::Absent(format!("There is no user {arn}."));
         let id = self.view.principal_id(&named).ok_or_else(absent)?;
         let name = user.friendly_name().into();
         Ok(Principal::User { account, name, id: id.to_string().into() })
     }
 
     /// Returns a session of an existing role, without session tags or session policies.
-    fn session(&self, arn: &SessionArn) -> Result<Principal, NoAnswer> {
+    fn session(&self, arn: &SessionArn) -> Result<Principal, ExplainError> {
         let role = self.view.role_named(arn.account, &arn.role).ok_or_else(|| {
-            NoAnswer::Absent(format!("There is no role {} in account {}.", arn.role, arn.account))
+            ExplainError::Absent(format!(
+                "There is no role {} in account {}.",
+                arn.role, arn.account
+            ))
         })?;
         Ok(Principal::Session {
             account: role.account,
@@ -139,7 +144,7 @@ impl Explainer<'_> {
     /// and the grants for other principals or operations, which a real request skips.
     fn answer(
         &self,
-        question: &Question<'_, '_>,
+        question: &AuthorisationQuery<'_, '_>,
         key: &Key,
         suspended: Option<AccountId>,
     ) -> (proto::Decision, Vec<proto::Step>) {
@@ -152,11 +157,11 @@ impl Explainer<'_> {
         let others = others.filter(|grant| !looked_at.contains(grant.id));
         let misses = others.map(|grant| grant.step(&question.query));
         let (decision, deciding) = match suspended {
-            Some(account) => (told::suspended(account), Vec::new()),
-            None => (told::decision(&verdict), told::deciding(&verdict)),
+            Some(account) => (to_proto::suspended(account), Vec::new()),
+            None => (to_proto::decision(&verdict), to_proto::deciding(&verdict)),
         };
         let steps = steps.into_iter().chain(misses).filter(|step| !deciding.contains(&step.by));
-        let steps = steps.map(|step| told::step(&step, question.query.context)).collect();
+        let steps = steps.map(|step| to_proto::step(&step, question.query.context)).collect();
         (decision, steps)
     }
 }
@@ -174,9 +179,11 @@ fn notes(action: &Action, key: &Key) -> Vec<String> {
     if let Some(error) = &key.policy.error {
         notes.push(format!("The key policy cannot be read and denies everything: {error}."));
     }
-    if let Some(beside) = action.beside {
+    if let Some(other_resource) = action.other_resource {
         let name = action.name;
-        notes.push(format!("A request needs {name} on {beside} too, by an identity-based policy."));
+        notes.push(format!(
+            "A request needs {name} on {other_resource} too, by an identity-based policy."
+        ));
     }
     if key.state != KeyState::Enabled {
         notes.push(format!("The key is {}: many requests are refused for that.", key.state));
@@ -185,8 +192,8 @@ fn notes(action: &Action, key: &Key) -> Vec<String> {
 }
 
 /// Returns a note about CreateGrant's additional check when only a grant allows the request.
-fn note_of_child(action: &str, decision: &proto::Decision) -> Option<String> {
-    let by_grant = decision.by.first().is_some_and(|by| by.kind == told::GRANT);
+fn child_grant_note(action: &str, decision: &proto::Decision) -> Option<String> {
+    let by_grant = decision.by.first().is_some_and(|by| by.kind == to_proto::GRANT);
     let text = "A grant that is made by right of another one may allow no more than that.";
     (action == "kms:CreateGrant" && by_grant).then(|| text.to_owned())
 }

@@ -8,7 +8,7 @@ use keystead_region::clock;
 use keystead_state::{Account, Credential, Key, User};
 use keystead_types::{AccountId, KeyArn, Principal, UnixMillis};
 
-use super::{CorrectedStatement, Explainer, corrected_statements, told};
+use super::{CorrectedStatement, Explainer, corrected_statements, to_proto};
 
 impl Explainer<'_> {
     /// Builds the report. Access keys older than `older_than_ms` count as old.
@@ -17,7 +17,7 @@ impl Explainer<'_> {
         let mut report = proto::ReportResponse { index: self.view.applied(), ..Default::default() };
         for account in self.view.accounts() {
             let keys = self.view.keys_of(account.id, None);
-            report.open_keys.extend(keys.flat_map(|key| self.open(key)));
+            report.open_keys.extend(keys.flat_map(|key| self.open_statements(key)));
             report.publishing_aliases.extend(self.publishing_aliases(account.id));
             let found = self.access_keys(account, now);
             let (old, root) = (&mut report.old_access_keys, &mut report.root_access_keys);
@@ -41,7 +41,7 @@ impl Explainer<'_> {
 
     fn unsafe_settings(&self) -> Vec<proto::UnsafeSetting> {
         // A development node has no such settings.
-        if self.region.takes_fixed_keys {
+        if self.region.allows_fixed_keys {
             return Vec::new();
         }
         let settings = self.region.security.unsafe_settings();
@@ -52,23 +52,24 @@ impl Explainer<'_> {
 
     /// Returns the statements of a key policy that let an outsider use the key. Only the outsider's
     /// identity and address are simulated.
-    fn open(&self, key: &Key) -> Vec<proto::OpenKey> {
+    fn open_statements(&self, key: &Key) -> Vec<proto::OpenKey> {
         let region = self.region.name().clone();
         let arn = KeyArn { region, account: key.account, id: key.id }.to_string();
-        let stranger = self.stranger();
+        let stranger = self.unknown_account();
         let contexts =
-            STRANGE_ADDRESSES.map(|address| strangers_context(stranger, address, key.account));
-        let statements = key.policy.document.open_to(&Caller::root(stranger), &arn, &contexts);
+            OUTSIDER_ADDRESSES.map(|address| outsider_context(stranger, address, key.account));
+        let statements =
+            key.policy.document.statements_open_to(&Caller::root(stranger), &arn, &contexts);
         let open = statements.into_iter().map(|statement| proto::OpenKey {
             key: arn.clone(),
-            statement: told::number(statement.index),
+            statement: to_proto::number(statement.index),
             sid: statement.sid.map(str::to_owned),
         });
         open.collect()
     }
 
     /// Returns an account id that does not exist in this Region.
-    fn stranger(&self) -> AccountId {
+    fn unknown_account(&self) -> AccountId {
         let mut numbers = (1..).filter_map(AccountId::from_number);
         let free = numbers.find(|id| self.view.account(*id).is_none());
         free.expect("there are more numbers than accounts")
@@ -110,10 +111,10 @@ fn access_key(credential: &Credential, owner: String, now: UnixMillis) -> proto:
 }
 
 /// Addresses reserved for documentation. A policy that allows them allows almost any address.
-const STRANGE_ADDRESSES: [&str; 2] = ["203.0.113.77", "2001:db8::77"];
+const OUTSIDER_ADDRESSES: [&str; 2] = ["203.0.113.77", "2001:db8::77"];
 
 /// Returns the condition keys of an outsider's request for a key of `owner`.
-fn strangers_context(account: AccountId, address: &str, owner: AccountId) -> Context {
+fn outsider_context(account: AccountId, address: &str, owner: AccountId) -> Context {
     let mut context = Context::new();
     context.add("aws:PrincipalArn", Principal::Root(account).to_string());
     for key in ["aws:PrincipalAccount", "kms:CallerAccount", "aws:userid"] {

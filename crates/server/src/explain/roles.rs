@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use keystead_access::authorisation_query::Requester;
 use keystead_access::facts::Facts;
-use keystead_access::question::Asker;
 use keystead_access::resource::{RequestedName, ResolvedTarget, Resource};
 use keystead_policy::NamedPrincipal;
 use keystead_state::{Role, View};
@@ -35,7 +35,7 @@ pub(super) fn session(role: &Role) -> Principal {
 impl Explainer<'_> {
     /// Returns who may assume a role: users and roles by ARN, and services and identity providers
     /// by their names in the trust policy.
-    pub(super) fn takers(&self, role: &Arc<Role>) -> Vec<String> {
+    pub(super) fn who_can_assume(&self, role: &Arc<Role>) -> Vec<String> {
         // A root user cannot assume a role.
         let users = principals(self.view).filter(|principal| principal.user_id().is_some());
         let users = users.filter(|user| self.may_assume(user, role)).map(|user| user.to_string());
@@ -71,14 +71,16 @@ impl Explainer<'_> {
             facts: Facts::default(),
             by_grant: None,
             unused_days: None,
-            asked: RequestedName::Role(role.arn().to_string()),
+            requested: RequestedName::Role(role.arn().to_string()),
             owner: Some(role.account),
-            found: ResolvedTarget::Role(role.clone()),
+            resolved: ResolvedTarget::Role(role.clone()),
         };
         let supposed = self.now();
-        let asker = Asker::new(principal, self.circumstances(&supposed));
+        let requester = Requester::new(principal, self.condition_context(&supposed));
         !self.is_suspended(principal)
-            && asker.ask(&resource, |question| question.decide().is_allow()).unwrap_or(false)
+            && requester
+                .evaluate(&resource, |question| question.decide().is_allow())
+                .unwrap_or(false)
     }
 }
 

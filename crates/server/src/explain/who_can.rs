@@ -3,16 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use keystead_access::conditions::Supposed;
-use keystead_access::question::Asker;
+use keystead_access::authorisation_query::Requester;
+use keystead_access::conditions::Simulation;
 use keystead_admin_api::proto;
 use keystead_policy::{Caller, NamedPrincipal};
 use keystead_state::{Key, View};
 use keystead_types::{AccountId, KeyId};
 
 use super::roles::{self, principals};
-use super::supposition::Supposition;
-use super::{Explainer, NoAnswer, notes, told};
+use super::simulated_request::SimulatedRequest;
+use super::{ExplainError, Explainer, notes, to_proto};
 
 /// Finding who may assume a listed role takes one query for every user and role. After this many
 /// queries, or this many names, the remaining roles are listed without that information.
@@ -27,34 +27,39 @@ impl Explainer<'_> {
     pub(crate) fn who_can(
         &self,
         asked: &proto::Supposition,
-    ) -> Result<proto::WhoCanResponse, NoAnswer> {
-        let supposition = Supposition::read(asked)?;
+    ) -> Result<proto::WhoCanResponse, ExplainError> {
+        let supposition = SimulatedRequest::read(asked)?;
         let account = supposition.account.or_else(|| self.owner(supposition.key));
         let account = account.ok_or_else(|| {
-            NoAnswer::Invalid("Name the account too, or the key by its ARN.".to_owned())
+            ExplainError::Invalid("Name the account too, or the key by its ARN.".to_owned())
         })?;
         let resource = supposition.resource(self, account)?;
-        let key = resource.key().ok_or_else(|| NoAnswer::Absent("There is no such key.".into()))?;
-        let decide = |asker: &Asker<'_>| {
-            let decision = asker.ask(&resource, |question| told::decision(&question.decide()));
+        let key =
+            resource.key().ok_or_else(|| ExplainError::Absent("There is no such key.".into()))?;
+        let decide = |requester: &Requester<'_>| {
+            let decision =
+                requester.evaluate(&resource, |question| to_proto::decision(&question.decide()));
             decision.filter(|decision| decision.allowed)
         };
         let mut able = Vec::new();
         for principal in principals(self.view).filter(|principal| !self.is_suspended(principal)) {
-            let asker = Asker::new(&principal, self.circumstances(&supposition.supposed));
+            let requester =
+                Requester::new(&principal, self.condition_context(&supposition.supposed));
             let kind = if principal.user_id().is_some() { "user" } else { "root" };
             let name = principal.to_string();
-            able.extend(decide(&asker).map(|decision| able_one(&name, kind, decision)));
+            able.extend(
+                decide(&requester).map(|decision| allowed_principal(&name, kind, decision)),
+            );
         }
         let candidates = principals(self.view).count() + roles::all(self.view).count();
         let (mut questions, mut names, mut left_out) = (0, 0, Vec::new());
         for role in roles::all(self.view) {
             let session = roles::session(role);
-            let asker = Asker::new(&session, self.circumstances(&supposition.supposed));
-            if let Some(decision) = decide(&asker).filter(|_| !self.is_suspended(&session)) {
-                let mut one = able_one(&role.arn().to_string(), "role", decision);
+            let requester = Requester::new(&session, self.condition_context(&supposition.supposed));
+            if let Some(decision) = decide(&requester).filter(|_| !self.is_suspended(&session)) {
+                let mut one = allowed_principal(&role.arn().to_string(), "role", decision);
                 if questions < MAX_QUESTIONS && names < MAX_NAMES {
-                    one.taken_by = self.takers(role);
+                    one.taken_by = self.who_can_assume(role);
                     questions += candidates;
                     names += one.taken_by.len();
                 } else {
@@ -65,8 +70,11 @@ impl Explainer<'_> {
         }
         for service in services(self.view, key) {
             let supposed = of_service(service, &supposition.supposed);
-            let asker = Asker::outsider(Caller::service(service), self.circumstances(&supposed));
-            able.extend(decide(&asker).map(|decision| able_one(service, "service", decision)));
+            let requester =
+                Requester::external(Caller::service(service), self.condition_context(&supposed));
+            able.extend(
+                decide(&requester).map(|decision| allowed_principal(service, "service", decision)),
+            );
         }
         let mut notes = notes(supposition.action, key);
         notes.extend(left_out.first().map(|first| {
@@ -96,7 +104,7 @@ impl Explainer<'_> {
     }
 }
 
-fn able_one(principal: &str, kind: &str, decision: proto::Decision) -> proto::Able {
+fn allowed_principal(principal: &str, kind: &str, decision: proto::Decision) -> proto::Able {
     let (principal, kind) = (principal.to_owned(), kind.to_owned());
     proto::Able { principal, kind, decision: Some(decision), taken_by: Vec::new() }
 }
@@ -115,9 +123,9 @@ fn services<'a>(view: &'a View, key: &'a Key) -> BTreeSet<&'a str> {
 }
 
 /// Returns the simulated context of a service's request. Values in `given` override the defaults.
-fn of_service(name: &str, given: &Supposed) -> Supposed {
+fn of_service(name: &str, given: &Simulation) -> Simulation {
     let facts = [("aws:PrincipalIsAWSService", "true"), ("aws:PrincipalServiceName", name)];
     let facts = facts.map(|(key, value)| (key.to_owned(), vec![value.to_owned()]));
     let given_too = given.given.iter().cloned();
-    Supposed { time: given.time, given: facts.into_iter().chain(given_too).collect() }
+    Simulation { time: given.time, given: facts.into_iter().chain(given_too).collect() }
 }

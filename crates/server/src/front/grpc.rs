@@ -12,9 +12,9 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::{HeaderMap, HeaderValue, Response, header};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
-use keystead_access::request::{Authentication, Secured, WireRequest};
+use keystead_access::request::{Authentication, TlsConnection, WireRequest};
 use keystead_api::{Error, ErrorCode, Wire, messages};
-use keystead_kms::handle::{Handling, Reply};
+use keystead_kms::handle::{KmsRequest, Reply};
 use keystead_net::body;
 use keystead_net::listener::CLIENT_WINDOW;
 use keystead_net::proxies::Client;
@@ -27,7 +27,9 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 use tower::ServiceExt;
 
-use super::{Front, grpc_sts, health, is_grpc, note_state, refuse, serialization, unread};
+use super::{
+    Front, add_state_headers, body_error, grpc_sts, health, is_grpc, refuse, serialization,
+};
 use crate::front::health::SERVICE;
 use crate::readiness::Readiness;
 
@@ -86,7 +88,7 @@ impl Services {
         let is_reflection = request.uri().path().starts_with(REFLECTION);
         let bytes = if is_reflection { REFLECTION_BYTES } else { MAX_NAME_MESSAGE };
         if let Err(error) = body::reserve_stream(&request, bytes) {
-            return status(&unread(error), None).into_http();
+            return status(&body_error(error), None).into_http();
         }
         let routes = self.routes.get_or_init(|| self.build()).clone();
         routes.oneshot(request.map(Body::new)).await.unwrap_or_else(|never| match never {})
@@ -125,14 +127,14 @@ pub(super) async fn serve(
     request: http::Request<Incoming>,
     body: Result<Bytes, Error>,
     source: Client,
-    (connection, tls): (Arc<Connection>, Option<Secured>),
+    (connection, tls): (Arc<Connection>, Option<TlsConnection>),
 ) -> Response<Body> {
     // Accept tokens only over TLS: an eavesdropper could reuse them.
     let is_secure = source.secure.unwrap_or(tls.is_some());
     let has_token = is_secure && request.headers().contains_key(header::AUTHORIZATION);
     let method = method_of(grpc_sts::SERVICE, request.uri().path());
     let authentication = match &tls {
-        Some(Secured { certified: Some(_), .. }) => Authentication::Certificate,
+        Some(TlsConnection { certified: Some(_), .. }) => Authentication::Certificate,
         _ if front.options.bearer_tokens => Authentication::AccessKeyOrToken,
         _ if has_token || method.is_some_and(grpc_sts::is_open) => Authentication::Token,
         _ => Authentication::Missing { is_secure },
@@ -147,7 +149,7 @@ pub(super) async fn serve(
 }
 
 /// Returns the response for a call whose deadline has passed.
-pub(super) fn too_late() -> Response<Body> {
+pub(super) fn deadline_exceeded() -> Response<Body> {
     Status::deadline_exceeded("The deadline of the call has passed.").into_http()
 }
 
@@ -160,7 +162,7 @@ async fn answer(front: &Front, mut request: WireRequest) -> Reply {
     let Some(default) = front.default_region() else {
         return Reply::unevaluated(messages::internal(), request.request_id);
     };
-    let broken = request.broken.take();
+    let body_error = request.body_error.take();
     let found = || {
         let method = method_of(SERVICE, request.uri.path()).unwrap_or_default();
         let (operation, handler) = front.registry.find(method)?;
@@ -168,14 +170,14 @@ async fn answer(front: &Front, mut request: WireRequest) -> Reply {
             None => default,
             Some(name) => front.region(name).ok_or_else(|| messages::other_region(name))?,
         };
-        broken.map_or_else(|| Ok((operation, handler, region.clone())), Err)
+        body_error.map_or_else(|| Ok((operation, handler, region.clone())), Err)
     };
     match found() {
         Err(error) => refuse(front, &request, default.name(), error).await,
         Ok((operation, handler, region)) => {
             let audit = front.audit.clone();
-            let handling = Handling { region, audit, request, wire: Wire::Proto, operation };
-            handler(handling).await
+            let kms_request = KmsRequest { region, audit, request, wire: Wire::Proto, operation };
+            handler(kms_request).await
         }
     }
 }
@@ -241,7 +243,7 @@ fn respond(reply: Reply) -> Response<Body> {
         Ok(framed) => message(framed, request_id),
         Err(error) => status(&error, Some(request_id)).into_http(),
     };
-    note_state(response.headers_mut(), index, leader.as_deref());
+    add_state_headers(response.headers_mut(), index, leader.as_deref());
     response
 }
 
@@ -262,16 +264,16 @@ pub(super) fn status(error: &Error, request_id: Option<RequestId>) -> Status {
     let id = request_id.map(|id| id.to_string()).unwrap_or_default();
     let metadata = std::collections::HashMap::from([("request_id".to_owned(), id.clone())]);
     let details = ErrorDetails::with_error_info(error.code().as_str(), ERROR_DOMAIN, metadata);
-    let text = &*as_in_protos(error.cause());
+    let text = &*with_proto_field_names(error.cause());
     let text = &text[..text.floor_char_boundary(MAX_TEXT)];
     let mut status = Status::with_error_details(Code::from(error.grpc_code()), text, details);
-    note(status.metadata_mut(), "x-amzn-requestid", &id);
-    note(status.metadata_mut(), ACCEPTED, "identity");
+    insert_metadata(status.metadata_mut(), "x-amzn-requestid", &id);
+    insert_metadata(status.metadata_mut(), ACCEPTED, "identity");
     status
 }
 
 /// Rewrites the field names in a validation message to protobuf style: `keyId` becomes `key_id`.
-fn as_in_protos(text: &str) -> String {
+fn with_proto_field_names(text: &str) -> String {
     let mut parts = text.split(" at '");
     let mut named = parts.next().unwrap_or_default().to_owned();
     for part in parts {
@@ -288,7 +290,7 @@ fn as_in_protos(text: &str) -> String {
     named
 }
 
-fn note(metadata: &mut MetadataMap, name: &'static str, value: &str) {
+fn insert_metadata(metadata: &mut MetadataMap, name: &'static str, value: &str) {
     if let Ok(value) = MetadataValue::try_from(value) {
         metadata.insert(name, value);
     }
@@ -302,8 +304,8 @@ mod tests {
     fn members_have_their_names_of_the_protos() {
         let text = "2 errors: Value null at 'keyId' failed; Value 'A at 'B' at 'tags.1.member.tagKey' failed";
         let named = "2 errors: Value null at 'key_id' failed; Value 'A at 'B' at 'tags.1.member.tag_key' failed";
-        assert_eq!(as_in_protos(text), named);
-        assert_eq!(as_in_protos("Arrived at 'B'."), "Arrived at 'B'.");
+        assert_eq!(with_proto_field_names(text), named);
+        assert_eq!(with_proto_field_names("Arrived at 'B'."), "Arrived at 'B'.");
     }
 
     #[test]

@@ -59,8 +59,8 @@ pub(super) async fn serve(
     let begun = Instant::now();
     let found = OPERATIONS.iter().find(|(name, ..)| *name == method);
     let (name, form, reply) = *found.ok_or_else(messages::unknown_operation)?;
-    let form = match request.broken.take() {
-        Some(broken) => Err(broken),
+    let form = match request.body_error.take() {
+        Some(body_error) => Err(body_error),
         None => form(&request.body),
     };
     let form = form.map(|mut form| {
@@ -142,7 +142,7 @@ fn status_of(fault: &Fault) -> Error {
         FaultCode::ServiceUnavailable => ErrorCode::ServiceUnavailableException,
         FaultCode::Throttling => ErrorCode::ThrottlingException,
         FaultCode::UnsupportedOperation => ErrorCode::UnsupportedOperationException,
-        _ if fault.is_senders() => ErrorCode::ValidationException,
+        _ if fault.is_client_error() => ErrorCode::ValidationException,
         _ => ErrorCode::KMSInternalException,
     };
     Error::new(code, fault.message().to_owned())

@@ -31,7 +31,7 @@ impl Health for ReadinessHealth {
         if !is_served(&request) {
             return Err(Status::not_found("There is no such service here."));
         }
-        Ok(Response::new(told(self.0.check().await.is_ok())))
+        Ok(Response::new(health_response(self.0.check().await.is_ok())))
     }
 
     type WatchStream = BoxStream<'static, Result<HealthCheckResponse, Status>>;
@@ -42,7 +42,7 @@ impl Health for ReadinessHealth {
     ) -> Result<Response<Self::WatchStream>, Status> {
         let (readiness, is_served) = (self.0.clone(), is_served(&request));
         let unknown = HealthCheckResponse { status: ServingStatus::ServiceUnknown.into() };
-        let answer = move |ready| if is_served { told(ready) } else { unknown };
+        let answer = move |ready| if is_served { health_response(ready) } else { unknown };
         Ok(Response::new(readiness.watch().map(move |ready| Ok(answer(ready))).boxed()))
     }
 }
@@ -52,7 +52,7 @@ fn is_served(request: &Request<HealthCheckRequest>) -> bool {
     matches!(request.get_ref().service.as_str(), "" | SERVICE | grpc_sts::SERVICE)
 }
 
-fn told(ready: bool) -> HealthCheckResponse {
+fn health_response(ready: bool) -> HealthCheckResponse {
     let status = if ready { ServingStatus::Serving } else { ServingStatus::NotServing };
     HealthCheckResponse { status: status.into() }
 }

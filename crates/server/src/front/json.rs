@@ -3,11 +3,11 @@
 use http::{Response, StatusCode};
 use keystead_access::request::WireRequest;
 use keystead_api::{Error, Wire, messages};
-use keystead_kms::handle::{Handling, Reply};
+use keystead_kms::handle::{KmsRequest, Reply};
 use keystead_types::RequestId;
 use tonic::body::Body;
 
-use super::{Front, full, note_state, refuse, scoped_region, stamp};
+use super::{Front, add_common_headers, add_state_headers, full, refuse, scoped_region};
 
 const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
 
@@ -17,8 +17,8 @@ pub(super) async fn serve(front: &Front, mut request: WireRequest) -> Response<B
     let request_id = request.request_id;
     let region = scoped_region(front, &request).or_else(|| front.default_region()).cloned();
     let Some(region) = region else { return error(&messages::internal(), Some(request_id)) };
-    let found = match request.broken.take() {
-        Some(broken) => Err(broken),
+    let found = match request.body_error.take() {
+        Some(body_error) => Err(body_error),
         None => {
             let target = request.header("x-amz-target").unwrap_or_default();
             front.registry.find(target.strip_prefix(TARGET_PREFIX).unwrap_or_default())
@@ -28,8 +28,8 @@ pub(super) async fn serve(front: &Front, mut request: WireRequest) -> Response<B
     let reply = match found {
         Err(error) => refuse(front, &request, region.name(), error).await,
         Ok((operation, handler)) => {
-            let handling = Handling { region, audit, request, wire: Wire::AwsJson, operation };
-            handler(handling).await
+            let kms_request = KmsRequest { region, audit, request, wire: Wire::AwsJson, operation };
+            handler(kms_request).await
         }
     };
     respond(reply)
@@ -39,12 +39,12 @@ fn respond(reply: Reply) -> Response<Body> {
     let mut response = match reply.result {
         Ok(body) => {
             let mut response = full(StatusCode::OK, CONTENT_TYPE, body);
-            stamp(&mut response, Some(reply.request_id));
+            add_common_headers(&mut response, Some(reply.request_id));
             response
         }
         Err(failure) => error(&failure, Some(reply.request_id)),
     };
-    note_state(response.headers_mut(), reply.index, reply.leader.as_deref());
+    add_state_headers(response.headers_mut(), reply.index, reply.leader.as_deref());
     response
 }
 
@@ -53,6 +53,6 @@ pub(super) fn error(error: &Error, request_id: Option<RequestId>) -> Response<Bo
     let status = StatusCode::from_u16(error.http_status());
     let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let mut response = full(status, CONTENT_TYPE, error.to_aws_json());
-    stamp(&mut response, request_id);
+    add_common_headers(&mut response, request_id);
     response
 }

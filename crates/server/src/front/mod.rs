@@ -1,14 +1,14 @@
 //! The client listener, which routes AWS JSON, the query protocol and gRPC.
 
 mod browser;
-mod closed;
 mod grpc;
 mod grpc_sts;
 mod health;
 mod json;
 mod jwks;
 mod query;
-mod to_its_end;
+mod run_to_completion;
+mod sealed;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -19,16 +19,16 @@ use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use keystead_access::pipeline;
-use keystead_access::request::{Secured, WireRequest};
+use keystead_access::request::{TlsConnection, WireRequest};
 use keystead_api::{Error, ErrorCode};
 use keystead_kms::handle::Reply;
 use keystead_kms::registry::Registry;
 use keystead_net::body::{self, BodyError};
-use keystead_net::listener::{Answering, CloseConnection, Service};
+use keystead_net::listener::{CloseConnection, ResponseFuture, Service};
 use keystead_net::proxies::{Proxies, ProxyOptions};
 use keystead_region::audit::AuditTrail;
 use keystead_region::region::RegionServer;
-use keystead_region::throttle::{Connection, Turns};
+use keystead_region::throttle::{Connection, FairScheduler};
 use keystead_types::{AccountId, Region, RequestId};
 use rustls::ServerConnection;
 use tokio::sync::Semaphore;
@@ -36,10 +36,10 @@ use tokio_util::task::TaskTracker;
 use tonic::body::Body;
 
 use crate::readiness::Readiness;
-use to_its_end::ToItsEnd;
+use run_to_completion::RunToCompletion;
 
 pub use browser::is_from_page;
-pub use closed::closed_until;
+pub use sealed::serve_sealed_until;
 
 /// The largest request body in bytes: the largest legal request is a policy of 128 KiB with tags,
 /// or an attestation document of 256 KiB in base64.
@@ -50,7 +50,7 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The maximum number of concurrent requests per connection, including cancelled ones still
 /// running.
-const RUNNING: usize = 128;
+const MAX_RUNNING: usize = 128;
 
 /// Options for handling client requests.
 #[derive(Debug, Clone, Copy, Default)]
@@ -71,9 +71,9 @@ pub struct Front {
     options: FrontOptions,
     proxies: Proxies,
     grpc: grpc::Services,
-    turns: Turns,
+    scheduler: FairScheduler,
     /// Requests that are still running after their caller cancelled or disconnected.
-    left: TaskTracker,
+    detached: TaskTracker,
 }
 
 impl Front {
@@ -86,9 +86,9 @@ impl Front {
     ) -> Self {
         let grpc = grpc::Services::new(readiness);
         let proxies = Proxies::default();
-        let (registry, turns) = (Registry::new(), Turns::new());
-        let left = TaskTracker::new();
-        Self { regions, audit, registry, options, proxies, grpc, turns, left }
+        let (registry, scheduler) = (Registry::new(), FairScheduler::new());
+        let detached = TaskTracker::new();
+        Self { regions, audit, registry, options, proxies, grpc, scheduler, detached }
     }
 
     /// Sets the trusted proxies.
@@ -109,9 +109,12 @@ impl Front {
 
     /// Waits up to `grace` for the requests whose callers cancelled or disconnected.
     pub async fn finish(&self, grace: Duration) {
-        self.left.close();
-        if tokio::time::timeout(grace, self.left.wait()).await.is_err() {
-            tracing::warn!(requests = self.left.len(), "requests without a caller were aborted");
+        self.detached.close();
+        if tokio::time::timeout(grace, self.detached.wait()).await.is_err() {
+            tracing::warn!(
+                requests = self.detached.len(),
+                "requests without a caller were aborted"
+            );
         }
     }
 
@@ -127,29 +130,34 @@ impl Front {
 
 /// The state of one client connection.
 #[derive(Clone)]
-pub struct Caller {
+pub struct ConnectionInfo {
     peer: IpAddr,
     connection: Arc<Connection>,
-    tls: Option<Secured>,
+    tls: Option<TlsConnection>,
     running: Arc<Semaphore>,
 }
 
 impl Service for Front {
-    type Caller = Caller;
+    type ConnectionInfo = ConnectionInfo;
 
-    fn caller(&self, peer: IpAddr, session: Option<&ServerConnection>) -> Caller {
-        let running = Arc::new(Semaphore::new(RUNNING));
-        Caller { peer, connection: Connection::new(peer), tls: session.map(Secured::by), running }
+    fn connection_info(&self, peer: IpAddr, session: Option<&ServerConnection>) -> ConnectionInfo {
+        let running = Arc::new(Semaphore::new(MAX_RUNNING));
+        ConnectionInfo {
+            peer,
+            connection: Connection::new(peer),
+            tls: session.map(TlsConnection::from_session),
+            running,
+        }
     }
 
     fn answer(
         self: Arc<Self>,
         mut request: http::Request<Incoming>,
-        Caller { peer, connection, tls, running }: Caller,
-    ) -> Answering {
+        ConnectionInfo { peer, connection, tls, running }: ConnectionInfo,
+    ) -> ResponseFuture {
         Box::pin(async move {
             let deadline = is_grpc(request.headers()).then(|| grpc::deadline(request.headers()));
-            let left = self.left.clone();
+            let detached = self.detached.clone();
             let answering = async move {
                 // Read from the client before taking a permit or a turn. Otherwise the connection's
                 // buffers would fill up while the request waits.
@@ -157,24 +165,24 @@ impl Service for Front {
                     return Box::pin(self.grpc.serve(request)).await;
                 }
                 let body = read(&mut request).await;
-                let place = running.acquire_owned().await;
+                let permit = running.acquire_owned().await;
                 let answering = async move {
-                    let _place = place;
-                    let answering = self.answer_now(request, body, peer, (connection.clone(), tls));
-                    let mut response = self.turns.answer(&connection, answering).await;
+                    let _permit = permit;
+                    let answering = self.route(request, body, peer, (connection.clone(), tls));
+                    let mut response = self.scheduler.run(&connection, answering).await;
                     // A load balancer avoids a diverged node only for new connections.
                     if self.regions.iter().any(|region| region.node().has_diverged()) {
                         response.extensions_mut().insert(CloseConnection);
                     }
                     response
                 };
-                ToItsEnd::new(answering, &left).await
+                RunToCompletion::new(answering, &detached).await
             };
             match deadline.flatten() {
                 None => answering.await,
                 Some(deadline) => {
                     let answer = tokio::time::timeout(deadline, answering).await;
-                    answer.unwrap_or_else(|_| grpc::too_late())
+                    answer.unwrap_or_else(|_| grpc::deadline_exceeded())
                 }
             }
         })
@@ -186,12 +194,12 @@ impl Front {
         self.options.refuse_origin && browser::may_be_from_page(request.headers())
     }
 
-    async fn answer_now(
+    async fn route(
         &self,
         request: http::Request<Incoming>,
         body: Result<Bytes, Error>,
         peer: IpAddr,
-        way: (Arc<Connection>, Option<Secured>),
+        transport: (Arc<Connection>, Option<TlsConnection>),
     ) -> Response<Body> {
         if let Some(prefix) = request.uri().path().strip_suffix(jwks::PATH) {
             return Box::pin(jwks::serve(self, request.method(), prefix)).await;
@@ -201,7 +209,7 @@ impl Front {
         }
         let source = self.proxies.client(peer, request.headers());
         if is_grpc(request.headers()) {
-            return grpc::serve(self, request, body, source, way).await;
+            return grpc::serve(self, request, body, source, transport).await;
         }
         let is_action = query::is_in_url(&request);
         if (request.method() != Method::POST && !is_action) || request.uri().path() != "/" {
@@ -214,7 +222,7 @@ impl Front {
         } else {
             body
         };
-        let request = match WireRequest::new(parts, body, source, way) {
+        let request = match WireRequest::new(parts, body, source, transport) {
             Ok(request) => request,
             Err(error) => return json::error(&error, None),
         };
@@ -231,16 +239,17 @@ impl Front {
 async fn refuse(front: &Front, request: &WireRequest, region: &Region, error: Error) -> Reply {
     let record = request.record("Unknown", region);
     let refused = Err::<Bytes, _>(error);
-    let result = pipeline::conclude(&front.audit, request, Instant::now(), record, refused).await;
+    let result =
+        pipeline::audit_and_finish(&front.audit, request, Instant::now(), record, refused).await;
     Reply { result, index: None, leader: None, request_id: request.request_id }
 }
 
 /// Reads a body within its limits of size, time and memory.
 async fn read(request: &mut http::Request<Incoming>) -> Result<Bytes, Error> {
-    body::read(request, MAX_BODY, BODY_TIMEOUT).await.map_err(unread)
+    body::read(request, MAX_BODY, BODY_TIMEOUT).await.map_err(body_error)
 }
 
-fn unread(error: BodyError) -> Error {
+fn body_error(error: BodyError) -> Error {
     match error {
         BodyError::TooLarge => {
             Error::new(ErrorCode::RequestEntityTooLarge, "The request is larger than 1 MiB.")
@@ -271,7 +280,7 @@ fn content_type(headers: &HeaderMap) -> &str {
 }
 
 /// Adds headers with the log index at which the request was evaluated, and with the leader.
-fn note_state(headers: &mut HeaderMap, index: Option<u64>, leader: Option<&str>) {
+fn add_state_headers(headers: &mut HeaderMap, index: Option<u64>, leader: Option<&str>) {
     if let Some(index) = index {
         headers.insert("x-keystead-index", HeaderValue::from(index));
     }
@@ -281,7 +290,7 @@ fn note_state(headers: &mut HeaderMap, index: Option<u64>, leader: Option<&str>)
 }
 
 /// Adds the headers that every response has: no caching, and the request id.
-fn stamp(response: &mut Response<Body>, request_id: Option<RequestId>) {
+fn add_common_headers(response: &mut Response<Body>, request_id: Option<RequestId>) {
     let headers = response.headers_mut();
     let no_cache = "no-cache, no-store, must-revalidate, private";
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(no_cache));

@@ -5,9 +5,9 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
-use keystead_access::authenticate::{self, Denied};
+use keystead_access::authenticate::{self, AuthenticationError};
 use keystead_access::caller::Caller;
-use keystead_access::pipeline::{self, Admitted, Way};
+use keystead_access::pipeline::{self, Attempt, RequestHandler};
 use keystead_access::record::Record;
 use keystead_access::request::WireRequest;
 use keystead_access::token_proof;
@@ -16,8 +16,8 @@ use keystead_api::query::{
     self, Fault, FaultCode, Format, IAM_NAMESPACE, Params, STS_NAMESPACE, messages,
 };
 use keystead_api::sigv4::{Presigned, scoped_service};
-use keystead_iam::query_call::{Attempted, Handler, OpenCall, OpenHandler, QueryCall};
-use keystead_iam::{absent, iam, sts};
+use keystead_iam::query_call::{AttemptResult, Handler, QueryCall, UnsignedCall, UnsignedHandler};
+use keystead_iam::{iam, sts, unsupported};
 use keystead_region::region::RegionServer;
 use keystead_region::sigv4::Rejection;
 use keystead_region::throttle::Class;
@@ -25,19 +25,19 @@ use keystead_state::View;
 use keystead_types::RequestId;
 use tonic::body::Body;
 
-use super::{Front, full, scoped_region, stamp};
+use super::{Front, add_common_headers, full, scoped_region};
 
 /// The handler of an action.
 #[derive(Clone, Copy)]
-enum Built {
+enum ActionHandler {
     /// Runs after the caller is authenticated.
     Signed(Handler),
     /// Runs without authentication.
-    Open(OpenHandler),
+    Open(UnsignedHandler),
 }
 
 /// The AWS name of an action, and its handler.
-type Action = (&'static str, Built);
+type Action = (&'static str, ActionHandler);
 
 /// A service that uses the query protocol.
 pub(super) struct Service {
@@ -47,9 +47,9 @@ pub(super) struct Service {
     source: &'static str,
     namespace: &'static str,
     /// The implemented actions that need a signature.
-    built: &'static [(&'static str, Handler)],
+    implemented: &'static [(&'static str, Handler)],
     /// The implemented actions that need no signature.
-    open: &'static [(&'static str, OpenHandler)],
+    open: &'static [(&'static str, UnsignedHandler)],
     /// Finds the handler that rejects an AWS action that Keystead does not support.
     absent: fn(&str) -> Option<(&'static str, Handler)>,
 }
@@ -58,18 +58,18 @@ pub(super) static STS: Service = Service {
     scope: "sts",
     source: "sts.amazonaws.com",
     namespace: STS_NAMESPACE,
-    built: sts::OPERATIONS,
-    open: sts::OPEN_OPERATIONS,
-    absent: absent::of_sts,
+    implemented: sts::OPERATIONS,
+    open: sts::UNSIGNED_OPERATIONS,
+    absent: unsupported::sts_handler,
 };
 
 static IAM: Service = Service {
     scope: "iam",
     source: "iam.amazonaws.com",
     namespace: IAM_NAMESPACE,
-    built: iam::OPERATIONS,
+    implemented: iam::OPERATIONS,
     open: &[],
-    absent: absent::of_iam,
+    absent: unsupported::iam_handler,
 };
 
 impl Service {
@@ -87,12 +87,12 @@ impl Service {
     /// cannot call IAM, because there is no multi-factor authentication.
     ///
     /// A service has no IAM entities, and a caller that acts through a service may only use keys.
-    fn refuse_session(&self, caller: &Caller) -> Result<(), Denied> {
+    fn refuse_session(&self, caller: &Caller) -> Result<(), AuthenticationError> {
         let service = caller.principal.service().is_some();
         if (service && self.scope == IAM.scope) || caller.via().is_some() {
             return Err(Rejection::InvalidToken.into());
         }
-        let of_user = caller.session.as_ref().is_some_and(|session| !session.is_of_role());
+        let of_user = caller.session.as_ref().is_some_and(|session| !session.is_role_session());
         if of_user && self.scope == IAM.scope {
             return Err(Rejection::InvalidToken.into());
         }
@@ -101,11 +101,11 @@ impl Service {
 
     fn find(&self, action: &str) -> Option<Action> {
         if let Some((name, handler)) = self.open.iter().find(|(name, _)| *name == action) {
-            return Some((name, Built::Open(*handler)));
+            return Some((name, ActionHandler::Open(*handler)));
         }
-        let built = self.built.iter().find(|(name, _)| *name == action);
-        let built = built.copied().or_else(|| (self.absent)(action));
-        built.map(|(name, handler)| (name, Built::Signed(handler)))
+        let implemented = self.implemented.iter().find(|(name, _)| *name == action);
+        let implemented = implemented.copied().or_else(|| (self.absent)(action));
+        implemented.map(|(name, handler)| (name, ActionHandler::Signed(handler)))
     }
 }
 
@@ -138,8 +138,8 @@ pub(super) async fn serve(front: &Front, mut request: WireRequest) -> Response<B
 
 /// Parses the parameters of a request. In a URL, `+` is a plus sign, as in the signature.
 fn form(request: &mut WireRequest) -> Result<Params, Fault> {
-    if let Some(broken) = request.broken.take() {
-        return Err(broken.into());
+    if let Some(body_error) = request.body_error.take() {
+        return Err(body_error.into());
     }
     let malformed =
         |error: query::FormError| Fault::new(FaultCode::MalformedInput, error.to_string());
@@ -185,7 +185,7 @@ fn respond(
     request_id: Option<RequestId>,
 ) -> Response<Body> {
     let mut response = full(status, format.content_type(), Bytes::from(body));
-    stamp(&mut response, request_id);
+    add_common_headers(&mut response, request_id);
     response
 }
 
@@ -214,7 +214,7 @@ pub(super) async fn answer(
         }
         Err(fault) => Err(fault),
     };
-    pipeline::conclude(&front.audit, request, begun, record, result).await
+    pipeline::audit_and_finish(&front.audit, request, begun, record, result).await
 }
 
 /// One IAM or STS request in the request pipeline.
@@ -225,15 +225,15 @@ struct Query<'a> {
     form: &'a Params,
     id: &'a str,
     format: Format,
-    handler: Built,
+    handler: ActionHandler,
 }
 
-impl Way for Query<'_> {
-    type Answer = String;
+impl RequestHandler for Query<'_> {
+    type Response = String;
     type Fault = Fault;
 
     fn authenticate(&self, view: &View) -> Result<Option<Caller>, Fault> {
-        if matches!(self.handler, Built::Open(_)) {
+        if matches!(self.handler, ActionHandler::Open(_)) {
             return Ok(None);
         }
         let Self { region, request, service, .. } = self;
@@ -241,14 +241,14 @@ impl Way for Query<'_> {
         Ok(Some(caller))
     }
 
-    async fn carry_out(&self, admitted: Admitted, record: &mut Record) -> Attempted {
+    async fn execute(&self, admitted: Attempt, record: &mut Record) -> AttemptResult {
         let Self { region, request, form, id, format, .. } = *self;
-        let Admitted { view, caller, is_first } = admitted;
+        let Attempt { view, caller, is_first } = admitted;
         let (handler, caller) = match (self.handler, caller) {
-            (Built::Signed(handler), Some(caller)) => (handler, caller),
-            (Built::Signed(_), None) => return Err(messages::internal().into()),
-            (Built::Open(handler), _) => {
-                return handler(&OpenCall { region, request, id, format, form, view }, record)
+            (ActionHandler::Signed(handler), Some(caller)) => (handler, caller),
+            (ActionHandler::Signed(_), None) => return Err(messages::internal().into()),
+            (ActionHandler::Open(handler), _) => {
+                return handler(&UnsignedCall { region, request, id, format, form, view }, record)
                     .await;
             }
         };

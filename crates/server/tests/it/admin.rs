@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use keystead_admin_api::proto::Role;
 use keystead_server::admin::{AdminClient, AdminClientError, AdminSocket, AdminSocketError};
-use keystead_server::boot::{Place, Setup};
+use keystead_server::boot::{DataLocation, Setup};
 use keystead_server::process::Seal;
 use keystead_server::{AuditTrail, Readiness, RegionServer};
 use serde_json::Value;
@@ -26,7 +26,7 @@ fn folder() -> (TempDir, PathBuf) {
 
 async fn region(name: &str) -> Arc<RegionServer> {
     let (name, seals) = (name.parse().unwrap(), [Seal::in_memory().unwrap()]);
-    let setup = Setup::alone(&name, &Place::Memory, &seals);
+    let setup = Setup::alone(&name, &DataLocation::Memory, &seals);
     Arc::new(setup.open_or_initialise().await.unwrap())
 }
 

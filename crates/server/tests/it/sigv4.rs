@@ -8,7 +8,7 @@ mod suite;
 use http::header::HeaderValue;
 use http::{HeaderMap, header};
 use keystead_server::sigv4::{
-    AmzDate, Authorization, Credentials, Expect, PathRule, Rejection, Request, SigningKey,
+    AmzDate, Authorization, Credentials, ExpectedScope, PathRule, Rejection, Request, SigningKey,
     canonical_request, parse, sign, string_to_sign, verify,
 };
 use keystead_types::UnixMillis;
@@ -106,7 +106,13 @@ impl Message {
     fn verdict_at(&self, now: UnixMillis) -> Result<(), Rejection> {
         let authorization = parse(&self.request())?;
         let key = derive(&authorization, SECRET);
-        verify(&self.request(), &authorization, &key, now, &Expect::new(&["us-east-1"], &["kms"]))
+        verify(
+            &self.request(),
+            &authorization,
+            &key,
+            now,
+            &ExpectedScope::new(&["us-east-1"], &["kms"]),
+        )
     }
 
     /// Returns the JSON error code and the message of the rejection.
@@ -260,7 +266,7 @@ fn another_secret_does_not_match() {
     let request = message.request();
     let authorization = parse(&request).unwrap();
     let other = derive(&authorization, "another secret");
-    let expect = Expect::new(&["us-east-1"], &["kms"]);
+    let expect = ExpectedScope::new(&["us-east-1"], &["kms"]);
     let rejection = verify(&request, &authorization, &other, SUITE_TIME, &expect).unwrap_err();
     assert_eq!(rejection.codes().json, "InvalidSignatureException");
     assert_eq!(rejection.codes().query, "SignatureDoesNotMatch");

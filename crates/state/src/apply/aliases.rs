@@ -2,7 +2,7 @@
 
 use keystead_types::{AccountId, AliasName};
 
-use super::{Execution, Refusal, done, fresh_customer_key, key_id, refuse_pending_deletion};
+use super::{OpResult, Refusal, done, fresh_customer_key, key_id, refuse_pending_deletion};
 use crate::model::{Alias, Key};
 use crate::proto::{self, Reason};
 use crate::quotas::Quotas;
@@ -13,7 +13,7 @@ pub(super) fn create(
     at: u64,
     quotas: Quotas,
     op: &proto::CreateAlias,
-) -> Execution {
+) -> OpResult {
     let (account, name) = owner_and_name(op.account, &op.name)?;
     let target = target(next, at, quotas, account, op.target.as_ref())?;
     if next.view.alias(account, &name).is_some() {
@@ -21,7 +21,7 @@ pub(super) fn create(
     }
     let created = next.view.clock;
     let alias = Alias { account, name, target: target.id, created, updated: created };
-    remove_right(next, target);
+    mark_rights_removed(next, target);
     next.put_alias(alias);
     Ok(done())
 }
@@ -31,7 +31,7 @@ pub(super) fn update(
     at: u64,
     quotas: Quotas,
     op: &proto::UpdateAlias,
-) -> Execution {
+) -> OpResult {
     let (account, name) = owner_and_name(op.account, &op.name)?;
     let alias = next.view.alias(account, &name).cloned().ok_or(Reason::AliasNotFound)?;
     let old = target_of(next, at, &alias)?;
@@ -44,8 +44,8 @@ pub(super) fn update(
             return Err(Reason::AliasTargetMismatch.into());
         }
         let id = new.id;
-        remove_right(next, old);
-        remove_right(next, new);
+        mark_rights_removed(next, old);
+        mark_rights_removed(next, new);
         id
     };
     let updated = next.view.clock;
@@ -53,11 +53,11 @@ pub(super) fn update(
     Ok(done())
 }
 
-pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteAlias) -> Execution {
+pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteAlias) -> OpResult {
     let (account, name) = owner_and_name(op.account, &op.name)?;
     let alias = next.view.alias(account, &name).cloned().ok_or(Reason::AliasNotFound)?;
     let old = target_of(next, at, &alias)?;
-    remove_right(next, old);
+    mark_rights_removed(next, old);
     next.remove_alias(account, &name);
     Ok(done())
 }
@@ -92,7 +92,7 @@ fn target(
 
 /// Makes earlier authorisations on `key` stale. Policies can allow or deny by alias, so gaining or
 /// losing one may remove a right. This also stops requests authorised on an alias's old target.
-fn remove_right(next: &mut Transition<'_>, key: Key) {
+fn mark_rights_removed(next: &mut Transition<'_>, key: Key) {
     next.put_key(Key { rights_removed_at: next.index(), ..key });
 }
 

@@ -2,7 +2,7 @@
 
 use keystead_types::{AccessKeyId, AccountId, Incarnation, ServiceName, UnixMillis};
 
-use super::{Execution, FIRST_VERSION, done};
+use super::{FIRST_VERSION, OpResult, done};
 use crate::model::{Account, Authority, Cluster, Credential};
 use crate::proto::{self, Reason};
 use crate::records;
@@ -13,7 +13,7 @@ pub(super) fn initialise(
     next: &mut Transition<'_>,
     version: u32,
     op: &proto::Initialise,
-) -> Execution {
+) -> OpResult {
     if next.view.is_initialised() {
         return Err(Reason::AlreadyInitialised.into());
     }
@@ -39,7 +39,7 @@ pub(super) fn raise_version(
     next: &mut Transition<'_>,
     version: u32,
     op: &proto::RaiseVersion,
-) -> Execution {
+) -> OpResult {
     // A member that applies the command is only known to support the command's own version.
     if op.version > version {
         return Err(Reason::Malformed.into());
@@ -52,10 +52,7 @@ pub(super) fn raise_version(
     Ok(done())
 }
 
-pub(super) fn create_authority(
-    next: &mut Transition<'_>,
-    op: &proto::CreateAuthority,
-) -> Execution {
+pub(super) fn create_authority(next: &mut Transition<'_>, op: &proto::CreateAuthority) -> OpResult {
     if next.view.authority().is_some() {
         return Err(Reason::AuthorityExists.into());
     }
@@ -74,10 +71,7 @@ pub(super) fn create_authority(
 }
 
 /// Starts replacing the certificate authority. Does nothing if a replacement is in progress.
-pub(super) fn rotate_authority(
-    next: &mut Transition<'_>,
-    op: &proto::RotateAuthority,
-) -> Execution {
+pub(super) fn rotate_authority(next: &mut Transition<'_>, op: &proto::RotateAuthority) -> OpResult {
     let authority = next.view.authority().ok_or(Reason::NotInitialised)?;
     if op.certificate.is_empty() || op.sealed_key.is_empty() {
         return Err(Reason::Malformed.into());
@@ -94,7 +88,7 @@ pub(super) fn rotate_authority(
 pub(super) fn advance_authority(
     next: &mut Transition<'_>,
     op: &proto::AdvanceAuthority,
-) -> Execution {
+) -> OpResult {
     let authority = next.view.authority().ok_or(Reason::NotInitialised)?;
     if authority.step != op.step || !authority.is_changing() {
         return Ok(done());
@@ -111,7 +105,7 @@ pub(super) fn advance_authority(
     Ok(done())
 }
 
-pub(super) fn create_account(next: &mut Transition<'_>, op: &proto::CreateAccount) -> Execution {
+pub(super) fn create_account(next: &mut Transition<'_>, op: &proto::CreateAccount) -> OpResult {
     let id = AccountId::from_number(op.account).ok_or(Reason::Malformed)?;
     let access_key: AccessKeyId = op.access_key_id.parse().map_err(|_| Reason::Malformed)?;
     if next.view.account(id).is_some() {

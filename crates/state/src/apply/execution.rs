@@ -30,7 +30,7 @@ impl From<Reason> for Refusal {
     }
 }
 
-pub(super) type Execution = Result<OutcomeResult, Refusal>;
+pub(super) type OpResult = Result<OutcomeResult, Refusal>;
 
 /// Returns the key that a command names, or `Stale` if it lost a right after authorisation.
 pub(super) fn fresh_key(

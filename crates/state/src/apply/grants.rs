@@ -2,7 +2,7 @@
 
 use keystead_policy::NamedPrincipal;
 
-use super::{Execution, done, fresh_key, policies};
+use super::{OpResult, done, fresh_key, policies};
 use crate::model::{Grant, GrantPrincipal};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Reason};
@@ -15,7 +15,7 @@ pub(super) fn create(
     at: u64,
     quotas: Quotas,
     op: &proto::CreateGrant,
-) -> Execution {
+) -> OpResult {
     let grant = op.grant.clone().and_then(read_grant).ok_or(Reason::Malformed)?;
     let reference =
         proto::KeyRef { id: grant.key.bytes().to_vec(), multi_region: grant.key.multi_region() };
@@ -27,7 +27,7 @@ pub(super) fn create(
         None => None,
     };
     let grant = Grant { grantee, retiring, created: next.view.clock, ..grant };
-    let id = match same(next, &grant) {
+    let id = match find_equivalent(next, &grant) {
         Some(id) => id,
         None if next.view.grant(&grant.id).is_some() => return Err(Reason::Malformed.into()),
         None if next.view.grant_count(grant.key) >= quotas.grants_per_key => {
@@ -42,7 +42,7 @@ pub(super) fn create(
     Ok(OutcomeResult::GrantCreated(proto::GrantCreated { grant_id: id.bytes().to_vec() }))
 }
 
-pub(super) fn remove(next: &mut Transition<'_>, at: u64, op: &proto::RemoveGrant) -> Execution {
+pub(super) fn remove(next: &mut Transition<'_>, at: u64, op: &proto::RemoveGrant) -> OpResult {
     let mut key = fresh_key(next, at, op.key.as_ref())?;
     let id = op.grant_id.as_slice().try_into().map_err(|_| Reason::Malformed)?;
     let grant = next.view.grant(&keystead_types::GrantId::new(id)).cloned();
@@ -54,13 +54,13 @@ pub(super) fn remove(next: &mut Transition<'_>, at: u64, op: &proto::RemoveGrant
 }
 
 /// Returns an existing grant with the same name and contents. Unnamed grants never match.
-fn same(next: &Transition<'_>, grant: &Grant) -> Option<keystead_types::GrantId> {
+fn find_equivalent(next: &Transition<'_>, grant: &Grant) -> Option<keystead_types::GrantId> {
     if grant.name.is_empty() {
         return None;
     }
     let grantee = grant.grantee.key();
     let mut others = next.view.grants_to(grant.key, &grantee);
-    others.find(|other| other.says_the_same(grant)).map(|other| other.id)
+    others.find(|other| other.is_equivalent(grant)).map(|other| other.id)
 }
 
 /// Binds a user or role to its current unique id. Rejects a principal that does not exist.

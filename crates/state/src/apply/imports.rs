@@ -2,14 +2,14 @@
 
 use keystead_types::{KeySpec, KeyState, MaterialId, Origin, UnixMillis};
 
-use super::{Execution, Refusal, done, fresh_customer_key, key_id, refuse_pending_deletion};
+use super::{OpResult, Refusal, done, fresh_customer_key, key_id, refuse_pending_deletion};
 use crate::model::{Key, Material, MaterialState};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, ImportIntent, Reason};
 use crate::records::code;
 use crate::transition::Transition;
 
-pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMaterial) -> Execution {
+pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMaterial) -> OpResult {
     let clock = next.view.clock;
     let mut key = imported_key(next, at, op.key.as_ref())?;
     refuse_pending_deletion(&key)?;
@@ -27,7 +27,7 @@ pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMater
         ImportIntent::New => true,
         ImportIntent::Existing => false,
     };
-    if new && key.is_succeeded() {
+    if new && key.has_successor() {
         // The next primary would not know about the new key material.
         return Err(Reason::KeyUpdating.into());
     }
@@ -36,20 +36,20 @@ pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMater
         return Err(Reason::KeyNotPrimary.into());
     }
     match known {
-        Some(place) if !new => renew(&mut key.materials[place], material, op.description_given),
+        Some(place) if !new => reimport(&mut key.materials[place], material, op.description_given),
         None if new => add(&mut key, material)?,
         _ => return Err(Reason::MaterialMismatch.into()),
     }
-    if key.state == KeyState::PendingImport && key.is_whole() {
+    if key.state == KeyState::PendingImport && key.has_all_material() {
         key.state = KeyState::Enabled;
     }
     // If there are replicas, the key cannot rotate to the key material until they have imported it.
-    next.settle(&mut key);
+    next.update_spreading(&mut key);
     next.put_key(key);
     Ok(OutcomeResult::MaterialImported(proto::MaterialImported { material_id }))
 }
 
-pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteMaterial) -> Execution {
+pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteMaterial) -> OpResult {
     let mut key = imported_key(next, at, op.key.as_ref())?;
     let material = match op.material_id.as_slice() {
         [] => key.current(),
@@ -64,7 +64,7 @@ pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteMater
         return Ok(OutcomeResult::MaterialDeleted(proto::MaterialDeleted::default()));
     };
     if present {
-        key.take_material(id);
+        key.remove_material(id);
         key.rights_removed_at = next.index();
         next.put_key(key);
     }
@@ -72,7 +72,7 @@ pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteMater
     Ok(OutcomeResult::MaterialDeleted(proto::MaterialDeleted { material_id }))
 }
 
-pub(super) fn expire(next: &mut Transition<'_>, op: &proto::ExpireMaterials) -> Execution {
+pub(super) fn expire(next: &mut Transition<'_>, op: &proto::ExpireMaterials) -> OpResult {
     // Parse all ids before the first change: a rejected command must change nothing.
     let ids = op.keys.iter().map(|key| key_id(Some(key))).collect::<Result<Vec<_>, _>>()?;
     for id in ids {
@@ -122,7 +122,7 @@ fn read(op: &proto::ImportMaterial, created: UnixMillis) -> Option<Material> {
 }
 
 /// Restores key material that the key already knows, or updates its expiry or description.
-fn renew(known: &mut Material, again: Material, described: bool) {
+fn reimport(known: &mut Material, again: Material, described: bool) {
     (known.wrapped, known.expires) = (again.wrapped, again.expires);
     if described {
         known.description = again.description;
@@ -137,7 +137,7 @@ fn add(key: &mut Key, material: Material) -> Result<(), Reason> {
         materials.push(Material { state: MaterialState::Current, ..material });
     } else if key.spec != KeySpec::SymmetricDefault {
         return Err(Reason::MaterialMismatch);
-    } else if materials.iter().any(|one| !one.is_lasting()) {
+    } else if materials.iter().any(|one| !one.is_permanent()) {
         return Err(Reason::MaterialPendingRotation);
     } else {
         materials.push(material);

@@ -2,14 +2,14 @@
 
 use keystead_types::AccountId;
 
-use super::{Execution, Refusal, done};
+use super::{OpResult, Refusal, done};
 use crate::key_stores::{Backend, KeyStore};
 use crate::limits::KEY_STORES_PER_ACCOUNT;
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Connection, KeyStoreRecord, Reason};
 use crate::transition::Transition;
 
-pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateKeyStore) -> Execution {
+pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateKeyStore) -> OpResult {
     let proto::CreateKeyStore { id, account, settings } = op.clone();
     let stores = next.view.key_stores();
     if stores.get(&id).is_some() {
@@ -25,19 +25,19 @@ pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateKeyStore) -> E
     Ok(OutcomeResult::KeyStoreCreated(proto::KeyStoreCreated { id: op.id.clone() }))
 }
 
-pub(super) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateKeyStore) -> Execution {
-    let record = unchanged(next, at, &op.id)?.record();
+pub(super) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateKeyStore) -> OpResult {
+    let record = fresh_store(next, at, &op.id)?.record();
     put(next, KeyStoreRecord { settings: op.settings.clone(), ..record })
 }
 
-pub(super) fn set_connection(next: &mut Transition<'_>, op: &proto::SetConnection) -> Execution {
-    let record = unchanged(next, op.revision, &op.id)?.record();
+pub(super) fn set_connection(next: &mut Transition<'_>, op: &proto::SetConnection) -> OpResult {
+    let record = fresh_store(next, op.revision, &op.id)?.record();
     let (connection, error_code) = (op.connection, op.error_code.clone());
     put(next, KeyStoreRecord { connection, error_code, ..record })
 }
 
-pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteKeyStore) -> Execution {
-    unchanged(next, at, &op.id)?;
+pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteKeyStore) -> OpResult {
+    fresh_store(next, at, &op.id)?;
     if next.view.key_stores().any_key(&op.id).is_some() {
         return Err(Reason::KeyStoreHasKeys.into());
     }
@@ -52,7 +52,7 @@ pub(super) fn check_new_key(
     account: AccountId,
     key: &proto::StoredKey,
 ) -> Result<(), Refusal> {
-    let store = unchanged(next, at, &key.store_id)?;
+    let store = fresh_store(next, at, &key.store_id)?;
     if store.account != account || store.connection != Connection::Connected {
         return Err(Reason::Malformed.into());
     }
@@ -63,12 +63,16 @@ pub(super) fn check_new_key(
 }
 
 /// Returns the key store, or `Stale` if it was changed or deleted after log index `since`.
-fn unchanged<'v>(next: &'v Transition<'_>, since: u64, id: &str) -> Result<&'v KeyStore, Refusal> {
+fn fresh_store<'v>(
+    next: &'v Transition<'_>,
+    since: u64,
+    id: &str,
+) -> Result<&'v KeyStore, Refusal> {
     let store = next.view.key_stores().get(id).filter(|store| store.revision <= since);
     Ok(store.ok_or(Refusal::Stale)?)
 }
 
-fn put(next: &mut Transition<'_>, record: KeyStoreRecord) -> Execution {
+fn put(next: &mut Transition<'_>, record: KeyStoreRecord) -> OpResult {
     let record = KeyStoreRecord { revision: next.index(), ..record };
     let store = KeyStore::from_record(record).ok_or(Reason::Malformed)?;
     let others = next.view.key_stores().all().filter(|other| other.id != store.id);

@@ -4,7 +4,7 @@ use keystead_types::{
     AccountId, KeyArn, KeyManager, KeySpec, KeyState, KeyUsage, Origin, UnixMillis,
 };
 
-use super::{Execution, done, fresh_customer_key, key_id, key_stores, policies, regions};
+use super::{OpResult, done, fresh_customer_key, key_id, key_stores, policies, regions};
 use crate::apply::refuse_pending_deletion;
 use crate::model::{Family, Key, MultiRegion};
 use crate::proto::outcome::Result as OutcomeResult;
@@ -18,7 +18,7 @@ pub(super) fn create(
     command: &Command,
     quotas: Quotas,
     op: &proto::CreateKey,
-) -> Execution {
+) -> OpResult {
     let id = key_id(op.key.as_ref())?;
     let account = AccountId::from_number(op.account).ok_or(Reason::Malformed)?;
     if next.view.account(account).is_none() {
@@ -40,7 +40,7 @@ pub(super) fn create(
     let region = next.view.region().cloned().ok_or(Reason::NotInitialised)?;
     // If the caller gave no policy, `op.policy` is the default policy and needs no validation.
     let given = match op.policy_given {
-        true => Some(policies::given(next.view, &op.policy)?),
+        true => Some(policies::parse_key_policy(next.view, &op.policy)?),
         false => None,
     };
     if let (Some(policy), Some(check)) = (&given, &op.lockout_check) {
@@ -59,7 +59,7 @@ pub(super) fn create(
     let spec = code(op.spec, KeySpec::from_code).ok_or(Reason::Malformed)?;
     let usage = code(op.usage, KeyUsage::from_code).ok_or(Reason::Malformed)?;
     let family = Family::read(&op.family).ok_or(Reason::Malformed)?;
-    let relatives = || Box::new(MultiRegion::alone(region, family));
+    let relatives = || Box::new(MultiRegion::new_primary(region, family));
     let policy = match given {
         Some(policy) => next.share_policy(policy),
         None => next.policy(&op.policy),
@@ -89,11 +89,11 @@ pub(super) fn create(
     Ok(OutcomeResult::KeyCreated(proto::KeyCreated { key: op.key.clone() }))
 }
 
-pub(super) fn enable(next: &mut Transition<'_>, at: u64, op: &proto::EnableKey) -> Execution {
+pub(super) fn enable(next: &mut Transition<'_>, at: u64, op: &proto::EnableKey) -> OpResult {
     set_state(next, at, op.key.as_ref(), KeyState::Enabled)
 }
 
-pub(super) fn disable(next: &mut Transition<'_>, at: u64, op: &proto::DisableKey) -> Execution {
+pub(super) fn disable(next: &mut Transition<'_>, at: u64, op: &proto::DisableKey) -> OpResult {
     set_state(next, at, op.key.as_ref(), KeyState::Disabled)
 }
 
@@ -102,7 +102,7 @@ fn set_state(
     at: u64,
     key: Option<&proto::KeyRef>,
     state: KeyState,
-) -> Execution {
+) -> OpResult {
     let mut key = fresh_customer_key(next, at, key)?;
     refuse_pending_deletion(&key)?;
     match key.state {
@@ -112,7 +112,7 @@ fn set_state(
         _ => {}
     }
     // Cancelling a deletion leaves the key disabled, even if its key material is missing.
-    let lacks_material = state == KeyState::Enabled && !key.is_whole();
+    let lacks_material = state == KeyState::Enabled && !key.has_all_material();
     let state = if lacks_material { KeyState::PendingImport } else { state };
     if key.state != state {
         if state == KeyState::Disabled {
@@ -128,7 +128,7 @@ pub(super) fn describe(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::UpdateKeyDescription,
-) -> Execution {
+) -> OpResult {
     let mut key = fresh_customer_key(next, at, op.key.as_ref())?;
     refuse_pending_deletion(&key)?;
     key.description = op.description.as_str().into();
@@ -140,7 +140,7 @@ pub(super) fn schedule_deletion(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::ScheduleKeyDeletion,
-) -> Execution {
+) -> OpResult {
     let mut key = fresh_customer_key(next, at, op.key.as_ref())?;
     refuse_pending_deletion(&key)?;
     if key.state == KeyState::Updating {
@@ -166,12 +166,12 @@ pub(super) fn cancel_deletion(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::CancelKeyDeletion,
-) -> Execution {
+) -> OpResult {
     let mut key = fresh_customer_key(next, at, op.key.as_ref())?;
     if !matches!(key.state, KeyState::PendingDeletion | KeyState::PendingReplicaDeletion) {
         return Err(Reason::KeyNotPendingDeletion.into());
     }
-    if key.is_due(next.view.clock) {
+    if key.is_deletion_due(next.view.clock) {
         // The deletion window has ended, so the key counts as deleted although it is still stored.
         return Err(Reason::KeyNotFound.into());
     }
@@ -181,13 +181,13 @@ pub(super) fn cancel_deletion(
     Ok(done())
 }
 
-pub(super) fn delete_due(next: &mut Transition<'_>, op: &proto::DeleteDueKeys) -> Execution {
+pub(super) fn delete_due(next: &mut Transition<'_>, op: &proto::DeleteDueKeys) -> OpResult {
     // Parse all ids before the first deletion: a rejected command must change nothing.
     let ids = op.keys.iter().map(|key| key_id(Some(key))).collect::<Result<Vec<_>, _>>()?;
     for id in ids {
-        if let Some(key) = next.key(&id).filter(|key| key.is_due(next.view.clock)) {
+        if let Some(key) = next.key(&id).filter(|key| key.is_deletion_due(next.view.clock)) {
             next.remove_key(&key);
-            regions::end_of_replica(next, &key);
+            regions::notify_replica_deleted(next, &key);
         }
     }
     Ok(done())

@@ -8,7 +8,7 @@ use keystead_types::{
     AccountId, AliasName, KeyId, KeyManager, KeySpec, KeyState, KeyUsage, Origin, UnixMillis,
 };
 
-use super::{Execution, key_id, rotation};
+use super::{OpResult, key_id, rotation};
 use crate::model::{Alias, Key, Material, MaterialState, Policy};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Reason};
@@ -18,7 +18,7 @@ use crate::transition::Transition;
 /// The rotation period.
 const PERIOD_DAYS: u32 = 365;
 
-pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedKey) -> Execution {
+pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedKey) -> OpResult {
     let key = Key::managed(op).ok_or(Reason::Malformed)?;
     let name = alias_of(&op.service).ok_or(Reason::Malformed)?;
     let material = op.material.clone().and_then(read_material);
@@ -40,7 +40,7 @@ pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedKey) ->
         materials: Box::new([material]),
         current_material: Some(0),
         policy: next.policy(&op.policy),
-        rotation: Some(Box::new(rotation::from_now(next, PERIOD_DAYS))),
+        rotation: Some(Box::new(rotation::schedule_from_now(next, PERIOD_DAYS))),
         ..key
     };
     next.put_key(key);

@@ -21,7 +21,7 @@ mod uses;
 mod versions;
 
 use execution::{
-    Execution, Refusal, done, fresh_customer_key, fresh_key, key_id, refuse_pending_deletion,
+    OpResult, Refusal, done, fresh_customer_key, fresh_key, key_id, refuse_pending_deletion,
 };
 use keystead_types::UnixMillis;
 use versions::FIRST_VERSION;
@@ -33,7 +33,7 @@ use crate::rows::RowChange;
 use crate::transition::Transition;
 use crate::view::View;
 
-pub use versions::{AS_DOCUMENTED, CLUSTER_VERSION, least_version};
+pub use versions::{AWS_POLICY_VERSION, CLUSTER_VERSION, required_version};
 
 /// The result of applying a command.
 #[derive(Debug)]
@@ -70,7 +70,7 @@ pub fn apply(view: &mut View, index: u64, command: &Command) -> Result<Applied, 
     let mut next = Transition::new(view, index);
     next.tag = requests::tag(command);
     next.advance_clock(UnixMillis(command.time_ms));
-    requests::forget_old(&mut next);
+    requests::prune_expired(&mut next);
     let repeated = requests::request_id(command);
     if let Some(outcome) = repeated.and_then(|id| next.view.first_outcome(&id)) {
         return Ok(Applied { outcome, changes: next.finish() });
@@ -88,7 +88,7 @@ pub fn apply(view: &mut View, index: u64, command: &Command) -> Result<Applied, 
     Ok(Applied { outcome, changes: next.finish() })
 }
 
-fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) -> Execution {
+fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) -> OpResult {
     if let Operation::Initialise(initialise) = operation {
         return cluster::initialise(next, command.version, initialise);
     }

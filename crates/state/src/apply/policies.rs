@@ -8,20 +8,20 @@ use keystead_policy::{
 };
 use keystead_types::{IamArn, KeyArn, PrincipalArn, SessionArn};
 
-use super::versions::AS_DOCUMENTED;
-use super::{Execution, done, fresh_customer_key};
+use super::versions::AWS_POLICY_VERSION;
+use super::{OpResult, done, fresh_customer_key};
 use crate::model::Policy;
 use crate::proto::{self, Command, Reason};
 use crate::transition::Transition;
-use crate::view::{NamedPolicy, View, in_force};
+use crate::view::{NamedPolicy, View, default_document};
 
 pub(super) fn put(
     next: &mut Transition<'_>,
     command: &Command,
     op: &proto::PutKeyPolicy,
-) -> Execution {
+) -> OpResult {
     let mut key = fresh_customer_key(next, command.authorised_at, op.key.as_ref())?;
-    let policy = given(next.view, &op.policy)?;
+    let policy = parse_key_policy(next.view, &op.policy)?;
     if let Some(check) = &op.lockout_check {
         let region = next.view.region().cloned().ok_or(Reason::NotInitialised)?;
         let arn = KeyArn { region, account: key.account, id: key.id };
@@ -34,19 +34,19 @@ pub(super) fn put(
 }
 
 /// Parses a key policy, and checks that all its principals exist.
-pub(super) fn given(view: &View, text: &str) -> Result<Policy, Reason> {
-    bound(view, Kind::Key, |principals| Policy::new(text, principals))
+pub(super) fn parse_key_policy(view: &View, text: &str) -> Result<Policy, Reason> {
+    bind_principals(view, Kind::Key, |principals| Policy::new(text, principals))
 }
 
 /// Parses a trust policy, and checks that all its principals exist.
-pub(super) fn trust(view: &View, text: &str) -> Result<Policy, Reason> {
-    bound(view, Kind::Trust, |principals| Policy::trust(text, principals))
+pub(super) fn parse_trust_policy(view: &View, text: &str) -> Result<Policy, Reason> {
+    bind_principals(view, Kind::Trust, |principals| Policy::trust(text, principals))
 }
 
 impl Policy {
     /// Parses the policy of a key in another Region, and binds it to this Region's principals.
     /// Principals that do not exist here stay unbound, because they make no requests here.
-    pub fn from_elsewhere(view: &View, text: &str) -> Self {
+    pub fn from_other_region(view: &View, text: &str) -> Self {
         let unbound = Self::new(text, BTreeMap::new());
         let known = |named| resolve(view, named).flatten();
         let ids: BTreeMap<_, _> = unbound.document.principals().filter_map(known).collect();
@@ -55,7 +55,7 @@ impl Policy {
 }
 
 /// Builds a policy in which each user and role is bound to its unique id.
-fn bound(
+fn bind_principals(
     view: &View,
     kind: Kind,
     make: impl Fn(BTreeMap<String, String>) -> Policy,
@@ -95,7 +95,7 @@ pub(super) fn resolve(view: &View, named: &NamedPrincipal) -> Option<Option<(Str
             let id = view.unique_id(&arn.parse().ok()?)?;
             Some(Some((arn.clone(), id)))
         }
-        NamedPrincipal::UniqueId(id) => view.own_policies(id).map(|_| None),
+        NamedPrincipal::UniqueId(id) => view.principal_policies(id).map(|_| None),
         NamedPrincipal::CanonicalUser(_) => None,
     }
 }
@@ -110,7 +110,7 @@ pub(super) fn refuse_lockout(
 ) -> Result<(), Reason> {
     let caller = author(view, command)?;
     let id = if command.role_id.is_empty() { &command.user_id } else { &command.role_id };
-    let own = view.own_policies(id).ok_or(Reason::PolicyLockout)?;
+    let own = view.principal_policies(id).ok_or(Reason::PolicyLockout)?;
     let resource = key.to_string();
     let query = Query {
         caller: &caller,
@@ -136,7 +136,7 @@ pub(super) fn refuse_lockout(
 
 /// Selects the policy rules by cluster version, so that all releases get the same result.
 fn rules(view: &View) -> Rules {
-    if view.cluster_version() < AS_DOCUMENTED { Rules::Version8 } else { Rules::Current }
+    if view.cluster_version() < AWS_POLICY_VERSION { Rules::Version8 } else { Rules::Current }
 }
 
 /// Returns the session policies of the command's author.
@@ -151,7 +151,7 @@ fn session_policies(
     });
     let managed = command.session_policy_ids.iter().map(|id| {
         let id = id.parse().map_err(|_| Reason::Malformed)?;
-        view.managed_policy(&id).map(|policy| in_force(policy)).ok_or(Reason::PolicyLockout)
+        view.managed_policy(&id).map(|policy| default_document(policy)).ok_or(Reason::PolicyLockout)
     });
     inline.into_iter().chain(managed).collect()
 }

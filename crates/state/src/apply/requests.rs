@@ -2,10 +2,10 @@
 
 use prost::Message;
 
-use crate::limits::REQUEST_MEMORY_COUNT;
+use crate::limits::MAX_REQUEST_RESULTS;
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{Command, Outcome};
-use crate::requests::Remembered;
+use crate::requests::RequestResult;
 use crate::transition::Transition;
 
 /// Stores a result. `Stale` is not stored, because the proposer authorises again and retries.
@@ -15,15 +15,15 @@ pub(super) fn remember(next: &mut Transition<'_>, command: &Command, outcome: &O
         return;
     }
     let (at, index) = (next.view.clock, next.index());
-    next.put_request(&Remembered { id, at, index, outcome: outcome.encode_to_vec() });
+    next.put_request(&RequestResult { id, at, index, outcome: outcome.encode_to_vec() });
 }
 
 /// Removes the oldest chunk if all its results have expired, or if there are too many results. One
 /// chunk per command is enough, as a command adds one result at most, and keeps commands fast.
-pub(super) fn forget_old(next: &mut Transition<'_>) {
+pub(super) fn prune_expired(next: &mut Transition<'_>) {
     let Some((&number, chunk)) = next.view.request_chunks.first() else { return };
     let newest = chunk.newest();
-    if next.view.is_forgotten(newest) || next.view.requests.size() >= REQUEST_MEMORY_COUNT {
+    if next.view.is_result_expired(newest) || next.view.requests.size() >= MAX_REQUEST_RESULTS {
         next.remove_requests(number);
     }
 }

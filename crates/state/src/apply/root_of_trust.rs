@@ -4,20 +4,20 @@ use keystead_crypto::envelope;
 use keystead_crypto::seal::newest_epoch;
 use keystead_types::{Incarnation, UnixMillis};
 
-use super::{Execution, done, iam, key_id};
+use super::{OpResult, done, iam, key_id};
 use crate::model::{Cluster, DomainKey, Key, SealedRoot};
 use crate::proto::{self, Reason};
 use crate::records;
 use crate::transition::Transition;
 
 /// Adds and removes seals atomically. At least one seal must remain.
-pub(super) fn change_seals(next: &mut Transition<'_>, op: &proto::ChangeSeals) -> Execution {
+pub(super) fn change_seals(next: &mut Transition<'_>, op: &proto::ChangeSeals) -> OpResult {
     let cluster = next.view.cluster.as_deref().ok_or(Reason::NotInitialised)?.clone();
     let known = |id: &String| cluster.sealed_roots.iter().any(|root| root.seal_id == *id);
     if !op.remove.iter().all(known) {
         return Err(Reason::SealNotFound.into());
     }
-    let sealed_roots = changed(&cluster.sealed_roots, &op.remove, &op.add);
+    let sealed_roots = updated_seals(&cluster.sealed_roots, &op.remove, &op.add);
     if sealed_roots.is_empty() {
         return Err(Reason::LastSeal.into());
     }
@@ -31,7 +31,7 @@ pub(super) fn change_seals(next: &mut Transition<'_>, op: &proto::ChangeSeals) -
 }
 
 /// Switches to a new root key, unless the seals or domain keys changed after it was prepared.
-pub(super) fn rotate_root(next: &mut Transition<'_>, op: &proto::RotateRoot) -> Execution {
+pub(super) fn rotate_root(next: &mut Transition<'_>, op: &proto::RotateRoot) -> OpResult {
     let cluster = next.view.cluster.as_deref().ok_or(Reason::NotInitialised)?.clone();
     let sealed_roots: Vec<SealedRoot> = op.sealed_roots.iter().cloned().map(Into::into).collect();
     let known = cluster.sealed_roots.iter().map(|root| &root.seal_id);
@@ -59,7 +59,7 @@ pub(super) fn rotate_root(next: &mut Transition<'_>, op: &proto::RotateRoot) -> 
 }
 
 /// Marks a join token as used, so that it admits only one node.
-pub(super) fn use_join_token(next: &mut Transition<'_>, op: &proto::UseJoinToken) -> Execution {
+pub(super) fn use_join_token(next: &mut Transition<'_>, op: &proto::UseJoinToken) -> OpResult {
     let cluster = next.view.cluster.as_deref().ok_or(Reason::NotInitialised)?.clone();
     let token = op.token.clone().ok_or(Reason::Malformed)?;
     let now = next.view.clock;
@@ -78,24 +78,24 @@ pub(super) fn use_join_token(next: &mut Transition<'_>, op: &proto::UseJoinToken
 
 /// The minimum time until any key is deleted after a recovery or restore. The deletion may have
 /// been cancelled in the history that was lost.
-const REPRIEVE_MS: u64 = 7 * UnixMillis::DAY;
+const DELETION_GRACE_MS: u64 = 7 * UnixMillis::DAY;
 
 /// Starts a new incarnation from the state of one node or of a backup. Later changes are lost and
 /// may include revocations, so all sessions are revoked.
 pub(super) fn begin_incarnation(
     next: &mut Transition<'_>,
     op: &proto::BeginIncarnation,
-) -> Execution {
+) -> OpResult {
     let cluster = next.view.cluster.as_deref().ok_or(Reason::NotInitialised)?.clone();
     let incarnation = Incarnation(op.incarnation);
     if incarnation == Incarnation::FIRST {
         return Err(Reason::Malformed.into());
     }
-    let sealed_roots = changed(&cluster.sealed_roots, &[], &op.add_seals);
+    let sealed_roots = updated_seals(&cluster.sealed_roots, &[], &op.add_seals);
     next.put_cluster(Cluster { incarnation, sealed_roots, ..cluster });
     iam::sessions::revoke_all(next);
-    let reprieved = next.view.clock.plus(REPRIEVE_MS);
-    let due: Vec<_> = next.view.keys_due(reprieved).collect();
+    let reprieved = next.view.clock.plus(DELETION_GRACE_MS);
+    let due: Vec<_> = next.view.deletions_due(reprieved).collect();
     for id in due {
         if let Some(key) = next.key(&id) {
             next.put_key(Key { deletion: Some(reprieved), ..Key::clone(&key) });
@@ -108,7 +108,7 @@ pub(super) fn begin_incarnation(
 pub(super) fn rotate_domain_key(
     next: &mut Transition<'_>,
     op: &proto::RotateDomainKey,
-) -> Execution {
+) -> OpResult {
     let cluster = next.view.cluster.as_deref().ok_or(Reason::NotInitialised)?.clone();
     let key = op.domain_key.clone().map(records::read_domain_key).ok_or(Reason::Malformed)?;
     if Some(key.epoch) != cluster.domain_key_epoch.checked_add(1) {
@@ -121,10 +121,7 @@ pub(super) fn rotate_domain_key(
 }
 
 /// Stores key material rewrapped under a newer domain key. Skips any that has changed meanwhile.
-pub(super) fn rewrap_materials(
-    next: &mut Transition<'_>,
-    op: &proto::RewrapMaterials,
-) -> Execution {
+pub(super) fn rewrap_materials(next: &mut Transition<'_>, op: &proto::RewrapMaterials) -> OpResult {
     for new in &op.materials {
         let known = next.view.domain_key(epoch(&new.wrapped)).is_some();
         let Some(key) = next.key(&key_id(new.key.as_ref())?).filter(|_| known) else { continue };
@@ -152,7 +149,7 @@ fn epoch(wrapped: &[u8]) -> u32 {
     envelope::epoch(wrapped).unwrap_or_default()
 }
 
-fn changed(
+fn updated_seals(
     roots: &[SealedRoot],
     remove: &[String],
     add: &[proto::SealedRootRecord],

@@ -2,7 +2,7 @@
 
 use keystead_types::{KeyState, Origin, UnixMillis};
 
-use super::{Execution, done, fresh_customer_key, key_id, refuse_pending_deletion};
+use super::{OpResult, done, fresh_customer_key, key_id, refuse_pending_deletion};
 use crate::apply::execution::refuse_unknown_relatives;
 use crate::limits::ON_DEMAND_ROTATIONS;
 use crate::model::{Key, Material, MaterialRotation, MaterialState, Rotation};
@@ -14,18 +14,18 @@ use crate::transition::Transition;
 /// The allowed periods of automatic rotation.
 const PERIOD_DAYS: std::ops::RangeInclusive<u32> = 90..=2560;
 /// An on-demand rotation is rejected if an automatic one is due within this time.
-const NEAR: u64 = 20 * 60 * 1000;
+const ROTATION_NEAR_MS: u64 = 20 * 60 * 1000;
 
 pub(super) fn enable(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::EnableKeyRotation,
-) -> Execution {
-    let mut key = schedulable(next, at, op.key.as_ref())?;
+) -> OpResult {
+    let mut key = auto_rotatable_key(next, at, op.key.as_ref())?;
     if !PERIOD_DAYS.contains(&op.period_days) {
         return Err(Reason::Malformed.into());
     }
-    key.rotation = Some(Box::new(from_now(next, op.period_days)));
+    key.rotation = Some(Box::new(schedule_from_now(next, op.period_days)));
     next.put_key(key);
     Ok(done())
 }
@@ -34,8 +34,8 @@ pub(super) fn disable(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::DisableKeyRotation,
-) -> Execution {
-    let mut key = schedulable(next, at, op.key.as_ref())?;
+) -> OpResult {
+    let mut key = auto_rotatable_key(next, at, op.key.as_ref())?;
     if key.rotation.take().is_some() {
         next.put_key(key);
     }
@@ -43,7 +43,7 @@ pub(super) fn disable(
 }
 
 /// Rotates a key on demand. The schedule of automatic rotations does not change.
-pub(super) fn rotate(next: &mut Transition<'_>, at: u64, op: &proto::RotateKey) -> Execution {
+pub(super) fn rotate(next: &mut Transition<'_>, at: u64, op: &proto::RotateKey) -> OpResult {
     let mut key = fresh_customer_key(next, at, op.key.as_ref())?;
     let clock = next.view.clock;
     if key.expire(clock) {
@@ -54,13 +54,13 @@ pub(super) fn rotate(next: &mut Transition<'_>, at: u64, op: &proto::RotateKey) 
     if !key.can_rotate() {
         return Err(Reason::Malformed.into());
     }
-    if key.spreads() {
+    if key.is_spreading() {
         return Err(Reason::MaterialSpreading.into());
     }
     if key.on_demand_rotations() >= ON_DEMAND_ROTATIONS {
         return Err(Reason::RotationLimit.into());
     }
-    if key.rotation_due().is_some_and(|due| due <= clock.plus(NEAR)) {
+    if key.rotation_due().is_some_and(|due| due <= clock.plus(ROTATION_NEAR_MS)) {
         return Err(Reason::RotationNear.into());
     }
     let rotation = MaterialRotation { at: clock, on_demand: true };
@@ -73,7 +73,7 @@ pub(super) fn rotate(next: &mut Transition<'_>, at: u64, op: &proto::RotateKey) 
 }
 
 /// Rotates the listed keys that still exist, are enabled and are due. Silently skips the others.
-pub(super) fn rotate_due(next: &mut Transition<'_>, op: &proto::RotateDueKeys) -> Execution {
+pub(super) fn rotate_due(next: &mut Transition<'_>, op: &proto::RotateDueKeys) -> OpResult {
     let clock = next.view.clock;
     let mut rotated: Vec<(_, Key)> = Vec::with_capacity(op.rotations.len());
     // Prepare all rotations before storing any: a rejected command must change nothing.
@@ -91,7 +91,7 @@ pub(super) fn rotate_due(next: &mut Transition<'_>, op: &proto::RotateDueKeys) -
         let rotation = MaterialRotation { at: clock, on_demand: false };
         add_current(&mut key, due.material.as_ref(), rotation)?;
         let period_days = key.rotation.as_ref().map(|rotation| rotation.period_days);
-        key.rotation = period_days.map(|days| Box::new(from_now(next, days)));
+        key.rotation = period_days.map(|days| Box::new(schedule_from_now(next, days)));
         rotated.push((due.key.clone(), key));
     }
     let mut keys = Vec::with_capacity(rotated.len());
@@ -103,7 +103,7 @@ pub(super) fn rotate_due(next: &mut Transition<'_>, op: &proto::RotateDueKeys) -
 }
 
 /// Returns the named key, if its automatic rotation can be configured.
-fn schedulable(
+fn auto_rotatable_key(
     next: &Transition<'_>,
     at: u64,
     key: Option<&proto::KeyRef>,
@@ -126,12 +126,12 @@ fn refuse_unusable(key: &Key) -> Result<(), Reason> {
         KeyState::Disabled => Err(Reason::KeyDisabled),
         KeyState::PendingImport => Err(Reason::KeyPendingImport),
         // The shared properties are frozen while another Region takes over as the primary.
-        KeyState::Updating if key.is_succeeded() => Err(Reason::KeyUpdating),
+        KeyState::Updating if key.has_successor() => Err(Reason::KeyUpdating),
         _ => Ok(()),
     }
 }
 
-pub(super) fn from_now(next: &Transition<'_>, period_days: u32) -> Rotation {
+pub(super) fn schedule_from_now(next: &Transition<'_>, period_days: u32) -> Rotation {
     let period = u64::from(period_days) * UnixMillis::DAY;
     Rotation { period_days, next: next.view.clock.plus(period) }
 }

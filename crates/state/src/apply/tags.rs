@@ -1,6 +1,6 @@
 //! Commands for key tags. Policies can refer to tags, so every change may remove a right.
 
-use super::{Execution, done, fresh_customer_key, refuse_pending_deletion};
+use super::{OpResult, done, fresh_customer_key, refuse_pending_deletion};
 use crate::proto::{self, Reason};
 use crate::quotas::Quotas;
 use crate::transition::Transition;
@@ -10,7 +10,7 @@ pub(super) fn tag(
     at: u64,
     quotas: Quotas,
     op: &proto::TagKey,
-) -> Execution {
+) -> OpResult {
     let mut key = fresh_customer_key(next, at, op.key.as_ref())?;
     refuse_pending_deletion(&key)?;
     let before = key.tags.len();
@@ -24,7 +24,7 @@ pub(super) fn tag(
     Ok(done())
 }
 
-pub(super) fn untag(next: &mut Transition<'_>, at: u64, op: &proto::UntagKey) -> Execution {
+pub(super) fn untag(next: &mut Transition<'_>, at: u64, op: &proto::UntagKey) -> OpResult {
     let mut key = fresh_customer_key(next, at, op.key.as_ref())?;
     refuse_pending_deletion(&key)?;
     for name in &op.tag_keys {

@@ -11,40 +11,42 @@ pub const CLUSTER_VERSION: u32 = 10;
 /// The cluster version from which policies are evaluated as AWS documents them, also in `apply`. It
 /// also adds AWS managed policies and federated users, and makes the tag keys of policies and OIDC
 /// providers case-sensitive.
-pub const AS_DOCUMENTED: u32 = 9;
+pub const AWS_POLICY_VERSION: u32 = 9;
 /// The cluster version from which sessions stay invalid after their access key is reactivated or
 /// their suspended account is resumed.
-pub(super) const ENDED_IS_ENDED: u32 = 9;
+pub(super) const SESSION_END_VERSION: u32 = 9;
 /// The cluster version from which an operator can fail over from a lost Region. A Region that is
 /// connected again is asked for a full sync, and no key waits for the answer.
-pub(super) const FAILS_OVER: u32 = 9;
+pub(super) const FAILOVER_VERSION: u32 = 9;
 /// The cluster version from which the members' certificate authority can be replaced.
-const ROTATES_AUTHORITY: u32 = 9;
+const CA_ROTATION_VERSION: u32 = 9;
 /// The cluster version from which the state records when access keys and roles were last used.
-const TELLS_WHO_ASKED: u32 = 9;
+const IDENTITY_USE_VERSION: u32 = 9;
 /// The cluster version from which custom key stores exist.
-const HAS_KEY_STORES: u32 = 9;
+const KEY_STORES_VERSION: u32 = 9;
 
 /// The version that every release supports.
 pub const FIRST_VERSION: u32 = 1;
 
 /// Returns the cluster version that a command requires. Older members would stop at the command or
 /// apply it differently. List here whatever a release adds to commands, with its cluster version.
-pub fn least_version(operation: &Operation) -> u32 {
+pub fn required_version(operation: &Operation) -> u32 {
     match operation {
         Operation::RaiseVersion(op) => op.version,
-        Operation::FailOver(_) => FAILS_OVER,
-        Operation::RotateAuthority(_) | Operation::AdvanceAuthority(_) => ROTATES_AUTHORITY,
-        Operation::RecordKeyUses(op) if !op.identities.is_empty() => TELLS_WHO_ASKED,
+        Operation::FailOver(_) => FAILOVER_VERSION,
+        Operation::RotateAuthority(_) | Operation::AdvanceAuthority(_) => CA_ROTATION_VERSION,
+        Operation::RecordKeyUses(op) if !op.identities.is_empty() => IDENTITY_USE_VERSION,
         Operation::CreateKeyStore(_)
         | Operation::UpdateKeyStore(_)
         | Operation::DeleteKeyStore(_)
-        | Operation::SetConnection(_) => HAS_KEY_STORES,
-        Operation::CreateKey(op) if op.stored.is_some() => HAS_KEY_STORES,
-        Operation::CreateGrant(op) if names_federated_user(op) => AS_DOCUMENTED,
-        _ if attaches_aws_policy(operation) => AS_DOCUMENTED,
+        | Operation::SetConnection(_) => KEY_STORES_VERSION,
+        Operation::CreateKey(op) if op.stored.is_some() => KEY_STORES_VERSION,
+        Operation::CreateGrant(op) if names_federated_user(op) => AWS_POLICY_VERSION,
+        _ if attaches_aws_policy(operation) => AWS_POLICY_VERSION,
         _ => match policy(operation) {
-            Some((kind, text)) if Document::is_unknown_to_version8(kind, text) => AS_DOCUMENTED,
+            Some((kind, text)) if Document::is_unknown_to_version8(kind, text) => {
+                AWS_POLICY_VERSION
+            }
             _ => FIRST_VERSION,
         },
     }

@@ -62,7 +62,7 @@ pub struct GrantConstraints {
 impl Grant {
     /// Returns whether two grants are equal apart from their ids, their creation times and the
     /// names of principals that were renamed in between.
-    pub fn says_the_same(&self, other: &Self) -> bool {
+    pub fn is_equivalent(&self, other: &Self) -> bool {
         let named = |principal: &GrantPrincipal| principal.named.clone();
         let Self { id, created, .. } = *self;
         let (grantee, retiring) = (self.grantee.clone(), self.retiring.clone());

@@ -71,7 +71,7 @@ impl Material {
     }
 
     /// Returns whether the key keeps this entry permanently, because ciphertexts may depend on it.
-    pub fn is_lasting(&self) -> bool {
+    pub fn is_permanent(&self) -> bool {
         match self.state {
             MaterialState::PendingRotation => false,
             MaterialState::Spreading => self.origin != Origin::External,
@@ -140,14 +140,14 @@ impl Key {
     }
 
     /// Returns whether the key has current key material, and all its permanent material is present.
-    pub fn is_whole(&self) -> bool {
-        let mut lasting = self.materials.iter().filter(|material| material.is_lasting());
-        self.current().is_some() && lasting.all(Material::is_present)
+    pub fn has_all_material(&self) -> bool {
+        let mut permanent = self.materials.iter().filter(|material| material.is_permanent());
+        self.current().is_some() && permanent.all(Material::is_present)
     }
 
     /// Returns the imported key material that is waiting for a rotation.
     pub fn pending(&self) -> Option<&Material> {
-        self.materials.iter().find(|material| !material.is_lasting())
+        self.materials.iter().find(|material| !material.is_permanent())
     }
 
     /// Returns the earliest expiry time of any of the key's materials.
@@ -171,20 +171,21 @@ impl Key {
         let expired = |material: &Material| material.expires.is_some_and(|at| at <= time);
         let gone = self.materials.iter().filter(|material| expired(material));
         let gone: Vec<MaterialId> = gone.map(|material| material.id).collect();
-        gone.iter().for_each(|id| self.take_material(*id));
+        gone.iter().for_each(|id| self.remove_material(*id));
         !gone.is_empty()
     }
 
     /// Removes key material. Its entry stays so that it can be imported again, unless it was never
     /// used for encryption. A replica keeps every entry, because it mirrors the primary's list.
-    pub(crate) fn take_material(&mut self, id: MaterialId) {
+    pub(crate) fn remove_material(&mut self, id: MaterialId) {
         let is_replica = self.as_replica().is_some();
         let Some(taken) = self.materials.iter_mut().find(|material| material.id == id) else {
             return;
         };
-        if taken.is_lasting() || is_replica {
+        if taken.is_permanent() || is_replica {
             (taken.wrapped, taken.expires) = (Box::default(), None);
-            if taken.is_lasting() && matches!(self.state, KeyState::Enabled | KeyState::Disabled) {
+            if taken.is_permanent() && matches!(self.state, KeyState::Enabled | KeyState::Disabled)
+            {
                 self.state = KeyState::PendingImport;
             }
             return;
@@ -196,7 +197,7 @@ impl Key {
     }
 
     /// Returns whether the key's deletion window has ended.
-    pub fn is_due(&self, clock: UnixMillis) -> bool {
+    pub fn is_deletion_due(&self, clock: UnixMillis) -> bool {
         self.deletion.is_some_and(|deletion| deletion <= clock)
     }
 
@@ -204,7 +205,7 @@ impl Key {
     /// enabled, a replica, or a primary whose newest key material has not reached all replicas.
     pub fn rotation_due(&self) -> Option<UnixMillis> {
         let rotates =
-            self.state == KeyState::Enabled && self.as_replica().is_none() && !self.spreads();
+            self.state == KeyState::Enabled && self.as_replica().is_none() && !self.is_spreading();
         self.rotation.as_ref().filter(|_| rotates).map(|rotation| rotation.next)
     }
 

@@ -22,6 +22,6 @@ pub use key::{Alias, Key, KeyUse, Material, MaterialRotation, MaterialState, Rot
 pub use keystead_crypto::seal::SealedRoot;
 pub use policy::{Policy, policy_size};
 pub use regions::{RegionIdentity, RegionPeer, RegionStream};
-pub(crate) use regions::{generation, name_stream};
+pub(crate) use regions::{generation, stream_name};
 pub(crate) use relatives::read_optional_id;
 pub use relatives::{Family, GivenUp, MultiRegion, RefusedOffer, Replica, Revision};

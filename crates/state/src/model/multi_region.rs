@@ -18,13 +18,14 @@ impl Key {
     /// Leaves the state `Updating`. Imported key material may have expired in the meantime.
     pub(crate) fn end_update(&mut self) {
         if self.state == KeyState::Updating {
-            self.state = if self.is_whole() { KeyState::Enabled } else { KeyState::PendingImport };
+            self.state =
+                if self.has_all_material() { KeyState::Enabled } else { KeyState::PendingImport };
         }
     }
 
     /// Starts or suspends the deletion window. The window of a primary runs only once its last
     /// replica is deleted; the window of any other key runs at once.
-    pub(crate) fn settle_deletion(&mut self, clock: UnixMillis) {
+    pub(crate) fn update_deletion_state(&mut self, clock: UnixMillis) {
         let waits = self.as_primary().is_some_and(|primary| !primary.replicas.is_empty());
         match (self.state, self.deletion) {
             (KeyState::PendingReplicaDeletion, _) if !waits => {
@@ -43,17 +44,17 @@ impl Key {
     }
 
     /// Returns whether this key is a primary that has asked another Region to take over.
-    pub(crate) fn is_succeeded(&self) -> bool {
+    pub(crate) fn has_successor(&self) -> bool {
         self.as_primary().is_some_and(|primary| primary.successor.is_some())
     }
 
     /// Returns the id of the key material that is pending rotation, if it was imported here.
-    pub(crate) fn imported(&self) -> Option<MaterialId> {
+    pub(crate) fn pending_import(&self) -> Option<MaterialId> {
         self.pending().filter(|pending| pending.is_present()).map(|pending| pending.id)
     }
 
     /// Returns whether the newest key material has yet to reach all replicas.
-    pub fn spreads(&self) -> bool {
+    pub fn is_spreading(&self) -> bool {
         self.materials.iter().any(|material| material.state == MaterialState::Spreading)
     }
 

@@ -57,7 +57,7 @@ impl RegionStream {
     /// Returns the initial positions for a newly connected peer.
     pub(crate) fn first(random: [u8; 16]) -> Self {
         Self {
-            outgoing: name_stream(random, 1),
+            outgoing: stream_name(random, 1),
             sent: 0,
             confirmed_tag: 0,
             incoming: None,
@@ -82,7 +82,7 @@ pub(crate) fn generation(name: &[u8; 16]) -> u64 {
 }
 
 /// Builds a stream name: `u64 generation ‖ 8 random bytes`.
-pub(crate) fn name_stream(random: [u8; 16], generation: u64) -> [u8; 16] {
+pub(crate) fn stream_name(random: [u8; 16], generation: u64) -> [u8; 16] {
     let mut name = random;
     name[..8].copy_from_slice(&generation.to_be_bytes());
     name

@@ -39,18 +39,18 @@ impl Revision {
 
 /// The number of epochs that a failover advances. The lost primary may have advanced by two, by
 /// cancelling a takeover that its successor had started.
-const FAILOVER: u64 = 3;
+const FAILOVER_EPOCHS: u64 = 3;
 
 impl Revision {
     /// Returns the first revision after a failover from the primary of this revision.
     #[must_use]
     pub(crate) fn failed_over(self, tag: u64) -> Self {
-        self.first_after(FAILOVER, tag)
+        self.first_after(FAILOVER_EPOCHS, tag)
     }
 
     /// Returns whether this revision is far enough after `before` to result from a failover.
     pub(crate) fn has_failed_over_from(self, before: Self) -> bool {
-        self.epoch >= before.epoch.saturating_add(FAILOVER)
+        self.epoch >= before.epoch.saturating_add(FAILOVER_EPOCHS)
     }
 }
 
@@ -71,9 +71,9 @@ impl Family {
 
     /// Returns the proof that the Region `requester` has a related key. The proof reveals nothing
     /// to other parties, and is invalid if another Region presents it.
-    pub(crate) fn proof(self, id: KeyId, asks: &Region) -> Option<[u8; 32]> {
-        let (family, asks) = (self.0?, asks.as_str().as_bytes());
-        Some(sha256(&[&b"keystead.v1.family"[..], &family, &id.bytes()[..], asks].concat()))
+    pub(crate) fn proof(self, id: KeyId, requester: &Region) -> Option<[u8; 32]> {
+        let (family, requester) = (self.0?, requester.as_str().as_bytes());
+        Some(sha256(&[&b"keystead.v1.family"[..], &family, &id.bytes()[..], requester].concat()))
     }
 
     /// Returns whether the key has a family. Without one, a matching family proves nothing.
@@ -153,7 +153,7 @@ pub struct GivenUp {
 }
 
 impl GivenUp {
-    pub(crate) fn nothing(region: Region, at: UnixMillis) -> Self {
+    pub(crate) fn empty(region: Region, at: UnixMillis) -> Self {
         Self { region, at, materials: Vec::new(), period_days: None, replicas: Vec::new() }
     }
 }
@@ -171,7 +171,7 @@ pub struct RefusedOffer {
 
 impl MultiRegion {
     /// Returns the configuration of a new primary without replicas.
-    pub(crate) fn alone(region: Region, family: Family) -> Self {
+    pub(crate) fn new_primary(region: Region, family: Family) -> Self {
         Self {
             primary: region,
             replicas: Vec::new(),

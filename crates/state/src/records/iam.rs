@@ -13,7 +13,7 @@ use crate::proto;
 use crate::records::Arc;
 
 /// Looks up a shared policy by its stored id.
-pub(crate) type Shared<'a> = dyn Fn(&[u8]) -> Option<Arc<Policy>> + 'a;
+pub(crate) type PolicyLookup<'a> = dyn Fn(&[u8]) -> Option<Arc<Policy>> + 'a;
 
 pub(crate) fn user(user: &User) -> Vec<u8> {
     proto::UserRecord {
@@ -33,7 +33,7 @@ pub(crate) fn user(user: &User) -> Vec<u8> {
     .encode_to_vec()
 }
 
-pub(crate) fn read_user(record: proto::UserRecord, shared: &Shared<'_>) -> Option<User> {
+pub(crate) fn read_user(record: proto::UserRecord, shared: &PolicyLookup<'_>) -> Option<User> {
     let permissions = read_permissions(shared, record.inline_policies, &record.attached_policies)?;
     Some(User {
         id: record.id.parse().ok()?,
@@ -70,7 +70,7 @@ pub(crate) fn role(role: &Role) -> Vec<u8> {
     .encode_to_vec()
 }
 
-pub(crate) fn read_role(record: proto::RoleRecord, shared: &Shared<'_>) -> Option<Role> {
+pub(crate) fn read_role(record: proto::RoleRecord, shared: &PolicyLookup<'_>) -> Option<Role> {
     let permissions = read_permissions(shared, record.inline_policies, &record.attached_policies)?;
     let trust_policy = shared(&record.trust_policy_id)?;
     let role = Role {
@@ -132,7 +132,7 @@ pub(crate) fn group(group: &Group) -> Vec<u8> {
     .encode_to_vec()
 }
 
-pub(crate) fn read_group(record: proto::GroupRecord, shared: &Shared<'_>) -> Option<Group> {
+pub(crate) fn read_group(record: proto::GroupRecord, shared: &PolicyLookup<'_>) -> Option<Group> {
     let permissions = read_permissions(shared, record.inline_policies, &record.attached_policies)?;
     Some(Group {
         id: record.id.parse().ok()?,
@@ -170,7 +170,7 @@ pub(crate) fn managed_policy(policy: &ManagedPolicy) -> Vec<u8> {
 
 pub(crate) fn read_managed_policy(
     record: proto::ManagedPolicyRecord,
-    shared: &Shared<'_>,
+    shared: &PolicyLookup<'_>,
 ) -> Option<ManagedPolicy> {
     let version = |version: &proto::PolicyVersionRecord| {
         Some(PolicyVersion {
@@ -206,7 +206,7 @@ fn inline(permissions: &Permissions) -> Vec<proto::InlinePolicyRecord> {
 }
 
 fn read_permissions(
-    shared: &Shared<'_>,
+    shared: &PolicyLookup<'_>,
     inline: Vec<proto::InlinePolicyRecord>,
     attached: &[String],
 ) -> Option<Permissions> {

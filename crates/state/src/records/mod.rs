@@ -26,7 +26,9 @@ pub(crate) use iam::{
     read_role, read_user, role, user,
 };
 pub(crate) use regions::{identity, outgoing, peer, read_identity, read_peer, read_stream, stream};
-pub(crate) use relatives::{read_material_id, read_replica, read_revision, revision, told_replica};
+pub(crate) use relatives::{
+    read_material_id, read_replica, read_revision, revision, shared_replica_record,
+};
 
 /// A stored row that this version does not understand.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -26,7 +26,7 @@ impl Key {
             origin: self.origin.code().into(),
             revision: Some(revision(relatives.revision)),
             primary_region: relatives.primary.to_string(),
-            replicas: relatives.replicas.iter().map(told_replica).collect(),
+            replicas: relatives.replicas.iter().map(shared_replica_record).collect(),
             materials: self.materials.iter().map(material).collect(),
             current_material: self.current_material,
             rotation: self.rotation.as_deref().map(records::rotation),
@@ -48,7 +48,7 @@ pub(crate) fn read_revision(record: proto::RevisionRecord) -> Revision {
 }
 
 /// Returns the replica's record for messages to peers, without its progress.
-pub(crate) fn told_replica(replica: &Replica) -> proto::ReplicaRecord {
+pub(crate) fn shared_replica_record(replica: &Replica) -> proto::ReplicaRecord {
     let (region, since) = (replica.region.to_string(), Some(revision(replica.since)));
     proto::ReplicaRecord { region, since, holds: None, imported: Vec::new() }
 }
@@ -66,7 +66,7 @@ pub(crate) fn multi_region(relatives: &MultiRegion) -> proto::MultiRegionRecord 
     let replica = |replica: &Replica| proto::ReplicaRecord {
         holds: replica.holds.map(revision),
         imported: replica.imported.map(|id| id.bytes().to_vec()).unwrap_or_default(),
-        ..told_replica(replica)
+        ..shared_replica_record(replica)
     };
     let is_first = relatives.revision == Revision::FIRST;
     proto::MultiRegionRecord {

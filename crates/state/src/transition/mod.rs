@@ -12,19 +12,19 @@ use keystead_types::{AccountId, AliasName, KeyId, KeyManager, UnixMillis};
 use prost::Message;
 use rpds::HashTrieMapSync;
 
-use crate::erasures::{Erased, LostMaterial, loses_material};
-use crate::forwarded::Forwarding;
+use crate::erasures::{ErasureReport, LostMaterial, loses_material};
+use crate::forwarded::ForwardedCall;
 use crate::key_stores::KeyStore;
 use crate::model::{
     Account, Alias, Authority, Cluster, Credential, DomainKey, Grant, IdentityUse, Key, KeyUse,
     Policy,
 };
 use crate::records;
-use crate::requests::{Remembered, RequestChunk, chunk_number};
+use crate::requests::{RequestChunk, RequestResult, chunk_number};
 use crate::rows::{self, RowChange};
 use crate::view::{SharedPolicy, View};
 
-pub(crate) use regions::change;
+pub(crate) use regions::change_message;
 
 /// The View that a command is changing, and the rows changed so far.
 pub(crate) struct Transition<'v> {
@@ -86,7 +86,7 @@ impl<'v> Transition<'v> {
     }
 
     /// Records that key usage is tracked from this time on, unless it already is.
-    pub(crate) fn know_uses(&mut self) {
+    pub(crate) fn start_usage_tracking(&mut self) {
         let Some(cluster) = self.view.cluster.as_deref() else { return };
         if cluster.uses_known_since.is_none() {
             let uses_known_since = Some(self.view.clock);
@@ -156,7 +156,7 @@ impl<'v> Transition<'v> {
             Some(old) => {
                 self.reindex_key(&old, &key);
                 if loses_material(&old, Some(&key)) {
-                    self.lose_material(&key);
+                    self.record_lost_material(&key);
                 }
             }
             None => {
@@ -228,19 +228,19 @@ impl<'v> Transition<'v> {
         self.view.keys.remove_mut(&key.id);
         self.view.regions.keys.remove_mut(&key.id);
         if loses_material(key, None) {
-            self.lose_material(key);
+            self.record_lost_material(key);
         }
     }
 
     /// Updates the account's key count. AWS managed keys do not count towards the quota.
-    fn count_key(&mut self, key: &Key, enters: bool) {
+    fn count_key(&mut self, key: &Key, add: bool) {
         if key.manager == KeyManager::Customer {
-            count(&mut self.view.key_counts, key.account, enters);
+            count(&mut self.view.key_counts, key.account, add);
         }
     }
 
     /// Records that every node must erase key material of this key.
-    fn lose_material(&mut self, key: &Key) {
+    fn record_lost_material(&mut self, key: &Key) {
         let (index, at) = (self.index(), self.view.clock);
         self.put_lost(LostMaterial { key: key.id, account: key.account, index, at });
     }
@@ -258,26 +258,26 @@ impl<'v> Transition<'v> {
         self.view.erasures.forget(key);
     }
 
-    pub(crate) fn put_erased(&mut self, erased: Erased) {
+    pub(crate) fn put_erased(&mut self, erased: ErasureReport) {
         let old = self.view.erasures.stored(erased).map(|old| old.record().encode_to_vec());
         self.put(rows::erased(erased.node, erased.through), old, erased.record().encode_to_vec());
         self.view.erasures.put_erased(erased);
     }
 
-    pub(crate) fn forget_erased(&mut self, erased: Erased) {
+    pub(crate) fn forget_erased(&mut self, erased: ErasureReport) {
         let old = self.view.erasures.stored(erased).map(|old| old.record().encode_to_vec());
         self.delete(rows::erased(erased.node, erased.through), old);
         self.view.erasures.forget_erased(erased);
     }
 
-    pub(crate) fn put_forwarded(&mut self, forwarding: Forwarding) {
+    pub(crate) fn put_forwarded(&mut self, forwarding: ForwardedCall) {
         let record = forwarding.record().encode_to_vec();
         let old = self.view.forwarded.contains(&forwarding).then(|| record.clone());
         self.put(rows::forwarded(forwarding.signed, &forwarding.digest), old, record);
         self.view.forwarded.put(forwarding);
     }
 
-    pub(crate) fn forget_forwarded(&mut self, forwarding: Forwarding) {
+    pub(crate) fn forget_forwarded(&mut self, forwarding: ForwardedCall) {
         let record = || forwarding.record().encode_to_vec();
         let old = self.view.forwarded.contains(&forwarding).then(record);
         self.delete(rows::forwarded(forwarding.signed, &forwarding.digest), old);
@@ -302,10 +302,10 @@ impl<'v> Transition<'v> {
         self.view.uses.insert_mut(key_use.key, key_use);
     }
 
-    pub(crate) fn put_identity_use(&mut self, told: IdentityUse) {
-        let old = self.view.identity_uses.get(&told.id).map(|old| old.record().encode_to_vec());
-        self.put(rows::identity_use(&told.id), old, told.record().encode_to_vec());
-        self.view.identity_uses.insert_mut(told.id.clone(), told);
+    pub(crate) fn put_identity_use(&mut self, reported: IdentityUse) {
+        let old = self.view.identity_uses.get(&reported.id).map(|old| old.record().encode_to_vec());
+        self.put(rows::identity_use(&reported.id), old, reported.record().encode_to_vec());
+        self.view.identity_uses.insert_mut(reported.id.clone(), reported);
     }
 
     /// Removes the last use of a deleted access key or role.
@@ -330,9 +330,9 @@ impl<'v> Transition<'v> {
     }
 
     /// Increments or decrements a policy's reference count, and deletes the policy at zero.
-    pub(crate) fn count_policy(&mut self, id: &[u8; 32], enters: bool) {
+    pub(crate) fn count_policy(&mut self, id: &[u8; 32], add: bool) {
         let Some(shared) = self.view.policies.get(id).cloned() else { return };
-        let uses = if enters { shared.uses + 1 } else { shared.uses.saturating_sub(1) };
+        let uses = if add { shared.uses + 1 } else { shared.uses.saturating_sub(1) };
         if uses == 0 {
             self.view.policies.remove_mut(id);
             self.delete(rows::policy(id), Some(records::policy(&shared.policy)));
@@ -396,7 +396,7 @@ impl<'v> Transition<'v> {
 
     /// Stores a request that is later than all others. The digest covers each request, not their
     /// shared row; otherwise every command would hash its whole chunk again.
-    pub(crate) fn put_request(&mut self, request: &Remembered) {
+    pub(crate) fn put_request(&mut self, request: &RequestResult) {
         let number = chunk_number(request.index);
         if !self.view.request_chunks.contains_key(&number) {
             self.view.request_chunks.insert_mut(number, Arc::default());
@@ -440,9 +440,9 @@ impl<'v> Transition<'v> {
 }
 
 /// Increments or decrements a count, and removes the entry at zero.
-fn count<K: Hash + Eq + Copy>(counts: &mut HashTrieMapSync<K, usize>, of: K, enters: bool) {
+fn count<K: Hash + Eq + Copy>(counts: &mut HashTrieMapSync<K, usize>, of: K, add: bool) {
     let before = counts.get(&of).copied().unwrap_or_default();
-    match if enters { before + 1 } else { before.saturating_sub(1) } {
+    match if add { before + 1 } else { before.saturating_sub(1) } {
         0 => {
             counts.remove_mut(&of);
         }

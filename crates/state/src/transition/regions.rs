@@ -47,8 +47,9 @@ impl Transition<'_> {
 
     /// Removes a peer with its streams and its outbox.
     pub(crate) fn remove_region_peer(&mut self, region: &Region) {
-        let untold: Vec<u64> = self.view.outbox(region).map(|(sequence, _)| sequence).collect();
-        untold.into_iter().for_each(|sequence| self.remove_outgoing(region, sequence));
+        let unconfirmed: Vec<u64> =
+            self.view.outbox(region).map(|(sequence, _)| sequence).collect();
+        unconfirmed.into_iter().for_each(|sequence| self.remove_outgoing(region, sequence));
         let old = self.view.regions.streams.get(region).map(|old| stream(region, old));
         self.delete(rows::region_stream(region), old);
         self.view.regions.streams.remove_mut(region);
@@ -58,22 +59,22 @@ impl Transition<'_> {
     }
 
     /// Adds a message about a key to a peer's outbox. Does nothing if `region` is not a peer.
-    pub(crate) fn tell(&mut self, region: &Region, key: KeyId, kind: Kind) {
-        self.tell_of(region, key.bytes().to_vec(), kind);
+    pub(crate) fn enqueue(&mut self, region: &Region, key: KeyId, kind: Kind) {
+        self.enqueue_new(region, key.bytes().to_vec(), kind);
     }
 
     /// Adds a message that is not about a key to a peer's outbox.
-    pub(crate) fn tell_of_no_key(&mut self, region: &Region, kind: Kind) {
-        self.tell_of(region, Vec::new(), kind);
+    pub(crate) fn enqueue_control(&mut self, region: &Region, kind: Kind) {
+        self.enqueue_new(region, Vec::new(), kind);
     }
 
-    fn tell_of(&mut self, region: &Region, key_id: Vec<u8>, kind: Kind) {
+    fn enqueue_new(&mut self, region: &Region, key_id: Vec<u8>, kind: Kind) {
         let (kind, told_ms, tag) = (Some(kind), self.view.clock.0, self.tag);
-        self.tell_again(region, &RegionMessage { key_id, kind, told_ms, tag });
+        self.requeue(region, &RegionMessage { key_id, kind, told_ms, tag });
     }
 
     /// Adds a copy of `message` to a peer's outbox, with a new sequence number and tag.
-    pub(crate) fn tell_again(&mut self, region: &Region, message: &RegionMessage) {
+    pub(crate) fn requeue(&mut self, region: &Region, message: &RegionMessage) {
         let Some(stream) = self.view.region_stream(region).copied() else { return };
         let sequence = stream.sent + 1;
         self.put_region_stream(region, RegionStream { sent: sequence, ..stream });
@@ -88,16 +89,17 @@ impl Transition<'_> {
         region: &Region,
         new: RegionStream,
     ) -> Vec<Arc<RegionMessage>> {
-        let untold: Vec<_> =
+        let unconfirmed: Vec<_> =
             self.view.outbox(region).map(|(at, message)| (at, message.clone())).collect();
-        for (sequence, _) in &untold {
+        for (sequence, _) in &unconfirmed {
             self.remove_outgoing(region, *sequence);
         }
         self.put_region_stream(region, new);
-        let mut untold: Vec<_> = untold.into_iter().map(|(_, message)| message).collect();
-        let is_told_anyway = |kind: &Kind| matches!(kind, Kind::Change(_) | Kind::AllTold(_));
-        untold.retain(|message| message.kind.as_ref().is_some_and(|kind| !is_told_anyway(kind)));
-        untold
+        let mut unconfirmed: Vec<_> = unconfirmed.into_iter().map(|(_, message)| message).collect();
+        let is_in_full_sync = |kind: &Kind| matches!(kind, Kind::Change(_) | Kind::AllTold(_));
+        unconfirmed
+            .retain(|message| message.kind.as_ref().is_some_and(|kind| !is_in_full_sync(kind)));
+        unconfirmed
     }
 
     /// Gives a primary a new revision and notifies its replicas if its shared properties have
@@ -112,8 +114,8 @@ impl Transition<'_> {
             && revision(old) == revision(new)
             && shared_differs(old, new)
         {
-            let spreads_anew = new.spreads() && !old.spreads();
-            self.renew(new, spreads_anew);
+            let starts_spreading = new.is_spreading() && !old.is_spreading();
+            self.bump_revision(new, starts_spreading);
         }
     }
 
@@ -122,52 +124,52 @@ impl Transition<'_> {
     fn note_imported(&mut self, old: &Key, new: &Key) {
         let Some(replica) = new.as_replica() else { return };
         let primary = old.multi_region.as_deref().map(|relatives| &relatives.primary);
-        let (before, now) = (old.imported(), new.imported());
+        let (before, now) = (old.pending_import(), new.pending_import());
         if before != now || (now.is_some() && primary != Some(&replica.primary)) {
-            self.tell(&replica.primary, new.id, change(replica));
+            self.enqueue(&replica.primary, new.id, change_message(replica));
         }
     }
 
     /// Gives a primary its next revision and notifies its existing replicas. `starts_spreading`
     /// says that this revision introduces the newest key material.
-    pub(crate) fn renew(&mut self, key: &mut Key, spreads_anew: bool) {
+    pub(crate) fn bump_revision(&mut self, key: &mut Key, starts_spreading: bool) {
         let tag = self.tag;
         let Some(relatives) = key.multi_region.as_deref_mut() else { return };
         if relatives.since.is_some() {
             return;
         }
         relatives.revision = relatives.revision.next(tag);
-        if spreads_anew {
+        if starts_spreading {
             relatives.spreads = Some(relatives.revision);
         }
-        self.tell_replicas(key);
+        self.notify_replicas(key);
         // There may be no replica to wait for.
-        self.settle(key);
+        self.update_spreading(key);
     }
 
     /// Queues the key's shared properties for each replica that is known to exist.
-    pub(crate) fn tell_replicas(&mut self, key: &Key) {
+    pub(crate) fn notify_replicas(&mut self, key: &Key) {
         let Some(relatives) = key.multi_region.as_deref() else { return };
         for replica in relatives.replicas.iter().filter(|replica| replica.holds.is_some()) {
-            self.tell(&replica.region, key.id, change(relatives));
+            self.enqueue(&replica.region, key.id, change_message(relatives));
         }
     }
 
     /// Makes a primary's newest key material current (or, if imported, ready for rotation) once
     /// every replica in a connected Region has it.
-    pub(crate) fn settle(&self, key: &mut Key) {
+    pub(crate) fn update_spreading(&self, key: &mut Key) {
         let Some(relatives) = key.as_primary() else { return };
-        let mut told = relatives.replicas.iter().filter(|replica| {
+        let mut reachable = relatives.replicas.iter().filter(|replica| {
             replica.holds.is_some() && self.view.region_peer(&replica.region).is_some()
         });
         if let Some(pending) = key.pending().map(|pending| pending.id) {
-            let waits = told.any(|replica| replica.imported != Some(pending));
+            let waits = reachable.any(|replica| replica.imported != Some(pending));
             let state =
                 if waits { MaterialState::Spreading } else { MaterialState::PendingRotation };
             let mut materials = key.materials.iter_mut();
             materials.find(|one| one.id == pending).into_iter().for_each(|one| one.state = state);
         } else if let Some(spreads) = relatives.spreads {
-            let waits = told.any(|replica| replica.holds < Some(spreads));
+            let waits = reachable.any(|replica| replica.holds < Some(spreads));
             if !waits {
                 key.finish_spreading();
             }
@@ -176,7 +178,7 @@ impl Transition<'_> {
 }
 
 /// Builds the message that the shared properties have changed.
-pub(crate) fn change(relatives: &MultiRegion) -> Kind {
+pub(crate) fn change_message(relatives: &MultiRegion) -> Kind {
     let revisions = (Some(revision(relatives.revision)), relatives.since.map(revision));
     let (revision, since) = revisions;
     Kind::Change(proto::SharedChange { revision, since, ..proto::SharedChange::default() })

@@ -19,28 +19,28 @@ pub(crate) struct Cursors {
 
 impl Cursors {
     /// Returns `None` if the positions are malformed.
-    pub(crate) fn read(said: &StreamCursors) -> Option<Self> {
-        let outgoing = said.outgoing.as_slice().try_into().ok()?;
-        let incoming = read_optional_id(&said.incoming)?;
+    pub(crate) fn read(cursors: &StreamCursors) -> Option<Self> {
+        let outgoing = cursors.outgoing.as_slice().try_into().ok()?;
+        let incoming = read_optional_id(&cursors.incoming)?;
         // Generations and sequence numbers are counters, so a huge value cannot be genuine.
         let is_count = |name: &[u8; 16]| generation(name) < u64::MAX / 2;
-        let is_sane = said.confirmed.max(said.received) < u64::MAX / 2;
+        let is_sane = cursors.confirmed.max(cursors.received) < u64::MAX / 2;
         if !is_sane || !is_count(&outgoing) || !incoming.as_ref().is_none_or(is_count) {
             return None;
         }
         Some(Self {
             outgoing,
-            confirmed: said.confirmed,
-            confirmed_tag: said.confirmed_tag,
+            confirmed: cursors.confirmed,
+            confirmed_tag: cursors.confirmed_tag,
             incoming,
-            received: said.received,
-            received_tag: said.received_tag,
-            wanted: read_optional_id(&said.wanted)?,
+            received: cursors.received,
+            received_tag: cursors.received_tag,
+            wanted: read_optional_id(&cursors.wanted)?,
         })
     }
 
     /// Returns whether the peer has requested a full sync that this Region has not sent yet.
-    pub(crate) fn is_to_be_told(&self, stream: &RegionStream) -> bool {
+    pub(crate) fn needs_full_sync(&self, stream: &RegionStream) -> bool {
         self.wanted.is_some() && stream.answered != self.wanted
     }
 }
@@ -63,15 +63,15 @@ impl View {
 
     /// Returns whether the peer's positions show that this Region was rolled back, or that the peer
     /// needs a full sync. Also returns `true` for malformed positions, for `apply` to reject.
-    pub fn is_out_of_step(&self, region: &Region, peer: &StreamCursors) -> bool {
+    pub fn needs_resync(&self, region: &Region, peer: &StreamCursors) -> bool {
         let read = Cursors::read(peer).zip(self.region_stream(region));
         read.is_none_or(|(peer, stream)| {
-            self.is_set_back(region, &peer) || peer.is_to_be_told(stream)
+            self.is_rolled_back(region, &peer) || peer.needs_full_sync(stream)
         })
     }
 
     /// Returns whether the peer has a message or a confirmation that this Region has no record of.
-    pub(crate) fn is_set_back(&self, region: &Region, peer: &Cursors) -> bool {
+    pub(crate) fn is_rolled_back(&self, region: &Region, peer: &Cursors) -> bool {
         let Some(stream) = self.region_stream(region) else { return false };
         let has_got_more = match peer.incoming {
             Some(name) if name == stream.outgoing => {

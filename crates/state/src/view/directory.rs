@@ -48,7 +48,7 @@ pub(crate) struct Directory {
 
 impl Directory {
     /// Returns whether every group, policy and user that the indices refer to exists.
-    pub(crate) fn is_whole(&self) -> bool {
+    pub(crate) fn is_consistent(&self) -> bool {
         self.members.iter().all(|(group, _)| self.groups.get(*group).is_some())
             && self.uses.iter().all(|(policy, _)| {
                 self.policies.get(*policy).is_some() || aws_policies::by_id(policy).is_some()
@@ -59,36 +59,36 @@ impl Directory {
     }
 
     /// Adds a user's groups, attached policies and boundary to the indices, or removes them.
-    pub(crate) fn index_user(&mut self, user: &User, enters: bool) {
+    pub(crate) fn index_user(&mut self, user: &User, add: bool) {
         for group in &user.groups {
-            set(&mut self.members, (*group, user.id), enters);
+            set(&mut self.members, (*group, user.id), add);
         }
         for policy in &user.permissions.attached {
-            set(&mut self.uses, (*policy, PolicyUse::User(user.id)), enters);
+            set(&mut self.uses, (*policy, PolicyUse::User(user.id)), add);
         }
         if let Some(policy) = user.boundary {
-            set(&mut self.uses, (policy, PolicyUse::Boundary(user.id)), enters);
+            set(&mut self.uses, (policy, PolicyUse::Boundary(user.id)), add);
         }
     }
 
-    pub(crate) fn index_role(&mut self, role: &Role, enters: bool) {
+    pub(crate) fn index_role(&mut self, role: &Role, add: bool) {
         for policy in &role.permissions.attached {
-            set(&mut self.uses, (*policy, PolicyUse::Role(role.id)), enters);
+            set(&mut self.uses, (*policy, PolicyUse::Role(role.id)), add);
         }
         if let Some(policy) = role.boundary {
-            set(&mut self.uses, (policy, PolicyUse::RoleBoundary(role.id)), enters);
+            set(&mut self.uses, (policy, PolicyUse::RoleBoundary(role.id)), add);
         }
     }
 
-    pub(crate) fn index_group(&mut self, group: &Group, enters: bool) {
+    pub(crate) fn index_group(&mut self, group: &Group, add: bool) {
         for policy in &group.permissions.attached {
-            set(&mut self.uses, (*policy, PolicyUse::Group(group.id)), enters);
+            set(&mut self.uses, (*policy, PolicyUse::Group(group.id)), add);
         }
     }
 }
 
-fn set<T: Ord>(index: &mut RedBlackTreeSetSync<T>, entry: T, enters: bool) {
-    if enters {
+fn set<T: Ord>(index: &mut RedBlackTreeSetSync<T>, entry: T, add: bool) {
+    if add {
         index.insert_mut(entry);
     } else {
         index.remove_mut(&entry);
@@ -225,9 +225,9 @@ impl<E: Entity> Table<E> {
         }
     }
 
-    fn recount(&mut self, account: AccountId, enters: bool) {
+    fn recount(&mut self, account: AccountId, add: bool) {
         let count = self.count(account);
-        let count = if enters { count + 1 } else { count.saturating_sub(1) };
+        let count = if add { count + 1 } else { count.saturating_sub(1) };
         if count == 0 {
             self.counts.remove_mut(&account);
         } else {

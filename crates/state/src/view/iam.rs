@@ -230,7 +230,7 @@ impl View {
 
     /// Returns the permissions boundary for the `boundary` field of a user or role.
     pub fn boundary(&self, id: Option<PolicyId>) -> Option<NamedPolicy> {
-        id.and_then(|id| self.managed_policy(&id)).map(|policy| in_force(policy))
+        id.and_then(|id| self.managed_policy(&id)).map(|policy| default_document(policy))
     }
 
     /// Returns the permissions boundary of a user.
@@ -244,12 +244,12 @@ impl View {
             policy: policy.clone(),
         }));
         let attached = from.attached.iter().filter_map(|id| self.managed_policy(id));
-        into.extend(attached.map(|policy| in_force(policy)));
+        into.extend(attached.map(|policy| default_document(policy)));
     }
 }
 
 /// Returns the default version of a managed policy, named by the policy's ARN.
-pub(crate) fn in_force(policy: &ManagedPolicy) -> NamedPolicy {
+pub(crate) fn default_document(policy: &ManagedPolicy) -> NamedPolicy {
     let name = policy.arn().to_string();
     NamedPolicy { name, policy: policy.default_version().policy.clone() }
 }

@@ -96,7 +96,7 @@ impl View {
     pub fn keys_digest(&self) -> [u8; 32] {
         self.rows().fold([0; 32], |digest, (row, value)| {
             let value = match row.first() {
-                Some(&rows::KEY) => lasting(&value),
+                Some(&rows::KEY) => stable_fields(&value),
                 Some(&(rows::POLICY | rows::ALIAS | rows::GRANT)) => value,
                 _ => return digest,
             };
@@ -185,7 +185,7 @@ impl View {
     }
 
     /// Returns the keys whose deletion window has ended by `clock`, earliest first.
-    pub fn keys_due(&self, clock: UnixMillis) -> impl Iterator<Item = KeyId> {
+    pub fn deletions_due(&self, clock: UnixMillis) -> impl Iterator<Item = KeyId> {
         self.deletions.iter().take_while(move |(due, _)| *due <= clock).map(|(_, id)| *id)
     }
 
@@ -203,13 +203,13 @@ impl View {
     }
 
     /// Returns when the next deletion window ends.
-    pub fn next_due(&self) -> Option<UnixMillis> {
+    pub fn next_deletion(&self) -> Option<UnixMillis> {
         self.deletions.first().map(|(due, _)| *due)
     }
 }
 
 /// Re-encodes a key record without its deletion time and wrapped key material.
-fn lasting(key: &[u8]) -> Vec<u8> {
+fn stable_fields(key: &[u8]) -> Vec<u8> {
     let mut record = proto::KeyRecord::decode(key).expect("this View encoded it");
     record.deletion_ms = None;
     record.materials.iter_mut().for_each(|material| material.wrapped.clear());

@@ -20,7 +20,7 @@ use rpds::{HashTrieMapSync, RedBlackTreeMapSync, RedBlackTreeSetSync};
 
 use crate::digest::StateDigest;
 use crate::erasures::Erasures;
-use crate::forwarded::Forwardings;
+use crate::forwarded::ForwardedCalls;
 use crate::key_stores::KeyStores;
 use crate::model::{
     Account, Alias, Authority, Cluster, Credential, DomainKey, Grant, IdentityUse, Key, KeyUse,
@@ -31,8 +31,8 @@ use crate::requests::RequestChunk;
 pub(crate) use cursors::Cursors;
 pub use directory::PolicyUse;
 pub use iam::NamedPolicy;
-pub(crate) use iam::in_force;
-pub use principals::OwnPolicies;
+pub(crate) use iam::default_document;
+pub use principals::PrincipalPolicies;
 
 /// A version of the state. Cloning is cheap; a clone never changes.
 #[derive(Debug, Clone)]
@@ -60,7 +60,7 @@ pub struct View {
     pub(crate) expiries: RedBlackTreeSetSync<(UnixMillis, KeyId)>,
     pub(crate) key_stores: KeyStores,
     pub(crate) erasures: Erasures,
-    pub(crate) forwarded: Forwardings,
+    pub(crate) forwarded: ForwardedCalls,
     pub(crate) directory: Directory,
     pub(crate) regions: Regions,
     pub(crate) grants: HashTrieMapSync<GrantId, Arc<Grant>>,
@@ -109,7 +109,7 @@ impl Default for View {
             expiries: RedBlackTreeSetSync::default(),
             key_stores: KeyStores::default(),
             erasures: Erasures::default(),
-            forwarded: Forwardings::default(),
+            forwarded: ForwardedCalls::default(),
             directory: Directory::default(),
             regions: Regions::default(),
             grants: HashTrieMapSync::default(),
@@ -230,9 +230,9 @@ impl View {
         let iam = iam + directory.oidc_providers.size() + self.identity_uses.size();
         let keys = self.keys.size() + self.uses.size() + self.grants.size();
         let keys = keys + self.key_stores.by_id.size();
-        let told = self.erasures.row_count() + self.forwarded.count();
+        let reported = self.erasures.row_count() + self.forwarded.count();
         let regions = 2 * self.regions.peers.size() + self.regions.outbox.size();
-        small + others + iam + directory.policies.size() + keys + told + regions
+        small + others + iam + directory.policies.size() + keys + reported + regions
     }
 
     /// Returns the number of stored policies. Equal documents count once.

@@ -17,7 +17,7 @@ impl NamedPolicy {
 
 /// The policies of a principal.
 #[derive(Debug, Clone, Default)]
-pub struct OwnPolicies {
+pub struct PrincipalPolicies {
     /// The inline and attached policies of the principal and of its groups.
     pub identity: Vec<NamedPolicy>,
     /// The permissions boundary.
@@ -27,16 +27,16 @@ pub struct OwnPolicies {
 impl View {
     /// Returns the policies of the user or role with this unique id, or `None` if it does not
     /// exist. An empty id means the account root, which has no policies.
-    pub fn own_policies(&self, id: &str) -> Option<OwnPolicies> {
+    pub fn principal_policies(&self, id: &str) -> Option<PrincipalPolicies> {
         if id.is_empty() {
-            return Some(OwnPolicies::default());
+            return Some(PrincipalPolicies::default());
         }
         if let Some(role) = self.role_by_id(id) {
             let (identity, boundary) = (self.role_policies(role), self.boundary(role.boundary));
-            return Some(OwnPolicies { identity, boundary });
+            return Some(PrincipalPolicies { identity, boundary });
         }
         let user = self.user_by_id(id)?;
-        Some(OwnPolicies {
+        Some(PrincipalPolicies {
             identity: self.identity_policies(user),
             boundary: self.boundary_of(user),
         })

@@ -58,7 +58,7 @@ impl View {
 
     /// Fills an outbox message with the key's current shared properties, wrapped as in this Region.
     /// An offer carries no key material, which is sent only once the replica exists.
-    pub fn as_told(&self, message: &RegionMessage) -> RegionMessage {
+    pub fn message_to_send(&self, message: &RegionMessage) -> RegionMessage {
         let id = message.key_id.as_slice().try_into().map(|id| KeyId::new(id, true));
         let key = id.ok().and_then(|id| self.key(&id));
         let shared = key.and_then(|key| key.shared());
@@ -72,7 +72,7 @@ impl View {
                 // The key's `since` may have changed after the message was queued.
                 change.since = key.and_then(|key| key.as_replica()?.since).map(revision);
                 change.shared = shared;
-                let imported = key.and_then(|key| key.imported());
+                let imported = key.and_then(|key| key.pending_import());
                 change.imported = imported.map(|id| id.bytes().to_vec()).unwrap_or_default();
             }
             Some(Kind::TakeOver(question)) => question.shared = shared,
@@ -82,7 +82,7 @@ impl View {
     }
 
     /// Returns whether a peer has ever sent or confirmed a message.
-    pub fn has_met(&self, region: &Region) -> bool {
+    pub fn has_exchanged_messages(&self, region: &Region) -> bool {
         let spoke = self.region_stream(region).is_some_and(|stream| stream.incoming.is_some());
         spoke || self.confirmed(region) > 0
     }

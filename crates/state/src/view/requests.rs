@@ -4,10 +4,10 @@ use keystead_types::UnixMillis;
 use prost::Message;
 
 use super::View;
-use crate::limits::REQUEST_MEMORY_MS;
+use crate::limits::REQUEST_RETENTION_MS;
 use crate::proto::Outcome;
 use crate::proto::outcome::Result as OutcomeResult;
-use crate::requests::{Remembered, chunk_number};
+use crate::requests::{RequestResult, chunk_number};
 
 impl View {
     /// Returns whether a request was executed within the retention time and its result was `Done`.
@@ -23,7 +23,7 @@ impl View {
     pub(crate) fn first_outcome(&self, request: &[u8; 32]) -> Option<Outcome> {
         let remembered = self.request(request)?;
         // An expired result stays stored until its whole chunk is removed.
-        if self.is_forgotten(remembered.at) {
+        if self.is_result_expired(remembered.at) {
             return None;
         }
         // Decoding should not fail; treat a result that does not decode as expired.
@@ -31,14 +31,14 @@ impl View {
     }
 
     /// Returns the stored result of a request, even if it has expired.
-    fn request(&self, id: &[u8; 32]) -> Option<Remembered> {
+    fn request(&self, id: &[u8; 32]) -> Option<RequestResult> {
         let index = *self.requests.get(id)?;
         let chunk = self.request_chunks.get(&chunk_number(index))?;
         chunk.requests().find(|request| request.index == index)
     }
 
     /// Returns whether a result from time `at` is older than the retention time.
-    pub(crate) fn is_forgotten(&self, at: UnixMillis) -> bool {
-        at.plus(REQUEST_MEMORY_MS) < self.clock
+    pub(crate) fn is_result_expired(&self, at: UnixMillis) -> bool {
+        at.plus(REQUEST_RETENTION_MS) < self.clock
     }
 }

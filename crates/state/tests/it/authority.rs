@@ -15,7 +15,7 @@ fn advance(step: u64) -> Operation {
 }
 
 /// Returns the replacement step and the trusted certificates, starting with the one that signs.
-fn standing(replica: &mut Replica) -> (u64, Vec<u8>) {
+fn authority_state(replica: &mut Replica) -> (u64, Vec<u8>) {
     replica.reload();
     let authority = replica.view.authority().unwrap();
     assert_eq!(authority.certificate, authority.sealed_key, "it has its own key");
@@ -28,18 +28,18 @@ fn each_step_is_taken_once() {
     assert_eq!(replica.run(rotate(1)), rejected(Reason::NotInitialised));
     assert_eq!(replica.run(create_authority(1)), done());
     assert_eq!(replica.run(advance(0)), done());
-    assert_eq!(standing(&mut replica), (0, vec![1]));
+    assert_eq!(authority_state(&mut replica), (0, vec![1]));
     // Repeated commands, as from a second operator or leader, change nothing.
     for operation in [rotate(2), rotate(3), advance(0)] {
         assert_eq!(replica.run(operation), done());
-        assert_eq!(standing(&mut replica), (1, vec![1, 2]));
+        assert_eq!(authority_state(&mut replica), (1, vec![1, 2]));
     }
     for _ in 0..2 {
         assert_eq!(replica.run(advance(1)), done());
-        assert_eq!(standing(&mut replica), (2, vec![2, 1]));
+        assert_eq!(authority_state(&mut replica), (2, vec![2, 1]));
     }
     assert_eq!(replica.run(advance(2)), done());
-    assert_eq!(standing(&mut replica), (3, vec![2]));
+    assert_eq!(authority_state(&mut replica), (3, vec![2]));
     assert_eq!(replica.run(rotate(4)), done());
-    assert_eq!(standing(&mut replica), (4, vec![2, 4]));
+    assert_eq!(authority_state(&mut replica), (4, vec![2, 4]));
 }

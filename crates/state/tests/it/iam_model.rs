@@ -12,13 +12,13 @@ use keystead_state::{Command, Group, ManagedPolicy, Permissions, PolicyUse, Role
 use keystead_types::UserName;
 use proptest::prelude::*;
 
-fn seen_permissions(permissions: &Permissions) -> ModelPermissions {
+fn model_permissions(permissions: &Permissions) -> ModelPermissions {
     let inline = permissions.inline.iter().map(|(n, p)| (n.to_string(), p.text.clone())).collect();
     let attached = permissions.attached.iter().map(ToString::to_string).collect();
     ModelPermissions { inline, attached }
 }
 
-fn seen_user(user: &User) -> ModelUser {
+fn model_user(user: &User) -> ModelUser {
     ModelUser {
         id: user.id.to_string(),
         account: user.account.number(),
@@ -26,24 +26,24 @@ fn seen_user(user: &User) -> ModelUser {
         name: user.name.to_string(),
         created: user.created.0,
         tags: user.tags.clone(),
-        permissions: seen_permissions(&user.permissions),
+        permissions: model_permissions(&user.permissions),
         boundary: user.boundary.map(|id| id.to_string()),
         groups: user.groups.iter().map(ToString::to_string).collect(),
     }
 }
 
-fn seen_group(group: &Group) -> ModelGroup {
+fn model_group(group: &Group) -> ModelGroup {
     ModelGroup {
         id: group.id.to_string(),
         account: group.account.number(),
         path: group.path.to_string(),
         name: group.name.to_string(),
         created: group.created.0,
-        permissions: seen_permissions(&group.permissions),
+        permissions: model_permissions(&group.permissions),
     }
 }
 
-fn seen_role(role: &Role) -> ModelRole {
+fn model_role(role: &Role) -> ModelRole {
     ModelRole {
         id: role.id.to_string(),
         account: role.account.number(),
@@ -57,12 +57,12 @@ fn seen_role(role: &Role) -> ModelRole {
         ),
         created: role.created.0,
         tags: role.tags.clone(),
-        permissions: seen_permissions(&role.permissions),
+        permissions: model_permissions(&role.permissions),
         boundary: role.boundary.map(|id| id.to_string()),
     }
 }
 
-fn seen_policy(policy: &ManagedPolicy) -> ModelPolicy {
+fn model_policy(policy: &ManagedPolicy) -> ModelPolicy {
     let version =
         |v: &keystead_state::PolicyVersion| (v.number, (v.policy.text.clone(), v.created.0));
     ModelPolicy {
@@ -102,7 +102,7 @@ fn check_entities(view: &View, model: &Model) {
     for number in 0..NUMBERS {
         let user = view.user(&iam::user_id(number).parse().unwrap());
         let known = model.users.get(&iam::user_id(number));
-        assert_eq!(user.map(|user| seen_user(user)).as_ref(), known);
+        assert_eq!(user.map(|user| model_user(user)).as_ref(), known);
         if let Some(user) = user {
             assert_eq!(user.rights_removed_at, model.lost_at(&user.id.to_string()));
             let valid_after = model.valid_after.get(&user.id.to_string()).copied();
@@ -110,7 +110,7 @@ fn check_entities(view: &View, model: &Model) {
         }
         let group = view.group(&iam::group_id(number).parse().unwrap());
         let known = model.groups.get(&iam::group_id(number));
-        assert_eq!(group.map(|group| seen_group(group)).as_ref(), known);
+        assert_eq!(group.map(|group| model_group(group)).as_ref(), known);
         if let Some(group) = group {
             assert_eq!(group.rights_removed_at, model.lost_at(&group.id.to_string()));
             let members = view.members_of(&group.id).map(|user| user.id.to_string());
@@ -126,13 +126,13 @@ fn check_entities(view: &View, model: &Model) {
 fn check_role(view: &View, model: &Model, number: u8) {
     let role = view.role(&iam::role_id(number).parse().unwrap());
     let known = model.roles.get(&iam::role_id(number));
-    assert_eq!(role.map(|role| seen_role(role)).as_ref(), known);
+    assert_eq!(role.map(|role| model_role(role)).as_ref(), known);
     let (Some(role), Some(known)) = (role, known) else { return };
     assert_eq!(role.rights_removed_at, model.lost_at(&known.id));
     let valid_after = model.valid_after.get(&known.id).copied().unwrap_or_default();
     assert_eq!(role.sessions_valid_after.0, valid_after);
     let named = |policy: keystead_state::NamedPolicy| (policy.name, policy.policy.text.clone());
-    let own = view.own_policies(&known.id).unwrap();
+    let own = view.principal_policies(&known.id).unwrap();
     let inline = known.permissions.inline.iter();
     let mut expected: Vec<_> =
         inline.map(|(name, text)| (format!("role/{}/{name}", known.name), text.clone())).collect();
@@ -147,7 +147,7 @@ fn check_role(view: &View, model: &Model, number: u8) {
 fn check_policy(view: &View, model: &Model, number: u8) {
     let policy = view.managed_policy(&iam::policy_id(number).parse().unwrap());
     let known = model.policies.get(&iam::policy_id(number));
-    assert_eq!(policy.map(|policy| seen_policy(policy)).as_ref(), known);
+    assert_eq!(policy.map(|policy| model_policy(policy)).as_ref(), known);
     let Some(policy) = policy else { return };
     assert_eq!(policy.rights_removed_at, model.lost_at(&policy.id.to_string()));
     assert_eq!(view.managed_policy_at(&policy.arn()), Some(policy));
@@ -240,7 +240,8 @@ type Step = (Operation, Author, u64);
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let lag = prop_oneof![8 => Just(0_u64), 1 => 1..6_u64];
     proptest::collection::vec((iam::operation(), iam::author(), lag), 0..100).prop_map(|steps| {
-        let beginning = iam::beginning().into_iter().map(|first| (first, Author::System, 0));
+        let beginning =
+            iam::initial_operations().into_iter().map(|first| (first, Author::System, 0));
         beginning.chain(steps).collect()
     })
 }

@@ -59,7 +59,7 @@ const OTHER_ROOT_KEY: Author = Author::Key(OWNER, "AKIA2");
 const STRANGER: Author = Author::Key(ACCOUNTS[1], ACCESS_KEYS[1]);
 
 /// Returns the outcome of an author's command authorised at a log index, without changing `view`.
-fn asks(view: &View, author: &Author, authorised_at: u64) -> OutcomeResult {
+fn outcome_for(view: &View, author: &Author, authorised_at: u64) -> OutcomeResult {
     let mut replica = Replica { view: view.clone(), changes: Vec::new() };
     replica.send(&author.sends(authorised_at, describe(1, "x")))
 }
@@ -80,9 +80,13 @@ fn check_loss(what: &str, change: Operation, losers: &[&Author]) {
     for author in everybody {
         let loses = losers.iter().any(|loser| format!("{loser:?}") == format!("{author:?}"));
         let expected = if loses { stale() } else { done() };
-        assert_eq!(asks(&replica.view, author, before), expected, "{what}: {author:?}");
+        assert_eq!(outcome_for(&replica.view, author, before), expected, "{what}: {author:?}");
         replica.reload();
-        assert_eq!(asks(&replica.view, author, before), expected, "{what}, restarted: {author:?}");
+        assert_eq!(
+            outcome_for(&replica.view, author, before),
+            expected,
+            "{what}, restarted: {author:?}"
+        );
     }
 }
 
@@ -175,21 +179,21 @@ fn who_got_back_what_was_lost_is_judged_again() {
     let mut replica = two_teams();
     let before = replica.view.applied();
     replica.run(update_access_key("alice", "AKIA0", false));
-    assert_eq!(asks(&replica.view, &ALICE, replica.view.applied()), stale());
+    assert_eq!(outcome_for(&replica.view, &ALICE, replica.view.applied()), stale());
     replica.run(update_access_key("alice", "AKIA0", true));
-    assert_eq!(asks(&replica.view, &ALICE, before), stale());
-    assert_eq!(asks(&replica.view, &ALICE, replica.view.applied()), done());
+    assert_eq!(outcome_for(&replica.view, &ALICE, before), stale());
+    assert_eq!(outcome_for(&replica.view, &ALICE, replica.view.applied()), done());
 
     let before = replica.view.applied();
     for suspended in [true, false] {
         replica.send(&Author::System.sends(before, suspend(OWNER, suspended)));
         let now = replica.view.applied();
         let expected = if suspended { stale() } else { done() };
-        assert_eq!(asks(&replica.view, &BOB, now), expected);
-        assert_eq!(asks(&replica.view, &ROOT, now), expected);
+        assert_eq!(outcome_for(&replica.view, &BOB, now), expected);
+        assert_eq!(outcome_for(&replica.view, &ROOT, now), expected);
     }
-    assert_eq!(asks(&replica.view, &BOB, before), stale());
-    assert_eq!(asks(&replica.view, &ROOT, before), stale());
+    assert_eq!(outcome_for(&replica.view, &BOB, before), stale());
+    assert_eq!(outcome_for(&replica.view, &ROOT, before), stale());
 }
 
 #[test]
@@ -197,12 +201,12 @@ fn an_access_key_speaks_for_its_owner_alone() {
     let replica = two_teams();
     let now = replica.view.applied();
     for (user, key) in [(0, "AKIA1"), (0, ACCESS_KEYS[0]), (0, "AKIA2"), (7, "AKIA0")] {
-        assert_eq!(asks(&replica.view, &Author::User(OWNER, user, Some(key)), now), stale());
+        assert_eq!(outcome_for(&replica.view, &Author::User(OWNER, user, Some(key)), now), stale());
     }
     for key in ["AKIA0", "AKIA1", "ABSENT"] {
-        assert_eq!(asks(&replica.view, &Author::Key(OWNER, key), now), stale());
+        assert_eq!(outcome_for(&replica.view, &Author::Key(OWNER, key), now), stale());
     }
-    assert_eq!(asks(&replica.view, &Author::User(OWNER, 7, None), now), stale());
+    assert_eq!(outcome_for(&replica.view, &Author::User(OWNER, 7, None), now), stale());
 }
 
 #[test]
@@ -211,8 +215,8 @@ fn an_access_key_id_that_comes_again_is_another_key() {
     let before = replica.view.applied();
     replica.run(delete_access_key("alice", "AKIA0"));
     replica.run(create_access_key("alice", "AKIA0"));
-    assert_eq!(asks(&replica.view, &ALICE, before), stale());
-    assert_eq!(asks(&replica.view, &ALICE, replica.view.applied()), done());
+    assert_eq!(outcome_for(&replica.view, &ALICE, before), stale());
+    assert_eq!(outcome_for(&replica.view, &ALICE, replica.view.applied()), done());
 }
 
 #[test]

@@ -23,7 +23,7 @@ fn populated(steps: &[Step]) -> Replica {
 }
 
 /// Applies a command to a copy of `view`, and checks that a rejection changes nothing.
-fn survives(view: &View, command: &Command) {
+fn check_apply(view: &View, command: &Command) {
     let mut next = view.clone();
     let Ok(applied) = apply(&mut next, view.applied() + 1, command) else { return };
     let content = |view: &View| -> BTreeMap<_, _> {
@@ -243,7 +243,7 @@ fn operation() -> impl Strategy<Value = Operation> {
             }
         ),
         4 => iam::operation(),
-        4 => iam::odd::operation(),
+        4 => iam::invalid::operation(),
     ]
 }
 
@@ -271,8 +271,8 @@ proptest! {
     ) {
         let mut replica = populated(&steps);
         for command in &commands {
-            survives(&View::empty(), command);
-            survives(&replica.view, command);
+            check_apply(&View::empty(), command);
+            check_apply(&replica.view, command);
             // A malformed command that is accepted must leave a state that can be reloaded.
             let index = replica.view.applied() + 1;
             if apply(&mut replica.view, index, command).is_ok() {
@@ -294,7 +294,7 @@ proptest! {
             encoded[at] = byte;
         }
         if let Ok(command) = Command::decode(encoded.as_slice()) {
-            survives(&replica.view, &command);
+            check_apply(&replica.view, &command);
         }
     }
 

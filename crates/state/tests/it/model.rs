@@ -116,11 +116,11 @@ impl Model {
             }
             Action::Enable(key) => self.switch(at, *key, true)?,
             Action::Disable(key) => self.switch(at, *key, false)?,
-            Action::Describe(key, text) => self.living(at, *key)?.description.clone_from(text),
+            Action::Describe(key, text) => self.live_key(at, *key)?.description.clone_from(text),
             Action::Schedule(key, days) => {
                 let deletion = self.clock + u64::from(*days) * DAY;
                 let index = self.index;
-                let key = self.living(at, *key)?;
+                let key = self.live_key(at, *key)?;
                 key.state = KeyState::PendingDeletion;
                 key.deletion = Some(deletion);
                 key.rights_removed_at = index;
@@ -141,7 +141,7 @@ impl Model {
                 self.alias_target(at, *account, key_id(*key))?;
                 ensure(!self.aliases.contains_key(&(*account, *name)), Reason::AliasExists)?;
                 let (target, created) = (key_id(*key), self.clock);
-                self.mark(target);
+                self.remove_rights(target);
                 let alias = ModelAlias { target, created, updated: created };
                 self.aliases.insert((*account, name), alias);
             }
@@ -153,19 +153,19 @@ impl Model {
                 ensure(!MANAGED.contains(name), Reason::AliasReserved)?;
                 let target = self.alias(&(*account, *name))?.target;
                 self.fresh(at, target)?;
-                self.mark(target);
+                self.remove_rights(target);
                 self.aliases.remove(&(*account, *name));
             }
             Action::Tag(key, tags) => {
-                let mut all = self.living(at, *key)?.tags.clone();
+                let mut all = self.live_key(at, *key)?.tags.clone();
                 all.extend(tags.clone());
                 ensure(all.len() <= 50, Reason::TagLimit)?;
-                self.living(at, *key)?.tags = all;
-                self.mark(key_id(*key));
+                self.live_key(at, *key)?.tags = all;
+                self.remove_rights(key_id(*key));
             }
             Action::Untag(key, names) => {
-                self.living(at, *key)?.tags.retain(|name, _| !names.contains(name));
-                self.mark(key_id(*key));
+                self.live_key(at, *key)?.tags.retain(|name, _| !names.contains(name));
+                self.remove_rights(key_id(*key));
             }
             Action::EnableRotation(key, days) => {
                 let clock = self.clock;
@@ -258,7 +258,7 @@ impl Model {
 
     fn switch(&mut self, at: u64, key: u8, on: bool) -> Result<(), OutcomeResult> {
         let index = self.index;
-        let key = self.living(at, key)?;
+        let key = self.live_key(at, key)?;
         ensure(key.state != KeyState::PendingImport, Reason::KeyPendingImport)?;
         if !on && key.state != KeyState::Disabled {
             key.rights_removed_at = index;
@@ -285,8 +285,8 @@ impl Model {
             let new = self.alias_target(at, name.0, target)?;
             let same = class(&old) == class(&new) && old.usage == new.usage;
             ensure(same, Reason::AliasTargetMismatch)?;
-            self.mark(old_target);
-            self.mark(target);
+            self.remove_rights(old_target);
+            self.remove_rights(target);
         }
         let updated = self.clock;
         let alias = self.aliases.get_mut(&name).unwrap();
@@ -319,14 +319,14 @@ impl Model {
         Ok(key)
     }
 
-    fn living(&mut self, at: u64, key: u8) -> Result<&mut ModelKey, OutcomeResult> {
+    fn live_key(&mut self, at: u64, key: u8) -> Result<&mut ModelKey, OutcomeResult> {
         let key = self.fresh(at, key_id(key))?;
         ensure(key.deletion.is_none(), Reason::KeyPendingDeletion)?;
         Ok(key)
     }
 
     fn rotatable(&mut self, at: u64, key: u8) -> Result<&mut ModelKey, OutcomeResult> {
-        let key = self.living(at, key)?;
+        let key = self.live_key(at, key)?;
         ensure(key.state != KeyState::Disabled, Reason::KeyDisabled)?;
         ensure(key.state != KeyState::PendingImport, Reason::KeyPendingImport)?;
         ensure(key.spec == KeySpec::SymmetricDefault, Reason::Malformed)?;
@@ -349,7 +349,7 @@ impl Model {
         Ok(crate::common::rotated(&rotated))
     }
 
-    fn mark(&mut self, id: KeyId) {
+    fn remove_rights(&mut self, id: KeyId) {
         self.keys.get_mut(&id).unwrap().rights_removed_at = self.index;
     }
 
@@ -371,7 +371,7 @@ fn class(key: &ModelKey) -> u8 {
     KINDS.iter().find(|(spec, _, _)| *spec == key.spec).unwrap().2
 }
 
-fn seen(key: &Key) -> ModelKey {
+fn model_key(key: &Key) -> ModelKey {
     assert_eq!(key.multi_region.is_some(), key.id.multi_region());
     assert_eq!(key.current(), key.materials.last());
     for material in &key.materials {
@@ -387,7 +387,7 @@ fn seen(key: &Key) -> ModelKey {
         state: key.state,
         description: key.description.to_string(),
         created: key.created.0,
-        materials: key.materials.iter().map(seen_material).collect(),
+        materials: key.materials.iter().map(model_material).collect(),
         rotation: key.rotation.as_ref().map(|rotation| (rotation.period_days, rotation.next.0)),
         policy: key.policy.text.clone(),
         tags: key.tags.clone(),
@@ -396,7 +396,7 @@ fn seen(key: &Key) -> ModelKey {
     }
 }
 
-fn seen_material(material: &Material) -> ModelMaterial {
+fn model_material(material: &Material) -> ModelMaterial {
     let number = material.id.bytes()[0];
     assert_eq!(material.wrapped[..], crate::common::material(number).wrapped[..]);
     if let Some(rotation) = material.rotation {
@@ -432,7 +432,7 @@ fn check_keys(view: &View, model: &Model) {
     assert_eq!(view.key_count(), model.keys.len());
     for number in 0..KEYS {
         let id = key_id(number);
-        assert_eq!(view.key(&id).map(|key| seen(key)).as_ref(), model.keys.get(&id));
+        assert_eq!(view.key(&id).map(|key| model_key(key)).as_ref(), model.keys.get(&id));
         let last = view.last_use(&id).map(|last| (last.at.0, last.operation.code().into()));
         assert_eq!(last.as_ref(), model.uses.get(&id));
     }
@@ -465,13 +465,13 @@ fn check_aliases(view: &View, model: &Model) {
         let listed = |after: Option<&str>| -> Vec<(String, ModelAlias)> {
             let after = after.map(alias_name);
             let aliases = view.aliases_of(account(owner), after.as_ref());
-            aliases.map(|alias| (alias.name.to_string(), seen_alias(alias))).collect()
+            aliases.map(|alias| (alias.name.to_string(), model_alias(alias))).collect()
         };
         assert_eq!(listed(None), expected);
         for name in NAMES {
             let later = expected.iter().filter(|(other, _)| other.as_str() > name);
             assert_eq!(listed(Some(name)), later.cloned().collect::<Vec<_>>());
-            let one = view.alias(account(owner), &alias_name(name)).map(seen_alias);
+            let one = view.alias(account(owner), &alias_name(name)).map(model_alias);
             assert_eq!(one.as_ref(), model.aliases.get(&(owner, name)));
         }
     }
@@ -483,7 +483,7 @@ fn check_aliases(view: &View, model: &Model) {
     }
 }
 
-fn seen_alias(alias: &keystead_state::Alias) -> ModelAlias {
+fn model_alias(alias: &keystead_state::Alias) -> ModelAlias {
     let (created, updated) = (alias.created.0, alias.updated.0);
     ModelAlias { target: alias.target, created, updated }
 }
@@ -503,10 +503,10 @@ fn check_rotations(view: &View, model: &Model) {
 fn check_deletions(view: &View, model: &Model) {
     let deletions: BTreeSet<_> =
         model.keys.iter().filter_map(|(id, key)| Some((key.deletion?, *id))).collect();
-    assert_eq!(view.next_due().map(|due| due.0), deletions.first().map(|(due, _)| *due));
+    assert_eq!(view.next_deletion().map(|due| due.0), deletions.first().map(|(due, _)| *due));
     let edges = deletions.iter().flat_map(|(due, _)| [due.saturating_sub(1), *due]);
     for clock in edges.chain([0, model.clock, u64::MAX]) {
-        let due: Vec<_> = view.keys_due(UnixMillis(clock)).collect();
+        let due: Vec<_> = view.deletions_due(UnixMillis(clock)).collect();
         let expected = deletions.iter().filter(|(deletion, _)| *deletion <= clock);
         assert_eq!(due, expected.map(|(_, id)| *id).collect::<Vec<_>>());
     }

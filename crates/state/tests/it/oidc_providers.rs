@@ -14,7 +14,7 @@ fn issuer(text: &str) -> Issuer {
 }
 
 /// Returns a state with a provider, a role for its sessions, and key 1.
-fn provided() -> Replica {
+fn with_provider() -> Replica {
     let mut replica = Replica::initialised();
     for operation in [create_provider(0, IDP), create_role(0, "app"), create_key(1)] {
         replica.run(operation);
@@ -29,7 +29,7 @@ fn client_ids(replica: &Replica) -> Vec<String> {
 
 #[test]
 fn a_provider_is_what_it_was_made_to_be_and_stays_so_on_disk() {
-    let mut replica = provided();
+    let mut replica = with_provider();
     let tags = [("Team".to_owned(), "a".to_owned())].into();
     let more = proto::CreateOidcProvider {
         client_ids: vec!["a".into(), "b".into(), "a".into()],
@@ -60,7 +60,7 @@ fn a_provider_is_what_it_was_made_to_be_and_stays_so_on_disk() {
 
 #[test]
 fn an_issuer_has_one_provider_per_account() {
-    let mut replica = provided();
+    let mut replica = with_provider();
     assert_eq!(replica.run(create_provider(1, IDP)), rejected(Reason::OidcProviderExists));
     assert_eq!(replica.run(create_provider(0, "b")), rejected(Reason::UniqueIdExists));
     // Issuers that differ in case or in a trailing slash are distinct.
@@ -79,7 +79,7 @@ fn an_issuer_has_one_provider_per_account() {
 
 #[test]
 fn client_ids_come_and_go_up_to_a_hundred() {
-    let mut replica = provided();
+    let mut replica = with_provider();
     assert_eq!(replica.run(add_client_id(IDP, "two")), done());
     assert_eq!(replica.run(add_client_id(IDP, "two")), done());
     assert_eq!(client_ids(&replica), ["one", "two"]);
@@ -126,7 +126,7 @@ fn what_changed_since_it_was_authorised_is_stale() {
         put_thumbprints(IDP, &["00"]),
         tag_entity(provider(IDP), &[("a", "b")]),
     ] {
-        let mut replica = provided();
+        let mut replica = with_provider();
         let before = replica.view.applied();
         assert_eq!(replica.run(change.clone()), done());
         for later in [change, delete_entity(provider(IDP))] {
@@ -137,7 +137,7 @@ fn what_changed_since_it_was_authorised_is_stale() {
 
 #[test]
 fn nothing_is_decided_in_sessions_whose_provider_is_gone() {
-    let mut replica = provided();
+    let mut replica = with_provider();
     let author = Author::Session(OWNER, 0, START - 1);
     let in_session = |replica: &mut Replica| {
         let command = author.sends(u64::MAX, describe(1, "x"));

@@ -63,7 +63,7 @@ pub(crate) fn replicate(name: &str) -> Operation {
 /// Returns the first sequence number and the messages for a Region, as they would be sent.
 fn messages(from: &View, to: &str) -> (u64, Vec<RegionMessage>) {
     let first = from.outbox(&region(to)).next().map_or(0, |(sequence, _)| sequence);
-    (first, from.outbox(&region(to)).map(|(_, message)| from.as_told(message)).collect())
+    (first, from.outbox(&region(to)).map(|(_, message)| from.message_to_send(message)).collect())
 }
 
 /// Delivers and confirms the outbox from one Region to another. Returns `None` if it is empty.
@@ -98,12 +98,12 @@ fn random() -> Vec<u8> {
 
 /// Compares the peer's stream positions with the Region's own, and resynchronises if needed.
 fn compare(region: &mut Replica, peer: &Replica) {
-    let said = peer.view.stream_cursors(&name(region)).unwrap();
-    if region.view.is_out_of_step(&name(peer), &said) {
+    let cursors = peer.view.stream_cursors(&name(region)).unwrap();
+    if region.view.needs_resync(&name(peer), &cursors) {
         let operation = proto::Resynchronise {
             region: name(peer).to_string(),
             stream: random(),
-            peer: Some(said),
+            peer: Some(cursors),
             wanted: random(),
         };
         assert_eq!(region.run(Operation::Resynchronise(operation)), done());
@@ -114,7 +114,7 @@ fn name(of: &Replica) -> Region {
     of.view.region().unwrap().clone()
 }
 
-fn set_back(to: &View) -> Replica {
+fn rolled_back(to: &View) -> Replica {
     Replica { view: to.clone(), changes: Vec::new() }
 }
 
@@ -472,7 +472,7 @@ fn a_primary_that_was_set_back_takes_back_what_it_shared() {
     regions.here.run(rotate(KEY, 10));
     regions.here.run(enable_rotation(KEY, 100));
     regions.settle();
-    regions.here = set_back(&earlier);
+    regions.here = rolled_back(&earlier);
     // The rolled-back primary rotates before it hears from its peer.
     assert_eq!(regions.here.run(rotate(KEY, 11)), done());
     regions.reconcile();
@@ -492,7 +492,7 @@ fn a_region_that_was_set_back_to_before_its_replica_was_made_knows_it_again() {
     let earlier = regions.here.view.clone();
     regions.here.run(replicate(THERE));
     regions.settle();
-    regions.here = set_back(&earlier);
+    regions.here = rolled_back(&earlier);
     regions.reconcile();
     assert_eq!(regions.primary().as_primary().unwrap().replicas[0].region, region(THERE));
     regions.here.run(rotate(KEY, 10));
@@ -509,11 +509,11 @@ fn a_replica_that_was_set_back_catches_up_and_a_lost_one_is_given_up() {
     let with_it = regions.there.view.clone();
     regions.here.run(rotate(KEY, 10));
     regions.settle();
-    regions.there = set_back(&with_it);
+    regions.there = rolled_back(&with_it);
     regions.reconcile();
     assert_eq!(regions.replica().current().unwrap().id.bytes()[0], 10);
 
-    regions.there = set_back(&before_it);
+    regions.there = rolled_back(&before_it);
     regions.reconcile();
     assert!(regions.there.view.key(&key_id(KEY)).is_none());
     assert!(regions.primary().as_primary().unwrap().replicas.is_empty());
@@ -529,7 +529,7 @@ fn a_primary_that_was_set_back_to_before_it_moved_is_none() {
     regions.there.run(rotate(KEY, 10));
     regions.settle();
     for moment in [earlier, asked] {
-        regions.here = set_back(&moment);
+        regions.here = rolled_back(&moment);
         assert!(regions.primary().as_primary().is_some());
         regions.reconcile();
         assert!(regions.primary().as_primary().is_none());
@@ -553,7 +553,7 @@ fn a_primary_that_was_set_back_to_before_it_had_relatives_hears_of_them() {
     regions.settle();
     assert!(regions.replica().as_primary().unwrap().replicas.is_empty());
 
-    regions.here = set_back(&alone);
+    regions.here = rolled_back(&alone);
     assert!(regions.primary().as_primary().is_some());
     regions.reconcile();
     assert_eq!(regions.primary().as_replica().unwrap().primary, region(THERE));
@@ -623,7 +623,7 @@ fn a_stranger_that_repeats_what_a_relative_asked_is_told_nothing() {
     let Operation::ReplicateKey(offer) = replicate(THERE) else { unreachable!() };
     regions.here.run(Operation::ReplicateKey(proto::ReplicateKey { key: key_ref(8), ..offer }));
     regions.settle();
-    regions.here = set_back(&earlier);
+    regions.here = rolled_back(&earlier);
     compare(&mut regions.here, &regions.there);
     let own = key_id(KEY);
     let is_own = |message: &RegionMessage| message.key_id == own.bytes();
@@ -645,10 +645,10 @@ fn a_stranger_that_repeats_what_a_relative_asked_is_told_nothing() {
 #[test]
 fn what_a_peer_says_of_the_streams_is_refused_if_it_makes_no_sense() {
     let mut regions = Regions::replicated();
-    let said = regions.there.view.stream_cursors(&region(HERE)).unwrap();
-    assert!(!regions.here.view.is_out_of_step(&region(THERE), &said));
-    let senseless = proto::StreamCursors { confirmed: u64::MAX, ..said };
-    assert!(regions.here.view.is_out_of_step(&region(THERE), &senseless));
+    let cursors = regions.there.view.stream_cursors(&region(HERE)).unwrap();
+    assert!(!regions.here.view.needs_resync(&region(THERE), &cursors));
+    let senseless = proto::StreamCursors { confirmed: u64::MAX, ..cursors };
+    assert!(regions.here.view.needs_resync(&region(THERE), &senseless));
     let (stream, wanted, peer) = (random(), random(), Some(senseless));
     let operation = proto::Resynchronise { region: THERE.into(), stream, peer, wanted };
     let before = regions.here.rows();

@@ -27,7 +27,7 @@ struct World {
     earlier: Vec<Vec<View>>,
     /// The peers that each Region has heard from since its rollback. See `may_change`.
     heard: Vec<BTreeSet<usize>>,
-    story: Vec<String>,
+    history: Vec<String>,
 }
 
 fn name(region: usize) -> Region {
@@ -56,7 +56,7 @@ impl World {
             regions: Vec::new(),
             earlier: vec![Vec::new(); REGIONS.len()],
             heard: vec![(0..REGIONS.len()).collect(); REGIONS.len()],
-            story: Vec::new(),
+            history: Vec::new(),
         };
         for (region, name) in REGIONS.into_iter().enumerate() {
             world.regions.push(Replica::default());
@@ -120,13 +120,13 @@ impl World {
 
     /// Runs one exchange of a Region's leader with a peer. Returns whether it did anything.
     fn exchange(&mut self, from: usize, to: usize, whole: bool) -> bool {
-        let said = self.regions[to].view.stream_cursors(&name(from)).unwrap();
+        let cursors = self.regions[to].view.stream_cursors(&name(from)).unwrap();
         self.heard[from].insert(to);
-        if self.regions[from].view.is_out_of_step(&name(to), &said) {
+        if self.regions[from].view.needs_resync(&name(to), &cursors) {
             let operation = proto::Resynchronise {
                 region: REGIONS[to].into(),
                 stream: self.random(),
-                peer: Some(said),
+                peer: Some(cursors),
                 wanted: self.random(),
             };
             assert_eq!(self.run(from, Operation::Resynchronise(operation)), done());
@@ -139,7 +139,8 @@ impl World {
         let count = if whole { waiting.len() } else { self.rng.usize(1..=waiting.len()) };
         let receiver = &self.regions[to].view;
         let messages = waiting[..count].iter();
-        let messages = messages.map(|(_, message)| wrapped(receiver, view.as_told(message)));
+        let messages =
+            messages.map(|(_, message)| wrapped(receiver, view.message_to_send(message)));
         let receive = proto::ReceiveMessages {
             region: REGIONS[from].into(),
             stream: stream.clone(),
@@ -189,7 +190,7 @@ impl World {
         let operation = match choice {
             0..50 => {
                 if at != other {
-                    self.story.push(format!("{at} speaks to {other}"));
+                    self.history.push(format!("{at} speaks to {other}"));
                     let whole = self.rng.bool();
                     self.exchange(at, other, whole);
                 }
@@ -197,7 +198,7 @@ impl World {
             }
             50..52 => {
                 let moment = self.rng.usize(..self.earlier[at].len());
-                self.story.push(format!("{at} is set back to its moment {moment}"));
+                self.history.push(format!("{at} is set back to its moment {moment}"));
                 self.regions[at].view = self.earlier[at][moment].clone();
                 self.earlier[at].truncate(moment + 1);
                 self.heard[at] = [at].into();
@@ -226,7 +227,7 @@ impl World {
                 keys: self.rng.bool().then(|| key_ref(key).unwrap()).into_iter().collect(),
             }),
             96..98 if at != other && self.fails_over() => {
-                self.story.push(format!("{at} disconnects {other} and connects it again"));
+                self.history.push(format!("{at} disconnects {other} and connects it again"));
                 let region = REGIONS[other].into();
                 let remove = Operation::RemoveRegionPeer(proto::RemoveRegionPeer { region });
                 assert_eq!(self.run(at, remove), done());
@@ -241,10 +242,10 @@ impl World {
                 delete_due(&KEYS)
             }
         };
-        let told = told(&operation);
+        let summary = summary(&operation);
         let outcome = self.run(at, operation);
         if outcome == done() || !matches!(outcome, OutcomeResult::Rejected(_)) {
-            self.story.push(format!("{at}: {told}"));
+            self.history.push(format!("{at}: {summary}"));
         }
         self.remember(at);
     }
@@ -279,13 +280,13 @@ impl World {
     }
 
     fn fail(&self, why: &str) -> ! {
-        let story = self.story.join("\n  ");
+        let history = self.history.join("\n  ");
         let keys: Vec<_> = KEYS.iter().map(|key| self.keys(*key)).collect();
         let relatives = keys
             .iter()
             .flatten()
             .map(|(region, key)| format!("{region}: {:?} {:?}", key.state, key.multi_region));
-        panic!("{why}\n  {story}\n{}", relatives.collect::<Vec<_>>().join("\n"));
+        panic!("{why}\n  {history}\n{}", relatives.collect::<Vec<_>>().join("\n"));
     }
 
     fn check(&self, key: u8, before: &BTreeSet<[u8; 32]>) {
@@ -326,7 +327,7 @@ impl World {
 }
 
 /// Summarises an operation for the failure message.
-fn told(operation: &Operation) -> String {
+fn summary(operation: &Operation) -> String {
     let text = format!("{operation:?}").replace("multi_region: true", "");
     let name = text.split('(').next().unwrap_or_default().to_owned();
     let key = text.split("id: [").nth(1).and_then(|id| id.split(',').next()).unwrap_or_default();
@@ -345,12 +346,13 @@ fn regions_agree_whatever_happened_to_them() {
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     for seed in first..first + worlds {
         let mut world = World::new(seed);
-        world.story.push(format!("KEYSTEAD_SEED={seed} KEYSTEAD_WORLDS=1"));
+        world.history.push(format!("KEYSTEAD_SEED={seed} KEYSTEAD_WORLDS=1"));
         (0..STEPS).for_each(|_| world.step());
-        for told in &world.story {
-            *counts.entry(told.split(' ').nth(1).unwrap_or_default().to_owned()).or_default() += 1;
+        for summary in &world.history {
+            *counts.entry(summary.split(' ').nth(1).unwrap_or_default().to_owned()).or_default() +=
+                1;
         }
-        world.story.push("all speak".into());
+        world.history.push("all speak".into());
         let before = KEYS.map(|key| world.materials(key));
         world.settle();
         for region in &world.regions {

@@ -1,7 +1,7 @@
 //! A retried request is not executed twice.
 
 use crate::common::*;
-use keystead_state::limits::{REQUEST_MEMORY_COUNT, REQUEST_MEMORY_MS};
+use keystead_state::limits::{MAX_REQUEST_RESULTS, REQUEST_RETENTION_MS};
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::outcome::Result as OutcomeResult;
 use keystead_state::proto::{self, Reason};
@@ -95,7 +95,7 @@ fn different_requests_and_nameless_ones_are_all_carried_out() {
 
 #[test]
 fn a_request_is_forgotten_after_ten_minutes_of_the_replicated_clock() {
-    assert_eq!(REQUEST_MEMORY_MS, 10 * MINUTE);
+    assert_eq!(REQUEST_RETENTION_MS, 10 * MINUTE);
     let mut replica = Replica::initialised();
     let rows = replica.rows().len();
     let refused = ask(&mut replica, 1, describe(1, ""));
@@ -180,7 +180,7 @@ fn the_number_of_remembered_requests_is_bounded() {
     let outcome = proto::Outcome { result: Some(first) }.encode_to_vec();
 
     // Fill the stored results up to the limit, as a snapshot would, starting at the next chunk.
-    let full = u32::try_from(REQUEST_MEMORY_COUNT).unwrap();
+    let full = u32::try_from(MAX_REQUEST_RESULTS).unwrap();
     let others: Vec<_> = (1..full)
         .map(|n| proto::RequestRecord {
             request_id: request_id(n),
@@ -196,16 +196,16 @@ fn the_number_of_remembered_requests_is_bounded() {
     let rows = replica.view.rows().chain(others);
     let applied = u64::from(full) + 63;
     replica.view = View::from_rows(rows, applied).unwrap();
-    assert_eq!(replica.remembered().len(), REQUEST_MEMORY_COUNT);
+    assert_eq!(replica.remembered().len(), MAX_REQUEST_RESULTS);
 
     // One more request evicts the oldest result; the second oldest is still stored.
     ask(&mut replica, full, describe(1, "one more"));
-    assert_eq!(replica.remembered().len(), REQUEST_MEMORY_COUNT);
+    assert_eq!(replica.remembered().len(), MAX_REQUEST_RESULTS);
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "one more");
     // The results of one chunk are evicted together.
     ask(&mut replica, 0, describe(1, "carried out again"));
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "carried out again");
-    assert_eq!(replica.remembered().len(), REQUEST_MEMORY_COUNT - 64 + 1);
+    assert_eq!(replica.remembered().len(), MAX_REQUEST_RESULTS - 64 + 1);
     ask(&mut replica, 65, describe(1, "still known"));
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "carried out again");
     ask(&mut replica, 64, describe(1, "forgotten"));

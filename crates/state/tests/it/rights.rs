@@ -174,12 +174,12 @@ fn a_due_key_goes_in_one_command_with_aliases_material_and_policy() {
     assert_eq!(replica.run(delete_due(&[1])), done());
     assert_eq!(replica.rows(), waiting, "not due yet");
     replica.wait(1);
-    assert_eq!(replica.view.keys_due(replica.view.clock()).collect::<Vec<_>>(), [key_id(1)]);
+    assert_eq!(replica.view.deletions_due(replica.view.clock()).collect::<Vec<_>>(), [key_id(1)]);
     assert_eq!(replica.run(delete_due(&[3, 1, 1])), done());
 
     assert_eq!(replica.view.key(&key_id(1)), None);
     assert_eq!(replica.view.aliases_of(account(OWNER), None).count(), 0);
-    assert_eq!(replica.view.next_due(), None);
+    assert_eq!(replica.view.next_deletion(), None);
     assert!(replica.view.erasures().of(&key_id(1)).is_some());
     let left = replica.rows().into_keys().filter(|row| row[0] != LOST_MATERIAL);
     assert!(left.eq(rows.into_keys()), "no other row of the key is left");

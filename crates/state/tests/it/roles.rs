@@ -42,7 +42,7 @@ fn two_roles() -> Replica {
     replica
 }
 
-fn asks(replica: &Replica, author: &Author, authorised_at: u64) -> OutcomeResult {
+fn outcome_for(replica: &Replica, author: &Author, authorised_at: u64) -> OutcomeResult {
     sends(&replica.view, &author.sends(authorised_at, describe(1, "x")))
 }
 
@@ -68,13 +68,13 @@ fn a_session_decides_nothing_with_rights_that_its_role_may_have_lost() {
     ] {
         let mut replica = two_roles();
         let before = replica.view.applied();
-        assert_eq!(asks(&replica, &APP, before), done());
+        assert_eq!(outcome_for(&replica, &APP, before), done());
         let outcome = replica.run(change.clone());
         assert!(!matches!(outcome, OutcomeResult::Rejected(_)), "{outcome:?} to {change:?}");
-        assert_eq!(asks(&replica, &APP, before), stale(), "{change:?}");
+        assert_eq!(outcome_for(&replica, &APP, before), stale(), "{change:?}");
         // The session works after a new authorisation, and other roles are never affected.
-        assert_eq!(asks(&replica, &APP, replica.view.applied()), done(), "{change:?}");
-        assert_eq!(asks(&replica, &DEPLOY, before), done(), "{change:?}");
+        assert_eq!(outcome_for(&replica, &APP, replica.view.applied()), done(), "{change:?}");
+        assert_eq!(outcome_for(&replica, &DEPLOY, before), done(), "{change:?}");
     }
 }
 
@@ -96,9 +96,9 @@ fn whoever_was_a_deleted_role_is_not_the_next_one_of_its_name() {
         assert_eq!(replica.run(change.clone()), done(), "{change:?}");
     }
     replica.reload();
-    assert_eq!(asks(&replica, &APP, replica.view.applied()), stale());
+    assert_eq!(outcome_for(&replica, &APP, replica.view.applied()), stale());
     let third = Author::Session(OWNER, 3, ISSUED);
-    assert_eq!(asks(&replica, &third, replica.view.applied()), done());
+    assert_eq!(outcome_for(&replica, &third, replica.view.applied()), done());
     let (old, new) = (session_of(&role_id(0)), session_of(&role_id(3)));
     assert!(assumes(&replica.view, "deploy", &old), "by its unique id");
     assert!(!assumes(&replica.view, "deploy", &new));
@@ -170,9 +170,13 @@ fn revoked_sessions_decide_nothing_and_later_ones_do() {
     assert_eq!(replica.run(revoke("", "APP")), done());
     let (now, clock) = (replica.view.applied(), replica.view.clock().0);
     for (issued, expected) in [(ISSUED, stale()), (clock, stale()), (clock + 1, done())] {
-        assert_eq!(asks(&replica, &Author::Session(OWNER, 0, issued), now), expected, "{issued}");
+        assert_eq!(
+            outcome_for(&replica, &Author::Session(OWNER, 0, issued), now),
+            expected,
+            "{issued}"
+        );
     }
-    assert_eq!(asks(&replica, &DEPLOY, now), done());
+    assert_eq!(outcome_for(&replica, &DEPLOY, now), done());
 
     let in_session = |author: Author, issued| {
         let command = author.sends(now + 2, describe(1, "x"));
@@ -206,9 +210,9 @@ fn a_session_ends_with_its_account_and_with_the_key_that_it_was_issued_to() {
     assert_eq!(sends(&replica.view, &with_key), done());
     assert_eq!(replica.run(update_access_key("alice", "AKIA0", false)), done());
     assert_eq!(sends(&replica.view, &with_key), stale());
-    assert_eq!(asks(&replica, &APP, now), done());
+    assert_eq!(outcome_for(&replica, &APP, now), done());
     assert_eq!(replica.run(suspend(OWNER, true)), done());
-    assert_eq!(asks(&replica, &APP, now), stale());
+    assert_eq!(outcome_for(&replica, &APP, now), stale());
 }
 
 /// Builds a `PutKeyPolicy` with the lockout check, for a session with this session policy.

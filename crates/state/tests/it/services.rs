@@ -130,7 +130,7 @@ fn a_call_that_forwards_counts_once() {
         replica.reload();
     }
     assert_eq!(replica.run(record(2, signed)), done(), "another one, signed at the same time");
-    replica.wait(limits::FORWARDED_MEMORY_MS - 1 - (replica.view.clock().0 - signed));
+    replica.wait(limits::FORWARDED_RETENTION_MS - 1 - (replica.view.clock().0 - signed));
     assert_eq!(replica.run(record(1, signed)), before());
 }
 
@@ -143,7 +143,7 @@ fn it_is_refused_when_it_is_forgotten_too() {
         assert_eq!(replica.run(record(number, signed)), done());
     }
     assert_eq!(rows(&replica), 20);
-    replica.wait(limits::FORWARDED_MEMORY_MS);
+    replica.wait(limits::FORWARDED_RETENTION_MS);
     assert_eq!(replica.run(record(1, signed)), rejected(Reason::AlreadyForwarded));
     assert_eq!(replica.run(record(99, signed)), rejected(Reason::AlreadyForwarded), "as old");
     let later = replica.view.clock().0;
@@ -162,7 +162,7 @@ fn the_memory_of_such_calls_has_an_end() {
         let outcome = apply(view, index, &command(0, record(number, signed))).unwrap().outcome;
         outcome.result.unwrap()
     };
-    let most = u32::try_from(limits::FORWARDED_MEMORY_COUNT).unwrap();
+    let most = u32::try_from(limits::MAX_FORWARDED_CALLS).unwrap();
     for number in 0..most {
         assert_eq!(apply(&mut replica.view, number), done());
     }

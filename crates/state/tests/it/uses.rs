@@ -2,7 +2,7 @@
 
 use crate::common::*;
 use keystead_state::View;
-use keystead_state::limits::KEY_USES_AT_ONCE;
+use keystead_state::limits::KEY_USES_PER_COMMAND;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{self, Reason};
 use keystead_types::{CryptographicOperation, UnixMillis};
@@ -120,8 +120,8 @@ fn uses_are_known_since_the_first_report() {
 fn one_command_tells_of_so_many_uses_and_no_more() {
     let mut replica = with_key();
     let uses = |count| record_uses(vec![use_of(1, START, ENCRYPT); count]);
-    assert_eq!(replica.run(uses(KEY_USES_AT_ONCE + 1)), rejected(Reason::Malformed));
+    assert_eq!(replica.run(uses(KEY_USES_PER_COMMAND + 1)), rejected(Reason::Malformed));
     assert_eq!(last(&replica), None);
-    assert_eq!(replica.run(uses(KEY_USES_AT_ONCE)), done());
+    assert_eq!(replica.run(uses(KEY_USES_PER_COMMAND)), done());
     assert!(last(&replica).is_some());
 }

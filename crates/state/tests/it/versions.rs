@@ -146,7 +146,7 @@ fn rows_mean_what_they_meant() {
     );
     assert!(view.key(&key_id(2)).unwrap().multi_region.is_some());
     assert_eq!(view.key(&key_id(3)).unwrap().state, KeyState::PendingImport);
-    assert_eq!(view.next_due(), view.key(&key_id(4)).unwrap().deletion);
+    assert_eq!(view.next_deletion(), view.key(&key_id(4)).unwrap().deletion);
 
     let view = View::from_rows(columns(MORE_ROWS), 100).unwrap();
     let credential = view.credential(&"ACCESS9".parse().unwrap()).unwrap();

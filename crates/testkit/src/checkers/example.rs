@@ -1,26 +1,36 @@
 //! Builders of short histories for the checkers' tests.
 
-use crate::history::{KeyState, Kind, Operation, Told};
+use crate::history::{KeyState, Kind, Observed, Operation};
 
 /// Returns an operation on the example's only key.
-pub(crate) fn operation(kind: Kind, invoked: u64, returned: u64, told: Told) -> Operation {
+pub(crate) fn operation(kind: Kind, invoked: u64, returned: u64, observed: Observed) -> Operation {
     let (client, node, index, attempts) = (0, 0, None, 1);
-    Operation { client, node, kind, key: "key".into(), invoked, returned, told, index, attempts }
+    Operation {
+        client,
+        node,
+        kind,
+        key: "key".into(),
+        invoked,
+        returned,
+        observed,
+        index,
+        attempts,
+    }
 }
 
 /// Returns an operation that succeeded.
 pub(crate) fn done(kind: Kind, invoked: u64, returned: u64) -> Operation {
-    operation(kind, invoked, returned, Told::Done)
+    operation(kind, invoked, returned, Observed::Done)
 }
 
 /// Returns an operation whose outcome is unknown.
 pub(crate) fn lost(kind: Kind, invoked: u64) -> Operation {
-    operation(kind, invoked, invoked + 1, Told::Nothing)
+    operation(kind, invoked, invoked + 1, Observed::Nothing)
 }
 
 /// Returns an operation whose response reported the key's state.
 pub(crate) fn saw(kind: Kind, invoked: u64, returned: u64, state: KeyState) -> Operation {
-    operation(kind, invoked, returned, Told::State(state))
+    operation(kind, invoked, returned, Observed::State(state))
 }
 
 /// Returns a history that creates the key by time 1 and then runs `operations`.

@@ -17,27 +17,27 @@ mod tests;
 use std::collections::{BTreeMap, HashSet};
 
 use super::Verdict;
-use crate::history::{KeyState, Kind, Operation, Told};
+use crate::history::{KeyState, Kind, Observed, Operation};
 
 /// The number of configurations above which the search gives up.
-const MOST: usize = 1 << 20;
+const MAX_CONFIGURATIONS: usize = 1 << 20;
 /// The limit on operations in flight: the number of bits in [`Configuration::linearised`].
-const SLOTS: usize = 128;
+const MAX_IN_FLIGHT: usize = 128;
 /// The number of completed operations that are shown with a violation.
-const SHOWN: usize = 8;
+const MAX_SHOWN: usize = 8;
 
 /// Searches for a valid order of each key's operations.
 pub fn check(history: &[Operation]) -> Verdict {
     let mut keys = BTreeMap::<&str, Vec<&Operation>>::new();
     for operation in history {
         // A read with an unknown outcome fits anywhere, so it is left out.
-        if operation.kind.effect().is_some() || operation.told != Told::Nothing {
+        if operation.kind.effect().is_some() || operation.observed != Observed::Nothing {
             keys.entry(&operation.key).or_default().push(operation);
         }
     }
     let mut verdict = Verdict::default();
     for (key, operations) in keys {
-        let explained = explain(&operations);
+        let explained = linearise(&operations);
         verdict.judged += 1;
         verdict.violations.extend(explained.err().map(|why| format!("{key}: {why}")));
     }
@@ -46,8 +46,8 @@ pub fn check(history: &[Operation]) -> Verdict {
 
 /// Returns the key's state after `operation`, or `None` if its response contradicts `state`.
 fn step(state: KeyState, operation: &Operation) -> Option<KeyState> {
-    match (operation.told, operation.kind) {
-        (Told::State(told), _) => (told == state).then_some(state),
+    match (operation.observed, operation.kind) {
+        (Observed::State(observed), _) => (observed == state).then_some(state),
         (_, Kind::Create) => (state == KeyState::Absent).then_some(KeyState::Enabled),
         (_, Kind::Enable) => (state != KeyState::Absent).then_some(KeyState::Enabled),
         (_, Kind::Disable) => (state != KeyState::Absent).then_some(KeyState::Disabled),
@@ -57,11 +57,11 @@ fn step(state: KeyState, operation: &Operation) -> Option<KeyState> {
 }
 
 /// Searches for a valid order of the operations on one key.
-fn explain(operations: &[&Operation]) -> Result<(), String> {
+fn linearise(operations: &[&Operation]) -> Result<(), String> {
     let mut events = Vec::new();
     for (number, operation) in operations.iter().enumerate() {
         events.push((operation.invoked, false, number));
-        if operation.told != Told::Nothing {
+        if operation.observed != Observed::Nothing {
             events.push((operation.returned, true, number));
         }
     }
@@ -84,20 +84,20 @@ fn explain(operations: &[&Operation]) -> Result<(), String> {
 struct Configuration {
     state: KeyState,
     /// One bit for each in-flight operation, set if the operation is already linearised.
-    placed: u128,
+    linearised: u128,
 }
 
 impl Configuration {
     fn has(self, slot: usize) -> bool {
-        self.placed & bit(slot) != 0
+        self.linearised & bit(slot) != 0
     }
 
     fn with(self, slot: usize, state: KeyState) -> Self {
-        Self { state, placed: self.placed | bit(slot) }
+        Self { state, linearised: self.linearised | bit(slot) }
     }
 
     fn without(self, slot: usize) -> Self {
-        Self { placed: self.placed & !bit(slot), ..self }
+        Self { linearised: self.linearised & !bit(slot), ..self }
     }
 }
 
@@ -114,22 +114,21 @@ struct Search<'a> {
 
 impl<'a> Search<'a> {
     fn new() -> Self {
-        let start = Configuration { state: KeyState::Absent, placed: 0 };
+        let start = Configuration { state: KeyState::Absent, linearised: 0 };
         Self { open: Vec::new(), configurations: HashSet::from([start]), last: Vec::new() }
     }
 
     /// Records the invocation of an operation and returns its slot.
     fn begin(&mut self, operation: &'a Operation) -> Result<usize, String> {
         let free = self.open.iter().position(Option::is_none).unwrap_or(self.open.len());
-        if free == SLOTS {
-            return Err(format!("not decided: more than {SLOTS} operations are under way"));
+        if free == MAX_IN_FLIGHT {
+            return Err(format!("not decided: more than {MAX_IN_FLIGHT} operations are under way"));
         }
         self.open.resize(self.open.len().max(free + 1), None);
         self.open[free] = Some(operation);
         if operation.kind.effect().is_none() {
             let known = std::mem::take(&mut self.configurations);
-            self.configurations =
-                known.into_iter().map(|known| self.with_readings(known)).collect();
+            self.configurations = known.into_iter().map(|known| self.with_reads(known)).collect();
         }
         Ok(free)
     }
@@ -144,7 +143,7 @@ impl<'a> Search<'a> {
             } else if seen.insert(configuration) {
                 self.extend(configuration, &mut todo);
             }
-            if seen.len() > MOST {
+            if seen.len() > MAX_CONFIGURATIONS {
                 return Err("not decided: there are too many orders".into());
             }
         }
@@ -164,43 +163,46 @@ impl<'a> Search<'a> {
     fn extend(&self, configuration: Configuration, to: &mut Vec<Configuration>) {
         let does = |operation: &Operation| (operation.kind, operation.possible_effect());
         let mut next = Vec::<(usize, &Operation)>::new();
-        for (slot, operation) in self.under_way() {
+        for (slot, operation) in self.in_flight() {
             if operation.kind.effect().is_none() || configuration.has(slot) {
                 continue;
             }
             match next.iter_mut().find(|(_, other)| does(other) == does(operation)) {
                 None => next.push((slot, operation)),
-                Some(twin) if operation.latest() < twin.1.latest() => *twin = (slot, operation),
+                Some(twin) if operation.latest_effect_time() < twin.1.latest_effect_time() => {
+                    *twin = (slot, operation)
+                }
                 Some(_) => {}
             }
         }
         for (slot, operation) in next {
             if let Some(state) = step(configuration.state, operation) {
-                to.push(self.with_readings(configuration.with(slot, state)));
+                to.push(self.with_reads(configuration.with(slot, state)));
             }
         }
     }
 
     /// Returns `configuration` after linearising every in-flight read that fits it.
-    fn with_readings(&self, configuration: Configuration) -> Configuration {
-        let fitting = self.under_way().filter(|(_, operation)| {
+    fn with_reads(&self, configuration: Configuration) -> Configuration {
+        let fitting = self.in_flight().filter(|(_, operation)| {
             operation.kind.effect().is_none() && step(configuration.state, operation).is_some()
         });
         fitting.fold(configuration, |so_far, (slot, _)| so_far.with(slot, configuration.state))
     }
 
-    fn under_way(&self) -> impl Iterator<Item = (usize, &'a Operation)> {
+    fn in_flight(&self) -> impl Iterator<Item = (usize, &'a Operation)> {
         let slots = self.open.iter().enumerate();
         slots.filter_map(|(slot, operation)| operation.map(|operation| (slot, operation)))
     }
 
     fn unexplained(&self, operation: &Operation) -> String {
-        let before = self.last.iter().rev().take(SHOWN).rev().map(|before| format!("\n  {before}"));
-        let under_way = self.under_way().map(|(_, other)| format!("\n  {other}"));
+        let before =
+            self.last.iter().rev().take(MAX_SHOWN).rev().map(|before| format!("\n  {before}"));
+        let in_flight = self.in_flight().map(|(_, other)| format!("\n  {other}"));
         format!(
             "no order explains {operation}; completed before:{}\nunder way:{}",
             before.collect::<String>(),
-            under_way.collect::<String>(),
+            in_flight.collect::<String>(),
         )
     }
 }

@@ -33,25 +33,25 @@ pub struct Use {
     /// When the response arrived, or the client gave up.
     pub returned: u64,
     /// The outcome that the client observed.
-    pub told: Told,
+    pub outcome: UseOutcome,
     /// The log index in the response.
     pub index: Option<u64>,
 }
 
 /// The outcome of a use, as the client observed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Told {
+pub enum UseOutcome {
     /// The request succeeded.
     Done,
     /// The request was rejected because the caller has no right to use the key.
     Refused,
     /// There was no response, or the service failed.
-    Nothing,
+    Unknown,
 }
 
 /// The results of one or more races.
 #[derive(Debug, Default)]
-pub struct Found {
+pub struct Findings {
     /// Descriptions of definite violations.
     pub violations: Vec<String>,
     /// Mutations that are violations unless a leader was lost while they ran.
@@ -94,29 +94,34 @@ pub struct Counts {
 }
 
 /// Checks one race for violations.
-pub fn check(race: &Race) -> Found {
-    let mut found = Found::default();
+pub fn check(race: &Race) -> Findings {
+    let mut found = Findings::default();
     // A state that rejected a use includes the revocation, and so does every later state.
-    let refused = race.uses.iter().filter(|one| one.told == Told::Refused && !race.is_early(one));
+    let refused = race
+        .uses
+        .iter()
+        .filter(|one| one.outcome == UseOutcome::Refused && !race.ended_before_revocation(one));
     let revoked_at = refused.filter_map(|one| one.index).chain(race.index).min();
     for one in &race.uses {
         found.counts.count(race, one);
         let after = one.invoked > race.acknowledged;
         let later = one.index.zip(revoked_at).is_some_and(|(index, revoked)| index >= revoked);
-        match one.told {
-            Told::Done if after => {
-                found.violations.push(race.text(one, "done, invoked after the acknowledgement"));
+        match one.outcome {
+            UseOutcome::Done if after => {
+                found
+                    .violations
+                    .push(race.describe(one, "done, invoked after the acknowledgement"));
             }
-            Told::Done if later && one.mutation => found.suspects.push(Suspect {
+            UseOutcome::Done if later && one.mutation => found.suspects.push(Suspect {
                 invoked: one.invoked,
                 returned: one.returned,
-                text: race.text(one, "applied after the revocation"),
+                text: race.describe(one, "applied after the revocation"),
             }),
-            Told::Done if later => {
-                found.violations.push(race.text(one, "done in a state without the right"));
+            UseOutcome::Done if later => {
+                found.violations.push(race.describe(one, "done in a state without the right"));
             }
-            Told::Refused if race.is_early(one) => {
-                found.violations.push(race.text(one, "refused before the revocation began"));
+            UseOutcome::Refused if race.ended_before_revocation(one) => {
+                found.violations.push(race.describe(one, "refused before the revocation began"));
             }
             _ => {}
         }
@@ -124,7 +129,7 @@ pub fn check(race: &Race) -> Found {
     found
 }
 
-impl Found {
+impl Findings {
     /// Merges in the findings of another race.
     pub fn add(&mut self, other: Self) {
         self.violations.extend(other.violations);
@@ -141,11 +146,11 @@ impl Found {
 }
 
 impl Race {
-    fn is_early(&self, one: &Use) -> bool {
+    fn ended_before_revocation(&self, one: &Use) -> bool {
         one.returned < self.invoked
     }
 
-    fn text(&self, one: &Use, what: &str) -> String {
+    fn describe(&self, one: &Use, what: &str) -> String {
         let milliseconds = |time: u64| time as f64 / 1e6;
         let (from, to) = (milliseconds(self.invoked), milliseconds(self.acknowledged));
         let index = Index(self.index);
@@ -172,14 +177,14 @@ impl fmt::Display for Index {
 
 impl Counts {
     fn count(&mut self, race: &Race, one: &Use) {
-        let (done, refused) = (one.told == Told::Done, one.told == Told::Refused);
+        let (done, refused) = (one.outcome == UseOutcome::Done, one.outcome == UseOutcome::Refused);
         if one.invoked > race.acknowledged {
             self.after += 1;
             self.after_refused += usize::from(refused);
             self.after_done += usize::from(done);
         } else {
             self.before += 1;
-            let overlaps = !race.is_early(one);
+            let overlaps = !race.ended_before_revocation(one);
             self.overlapping += usize::from(overlaps);
             self.overlapping_refused += usize::from(overlaps && refused);
         }
@@ -206,9 +211,9 @@ mod tests {
     use super::*;
 
     /// A revocation from 10 to 20 at index 100, and one use.
-    fn race(invoked: u64, returned: u64, told: Told, index: u64) -> Race {
+    fn race(invoked: u64, returned: u64, outcome: UseOutcome, index: u64) -> Race {
         let (operation, mutation, node, index) = ("Encrypt", false, 0, Some(index));
-        let one = Use { operation, mutation, node, invoked, returned, told, index };
+        let one = Use { operation, mutation, node, invoked, returned, outcome, index };
         let (invoked, acknowledged) = (10, 20);
         Race { kind: "RevokeGrant", invoked, acknowledged, index: Some(100), uses: vec![one] }
     }
@@ -224,52 +229,52 @@ mod tests {
 
     #[test]
     fn a_use_invoked_after_the_acknowledgement_must_not_succeed() {
-        assert_eq!(violations(&race(21, 30, Told::Done, 99)), 1);
-        assert_eq!(violations(&mutating(race(21, 30, Told::Done, 99))), 1);
-        assert_eq!(violations(&race(20, 30, Told::Done, 99)), 0, "it overlaps");
-        assert_eq!(violations(&race(21, 30, Told::Refused, 101)), 0);
-        assert_eq!(violations(&race(21, 30, Told::Nothing, 101)), 0);
+        assert_eq!(violations(&race(21, 30, UseOutcome::Done, 99)), 1);
+        assert_eq!(violations(&mutating(race(21, 30, UseOutcome::Done, 99))), 1);
+        assert_eq!(violations(&race(20, 30, UseOutcome::Done, 99)), 0, "it overlaps");
+        assert_eq!(violations(&race(21, 30, UseOutcome::Refused, 101)), 0);
+        assert_eq!(violations(&race(21, 30, UseOutcome::Unknown, 101)), 0);
     }
 
     #[test]
     fn a_use_in_a_state_with_the_revocation_must_not_succeed() {
-        assert_eq!(violations(&race(15, 30, Told::Done, 100)), 1);
-        assert_eq!(violations(&race(15, 30, Told::Done, 99)), 0);
-        let mut unnamed = race(15, 30, Told::Done, 90);
+        assert_eq!(violations(&race(15, 30, UseOutcome::Done, 100)), 1);
+        assert_eq!(violations(&race(15, 30, UseOutcome::Done, 99)), 0);
+        let mut unnamed = race(15, 30, UseOutcome::Done, 90);
         unnamed.index = None;
         assert_eq!(violations(&unnamed), 0);
-        unnamed.uses.extend(race(12, 30, Told::Refused, 90).uses);
+        unnamed.uses.extend(race(12, 30, UseOutcome::Refused, 90).uses);
         assert_eq!(violations(&unnamed), 1, "another was refused in that state");
     }
 
     #[test]
     fn a_mutation_after_the_revocation_needs_an_excuse() {
-        let late = mutating(race(15, 30, Told::Done, 101));
+        let late = mutating(race(15, 30, UseOutcome::Done, 101));
         let mut found = check(&late);
         assert_eq!((found.violations.len(), found.resolve(|_| true)), (0, 1));
         let mut found = check(&late);
         let lasted = |suspect: &Suspect| suspect.returned - suspect.invoked > 15;
         assert_eq!((found.resolve(lasted), found.violations.len()), (0, 1));
-        let mut early = check(&mutating(race(15, 30, Told::Done, 99)));
+        let mut early = check(&mutating(race(15, 30, UseOutcome::Done, 99)));
         assert_eq!((early.resolve(|_| false), early.violations.len()), (0, 0));
     }
 
     #[test]
     fn nobody_is_refused_too_early() {
-        assert_eq!(violations(&race(1, 9, Told::Refused, 90)), 1);
-        assert_eq!(violations(&race(1, 10, Told::Refused, 100)), 0);
-        assert_eq!(violations(&race(1, 9, Told::Nothing, 90)), 0);
-        let mut early = race(1, 9, Told::Refused, 80);
-        early.uses.extend(race(1, 9, Told::Done, 90).uses);
+        assert_eq!(violations(&race(1, 9, UseOutcome::Refused, 90)), 1);
+        assert_eq!(violations(&race(1, 10, UseOutcome::Refused, 100)), 0);
+        assert_eq!(violations(&race(1, 9, UseOutcome::Unknown, 90)), 0);
+        let mut early = race(1, 9, UseOutcome::Refused, 80);
+        early.uses.extend(race(1, 9, UseOutcome::Done, 90).uses);
         assert_eq!(violations(&early), 1, "it tells nothing of the revocation");
     }
 
     #[test]
     fn uses_are_counted_by_their_place() {
-        let mut found = check(&race(1, 5, Told::Done, 90));
-        found.add(check(&mutating(race(15, 30, Told::Refused, 100))));
-        found.add(check(&race(21, 30, Told::Refused, 101)));
-        found.add(check(&race(21, 30, Told::Nothing, 101)));
+        let mut found = check(&race(1, 5, UseOutcome::Done, 90));
+        found.add(check(&mutating(race(15, 30, UseOutcome::Refused, 100))));
+        found.add(check(&race(21, 30, UseOutcome::Refused, 101)));
+        found.add(check(&race(21, 30, UseOutcome::Unknown, 101)));
         let (before, overlapping, overlapping_refused) = (2, 1, 1);
         let (after, after_refused, after_done) = (2, 1, 0);
         let (mutations_done, mutations_refused) = (0, 1);

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::{GreatestBefore, Verdict};
-use crate::history::{KeyState, Kind, Operation, Told};
+use crate::history::{KeyState, Kind, Observed, Operation};
 
 /// Checks every successful use that follows an acknowledged DisableKey.
 pub fn check(history: &[Operation]) -> Verdict {
@@ -33,10 +33,10 @@ fn check_key(operations: &[&Operation], verdict: &mut Verdict) {
             .iter()
             .filter(|operation| operation.kind == Kind::Enable)
             .filter(|operation| operation.possible_effect().is_some())
-            .map(|operation| (operation.invoked, operation.latest())),
+            .map(|operation| (operation.invoked, operation.latest_effect_time())),
     );
     for operation in operations {
-        if !operation.kind.is_use() || operation.told != Told::Done {
+        if !operation.kind.is_use() || operation.observed != Observed::Done {
             continue;
         }
         let Some(disabling) = disabled.at(operation.invoked) else { continue };

@@ -3,29 +3,29 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Verdict;
-use crate::history::{KeyState, Operation, Told};
+use crate::history::{KeyState, Observed, Operation};
 
 /// Compares the final state that each node reports with the acknowledged mutations. The reads in
 /// `last` must have been invoked after every operation in `history` had returned.
 pub fn check(history: &[Operation], last: &[Operation], nodes: usize) -> Verdict {
-    let mut keys = BTreeMap::<&str, Life>::new();
+    let mut keys = BTreeMap::<&str, KeyHistory>::new();
     for operation in history {
-        keys.entry(&operation.key).or_default().note(operation);
+        keys.entry(&operation.key).or_default().record(operation);
     }
-    let mut told = BTreeMap::<(&str, usize), KeyState>::new();
+    let mut observed = BTreeMap::<(&str, usize), KeyState>::new();
     for reading in last {
-        if let Told::State(state) = reading.told {
-            told.insert((&reading.key, reading.node), state);
+        if let Observed::State(state) = reading.observed {
+            observed.insert((&reading.key, reading.node), state);
         }
     }
     let mut verdict = Verdict::default();
-    for (key, life) in keys {
-        if !life.acknowledged {
+    for (key, key_history) in keys {
+        if !key_history.acknowledged {
             continue;
         }
-        let states: Vec<_> = (0..nodes).map(|node| told.get(&(key, node)).copied()).collect();
+        let states: Vec<_> = (0..nodes).map(|node| observed.get(&(key, node)).copied()).collect();
         for (node, state) in states.iter().enumerate() {
-            let lost = state.and_then(|state| life.contradicts(state));
+            let lost = state.and_then(|state| key_history.contradicts(state));
             verdict.judge(state.is_some() && lost.is_none(), || match lost {
                 Some(what) => format!("node {node} has lost {what} of {key}"),
                 None => format!("node {node} tells nothing about {key}"),
@@ -39,29 +39,29 @@ pub fn check(history: &[Operation], last: &[Operation], nodes: usize) -> Verdict
 
 /// The known facts about the last mutations of a key.
 #[derive(Default)]
-struct Life {
+struct KeyHistory {
     acknowledged: bool,
-    enabling: Last,
-    disabling: Last,
+    enabling: LastMutations,
+    disabling: LastMutations,
 }
 
 /// The times of the last mutations of one kind.
 #[derive(Default)]
-struct Last {
+struct LastMutations {
     /// The latest time at which a mutation of this kind can have taken effect.
     possible: Option<u64>,
     /// The latest invocation time of an acknowledged mutation of this kind.
     certain: Option<u64>,
 }
 
-impl Life {
-    fn note(&mut self, operation: &Operation) {
+impl KeyHistory {
+    fn record(&mut self, operation: &Operation) {
         let last = match operation.possible_effect() {
             Some(KeyState::Enabled) => &mut self.enabling,
             Some(KeyState::Disabled) => &mut self.disabling,
             _ => return,
         };
-        last.possible = last.possible.max(Some(operation.latest()));
+        last.possible = last.possible.max(Some(operation.latest_effect_time()));
         if operation.effect().is_some() {
             last.certain = last.certain.max(Some(operation.invoked));
             self.acknowledged = true;
@@ -88,10 +88,10 @@ mod tests {
 
     /// Returns the violations when both nodes report the final state `end`.
     fn violations(operations: &[Operation], end: KeyState) -> Vec<String> {
-        check(&history(operations), &[told(0, end), told(1, end)], 2).violations
+        check(&history(operations), &[observed(0, end), observed(1, end)], 2).violations
     }
 
-    fn told(node: usize, state: KeyState) -> Operation {
+    fn observed(node: usize, state: KeyState) -> Operation {
         Operation { node, ..saw(Describe, 1000, 1001, state) }
     }
 
@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn every_node_tells_the_same() {
         let operations = history(&[lost(Disable, 10)]);
-        let (enabled, disabled) = (told(0, KeyState::Enabled), told(1, KeyState::Disabled));
+        let (enabled, disabled) = (observed(0, KeyState::Enabled), observed(1, KeyState::Disabled));
         assert_eq!(check(&operations, &[enabled.clone(), disabled], 2).violations.len(), 1);
         let silent = check(&operations, &[enabled], 2).violations;
         assert_eq!(silent[0], "node 1 tells nothing about key");

@@ -16,14 +16,14 @@ use serde_json::{Value, json};
 
 use super::{Common, Outcome, worker_rng};
 use crate::client::{Client, Reply, Target};
-use crate::needles::Needles;
 use crate::node::{Mode, Node};
+use crate::secret_scanner::SecretScanner;
 
 const CONNECTIONS: usize = 16;
 const ALIASES_PER_KEY: usize = 50;
 /// How long a client waits for a killed node to restart.
-const PATIENCE: Duration = Duration::from_secs(120);
-const SHOWN: usize = 10;
+const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
+const MAX_SHOWN: usize = 10;
 
 /// Arguments of `audit-under-kill`.
 #[derive(Debug, Args)]
@@ -53,16 +53,16 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         })
         .collect();
     let kills = kill_at_random(&mut node, options, &progress).await?;
-    let mut seen = Seen::default();
+    let mut seen = Observations::default();
     for worker in workers {
         seen.add(worker.await??);
     }
     let mut outcome = Outcome::default();
-    ledger(&node, &seen, &mut outcome).await?;
+    check_durability(&node, &seen, &mut outcome).await?;
     node.kill()?;
 
-    let needles = needles(&node, &seen)?;
-    let trail = Trail::read(&node.audit(), &needles)?;
+    let scanner = scanner_for(&node, &seen)?;
+    let trail = Trail::read(&node.audit(), &scanner)?;
     outcome.figures = format!(
         "{} replies, {kills} kills, {} requests cut off; {} audit lines, {} cut short; {} secrets \
          searched for; {} data keys; {} aliases and {} ciphertexts kept",
@@ -70,7 +70,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         seen.cut_off,
         trail.lines,
         trail.broken,
-        needles.count(),
+        scanner.count(),
         seen.data_keys,
         seen.aliases.len(),
         seen.ciphertexts.len(),
@@ -111,7 +111,7 @@ async fn kill_at_random(node: &mut Node, options: &Options, progress: &Progress)
 
 /// The responses and secrets that one or more workers collected.
 #[derive(Default)]
-struct Seen {
+struct Observations {
     replies: Vec<String>,
     cut_off: usize,
     secrets: Vec<Vec<u8>>,
@@ -121,7 +121,7 @@ struct Seen {
     ciphertexts: Vec<(String, String)>,
 }
 
-impl Seen {
+impl Observations {
     fn add(&mut self, other: Self) {
         self.replies.extend(other.replies);
         self.cut_off += other.cut_off;
@@ -139,16 +139,16 @@ struct Worker {
     progress: Arc<Progress>,
     key: String,
     names: usize,
-    seen: Seen,
+    seen: Observations,
 }
 
 impl Worker {
     fn new(target: Target, rng: Rng, number: usize, progress: Arc<Progress>) -> Self {
-        let (client, key, seen) = (Client::new(target), String::new(), Seen::default());
+        let (client, key, seen) = (Client::new(target), String::new(), Observations::default());
         Self { client, rng, number, progress, key, names: 0, seen }
     }
 
-    async fn run(mut self, requests: usize) -> Result<Seen> {
+    async fn run(mut self, requests: usize) -> Result<Observations> {
         let outcome = self.work(requests).await;
         // A failed worker also counts as finished, so that the kill loop does not wait for it.
         self.progress.finished.fetch_add(1, Ordering::Relaxed);
@@ -247,7 +247,7 @@ impl Worker {
 
     /// Sends one request. Returns `None` if a kill interrupted it.
     async fn call(&mut self, operation: &str, input: Value) -> Result<Option<Reply>> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + RESTART_TIMEOUT;
         match self.client.call(operation, &input).await {
             Ok(reply) => {
                 let id = reply.request_id().context("a reply without its id")?.to_owned();
@@ -260,7 +260,7 @@ impl Worker {
                 let address = self.client.target().address;
                 while tokio::net::TcpStream::connect(address).await.is_err() {
                     if Instant::now() > deadline {
-                        bail!("the node did not come back within {PATIENCE:?}");
+                        bail!("the node did not come back within {RESTART_TIMEOUT:?}");
                     }
                     tokio::time::sleep(Duration::from_millis(20)).await;
                 }
@@ -275,7 +275,7 @@ fn context() -> Value {
 }
 
 /// Checks that all acknowledged aliases exist and that a sample of the ciphertexts decrypts.
-async fn ledger(node: &Node, seen: &Seen, outcome: &mut Outcome) -> Result<()> {
+async fn check_durability(node: &Node, seen: &Observations, outcome: &mut Outcome) -> Result<()> {
     let mut client = Client::new(node.target().clone());
     let (mut there, mut marker) = (HashSet::new(), Value::Null);
     loop {
@@ -300,14 +300,14 @@ async fn ledger(node: &Node, seen: &Seen, outcome: &mut Outcome) -> Result<()> {
 }
 
 /// Returns a scanner for all the secrets that no audit line may contain.
-fn needles(node: &Node, seen: &Seen) -> Result<Needles> {
-    let mut needles = Needles::default();
+fn scanner_for(node: &Node, seen: &Observations) -> Result<SecretScanner> {
+    let mut scanner = SecretScanner::default();
     for secret in &seen.secrets {
-        needles.add(secret);
+        scanner.add(secret);
     }
-    needles.add(node.target().secret_access_key.as_bytes());
-    needles.add(&std::fs::read(node.path("seal.key")).context("read the seal file")?);
-    Ok(needles)
+    scanner.add(node.target().secret_access_key.as_bytes());
+    scanner.add(&std::fs::read(node.path("seal.key")).context("read the seal file")?);
+    Ok(scanner)
 }
 
 /// A summary of the audit trail.
@@ -319,13 +319,13 @@ struct Trail {
 }
 
 impl Trail {
-    fn read(path: &Path, needles: &Needles) -> Result<Self> {
+    fn read(path: &Path, scanner: &SecretScanner) -> Result<Self> {
         let mut trail = Self { lines: 0, broken: 0, requests: HashMap::new(), leaks: Vec::new() };
         let file = std::fs::File::open(path).context("open the audit trail")?;
         for line in BufReader::new(file).split(b'\n') {
             let line = line?;
             trail.lines += 1;
-            if needles.find(&line).is_some() {
+            if scanner.find(&line).is_some() {
                 trail.leaks.push(String::from_utf8_lossy(&line).into_owned());
             }
             match serde_json::from_slice::<Value>(&line) {
@@ -339,14 +339,15 @@ impl Trail {
         Ok(trail)
     }
 
-    fn judge(&self, seen: &Seen, outcome: &mut Outcome) {
+    fn judge(&self, seen: &Observations, outcome: &mut Outcome) {
         let count = |id: &String| self.requests.get(id).copied().unwrap_or_default();
         let wrong: Vec<_> = seen.replies.iter().filter(|id| count(id) != 1).collect();
-        for id in wrong.iter().take(SHOWN) {
+        for id in wrong.iter().take(MAX_SHOWN) {
             outcome.violation(format!("the reply {id} has {} audit lines", count(id)));
         }
-        outcome.require(wrong.len() <= SHOWN, || format!("{} such replies in all", wrong.len()));
-        for line in self.leaks.iter().take(SHOWN) {
+        outcome
+            .require(wrong.len() <= MAX_SHOWN, || format!("{} such replies in all", wrong.len()));
+        for line in self.leaks.iter().take(MAX_SHOWN) {
             outcome.violation(format!("an audit line holds a secret: {line}"));
         }
         let distinct: HashSet<_> = seen.replies.iter().collect();

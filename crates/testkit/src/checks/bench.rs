@@ -67,7 +67,7 @@ pub struct BareOptions {
 pub async fn run(options: &Options) -> Result<Outcome> {
     let node = Node::start(&options.common.binary, Mode::Ephemeral).await?;
     let encrypt = Encrypt::prepare(node.target()).await?;
-    let bare = Bare::start(&encrypt.reply)?;
+    let bare = BareServer::start(&encrypt.reply)?;
     let mut rounds = Vec::new();
     for _ in 0..options.rounds {
         let request = encrypt.request()?;
@@ -191,12 +191,12 @@ fn base64_plaintext() -> String {
 }
 
 /// The bare server. Like the node, it runs in a separate process.
-struct Bare {
+struct BareServer {
     child: Child,
     address: SocketAddr,
 }
 
-impl Bare {
+impl BareServer {
     fn start(like: &Reply) -> Result<Self> {
         let header: usize =
             like.headers.iter().map(|(name, value)| name.as_str().len() + value.len() + 4).sum();
@@ -219,7 +219,7 @@ impl Bare {
     }
 }
 
-impl Drop for Bare {
+impl Drop for BareServer {
     fn drop(&mut self) {
         // If the process cannot be killed, nothing more can be done.
         let _ = self.child.kill();

@@ -19,9 +19,9 @@ use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
 use etcd::Etcd;
 use fastrand::Rng;
-use figures::{Latency, Measured};
+use figures::{Latency, Measurements};
 use keystead::Keystead;
-use load::{Caller, Load};
+use load::{LoadClient, LoadRun};
 use tempfile::TempDir;
 
 use super::{Common, Outcome, worker_rng};
@@ -31,13 +31,13 @@ use crate::process::{Process, idle_seconds, own_cpu_seconds};
 use crate::tls::{Authority, Identity, Tls};
 
 /// How long the barrier is measured.
-const BARRIER: Duration = Duration::from_secs(5);
+const BARRIER_DURATION: Duration = Duration::from_secs(5);
 const NODES: usize = 3;
 /// How long a cluster may take to become ready.
-const START: Duration = Duration::from_secs(120);
+const START_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(100);
 /// The length of each written value, in characters: the maximum for a tag value.
-const VALUE: usize = 256;
+const VALUE_LEN: usize = 256;
 
 /// Arguments of `bench-cluster`.
 #[derive(Debug, Args)]
@@ -82,7 +82,7 @@ enum Side {
 
 /// The nodes that the writers send their requests to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Way {
+enum WriteRoute {
     Leader,
     Follower,
     All,
@@ -100,12 +100,12 @@ trait Cluster {
     async fn leader(&self) -> Result<usize>;
 
     /// Returns a client that writes to `node`.
-    fn writer(&self, number: usize, node: usize, rng: Rng) -> Caller;
+    fn writer(&self, number: usize, node: usize, rng: Rng) -> LoadClient;
 }
 
 /// The setup that both clusters share: a folder with the nodes' `tls.crt` and `tls.key` and the
 /// client CA, and the client's identity.
-struct Ground {
+struct Fixture {
     root: TempDir,
     servers: Authority,
     client: Identity,
@@ -114,7 +114,7 @@ struct Ground {
 struct Bench<'a> {
     options: &'a Options,
     time: Duration,
-    measured: Measured,
+    measured: Measurements,
     outcome: Outcome,
 }
 
@@ -123,29 +123,31 @@ struct Bench<'a> {
 /// # Errors
 /// A cluster did not start or has no leader.
 pub async fn run(options: &Options) -> Result<Outcome> {
-    let ground = Ground::new(&options.folder)?;
+    let fixture = Fixture::new(&options.folder)?;
     let keystead = match options.only {
         Some(Side::Etcd) => None,
         _ => {
-            let started = Keystead::start(&options.common.binary, &ground, options.writers).await;
+            let started = Keystead::start(&options.common.binary, &fixture, options.writers).await;
             Some(started.context("Keystead")?)
         }
     };
     let etcd = match options.only {
         Some(Side::Keystead) => None,
-        _ => Some(Etcd::start(&options.etcd, &ground).await.context("etcd")?),
+        _ => Some(Etcd::start(&options.etcd, &fixture).await.context("etcd")?),
     };
     let time = Duration::from_secs(options.seconds);
-    let (measured, outcome) = (Measured::default(), Outcome::default());
+    let (measured, outcome) = (Measurements::default(), Outcome::default());
     let mut bench = Bench { options, time, measured, outcome };
     if let Some(cluster) = &keystead {
-        let (confirm, read_index) = cluster.barrier(BARRIER).await?;
-        say(&format!("barrier at p50, idle: leader {confirm:.3} ms, follower {read_index:.3} ms"));
+        let (confirm, read_index) = cluster.barrier(BARRIER_DURATION).await?;
+        print_progress(&format!(
+            "barrier at p50, idle: leader {confirm:.3} ms, follower {read_index:.3} ms"
+        ));
         bench.measured.barrier(confirm, read_index);
     }
     for round in 1..=options.rounds {
-        say(&format!("round {round} of {}", options.rounds));
-        bench.round(&ground, keystead.as_ref(), etcd.as_ref()).await?;
+        print_progress(&format!("round {round} of {}", options.rounds));
+        bench.round(&fixture, keystead.as_ref(), etcd.as_ref()).await?;
     }
     let Bench { measured, mut outcome, .. } = bench;
     outcome.figures = measured.figures(options, etcd.as_ref().map(|etcd| etcd.version.as_str()));
@@ -156,19 +158,19 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 impl Bench<'_> {
     async fn round(
         &mut self,
-        ground: &Ground,
+        fixture: &Fixture,
         keystead: Option<&Keystead>,
         etcd: Option<&Etcd>,
     ) -> Result<()> {
-        let took = disk::sync_milliseconds(ground.root.path())?;
-        say(&format!("fdatasync of 4 KiB: p50 {took:.2} ms"));
+        let took = disk::sync_milliseconds(fixture.root.path())?;
+        print_progress(&format!("fdatasync of 4 KiB: p50 {took:.2} ms"));
         self.measured.sync(took);
-        for way in Way::ALL {
+        for route in WriteRoute::ALL {
             if let Some(cluster) = keystead {
-                self.write(Side::Keystead, cluster, way).await?;
+                self.write(Side::Keystead, cluster, route).await?;
             }
             if let Some(cluster) = etcd {
-                self.write(Side::Etcd, cluster, way).await?;
+                self.write(Side::Etcd, cluster, route).await?;
             }
         }
         if let Some(cluster) = keystead {
@@ -178,15 +180,15 @@ impl Bench<'_> {
         Ok(())
     }
 
-    async fn write(&mut self, side: Side, cluster: &impl Cluster, way: Way) -> Result<()> {
-        let what = format!("{} through {}", side.name(), way.name());
+    async fn write(&mut self, side: Side, cluster: &impl Cluster, route: WriteRoute) -> Result<()> {
+        let what = format!("{} through {}", side.name(), route.name());
         let leader = cluster.leader().await?;
-        let before = used(cluster.processes())?;
-        let load = Load::run(self.writers(cluster, leader, way), self.time).await?;
-        let cpu = used(cluster.processes())?.since(&before);
-        say(&format!("{what}: {:.0} mutations/s; {}", load.rate(), cpu.per(self.time)));
+        let before = cpu_time(cluster.processes())?;
+        let load = LoadRun::run(self.writers(cluster, leader, route), self.time).await?;
+        let cpu = cpu_time(cluster.processes())?.since(&before);
+        print_progress(&format!("{what}: {:.0} mutations/s; {}", load.rate(), cpu.per(self.time)));
         self.judge(&what, cluster, leader, &load).await?;
-        self.measured.rate(side, way, load.rate());
+        self.measured.rate(side, route, load.rate());
         Ok(())
     }
 
@@ -195,29 +197,33 @@ impl Bench<'_> {
         let leader = cluster.leader().await?;
         let callers = 0..self.options.connections;
         let callers = callers.map(|number| cluster.encrypter(number, number % NODES)).collect();
-        let before = used(cluster.processes())?;
-        let encrypts = Load::run(callers, self.time);
+        let before = cpu_time(cluster.processes())?;
+        let encrypts = LoadRun::run(callers, self.time);
         let load = if busy {
-            let writers = Load::run(self.writers(cluster, leader, Way::All), self.time);
+            let writers = LoadRun::run(self.writers(cluster, leader, WriteRoute::All), self.time);
             let (load, writes) = tokio::try_join!(encrypts, writers)?;
-            say(&format!("beside Encrypt: {:.0} mutations/s", writes.rate()));
+            print_progress(&format!("beside Encrypt: {:.0} mutations/s", writes.rate()));
             self.judge("the writers beside Encrypt", cluster, leader, &writes).await?;
             load
         } else {
             encrypts.await?
         };
-        let cpu = used(cluster.processes())?.since(&before);
+        let cpu = cpu_time(cluster.processes())?.since(&before);
         let latency = Latency::of(&load, leader);
-        say(&format!("{what}: {:.0}/s, {latency} ms; {}", load.rate(), cpu.per(self.time)));
+        print_progress(&format!(
+            "{what}: {:.0}/s, {latency} ms; {}",
+            load.rate(),
+            cpu.per(self.time)
+        ));
         self.judge(what, cluster, leader, &load).await?;
         self.measured.latency(busy, latency);
         Ok(())
     }
 
-    fn writers(&self, cluster: &impl Cluster, leader: usize, way: Way) -> Vec<Caller> {
+    fn writers(&self, cluster: &impl Cluster, leader: usize, route: WriteRoute) -> Vec<LoadClient> {
         let seed = self.options.common.seed;
         let writer =
-            |number| cluster.writer(number, way.node(leader, number), worker_rng(seed, number));
+            |number| cluster.writer(number, route.node(leader, number), worker_rng(seed, number));
         (0..self.options.writers).map(writer).collect()
     }
 
@@ -227,7 +233,7 @@ impl Bench<'_> {
         what: &str,
         cluster: &impl Cluster,
         leader: usize,
-        load: &Load,
+        load: &LoadRun,
     ) -> Result<()> {
         if let Some(failure) = &load.failure {
             self.outcome.violation(format!("{what}: {} calls failed: {failure}", load.failed));
@@ -247,7 +253,7 @@ impl Side {
     }
 }
 
-impl Way {
+impl WriteRoute {
     const ALL: [Self; 3] = [Self::Leader, Self::Follower, Self::All];
 
     fn name(self) -> &'static str {
@@ -268,17 +274,17 @@ impl Way {
     }
 }
 
-impl Ground {
+impl Fixture {
     fn new(parent: &Path) -> Result<Self> {
         fs::create_dir_all(parent)?;
         let parent = parent.canonicalize()?;
         let root = tempfile::Builder::new().prefix("cluster-").tempdir_in(parent)?;
         let (servers, clients) = (Authority::new("servers")?, Authority::new("clients")?);
         let client = clients.client(&format!("arn:aws:iam::{ACCOUNT}:root"))?;
-        let ground = Self { root, servers, client };
-        fs::write(ground.file("clients.crt"), clients.pem())?;
-        write(&ground.servers.server([Ipv4Addr::LOCALHOST.into()])?, &ground.file("tls"))?;
-        Ok(ground)
+        let fixture = Self { root, servers, client };
+        fs::write(fixture.file("clients.crt"), clients.pem())?;
+        write(&fixture.servers.server([Ipv4Addr::LOCALHOST.into()])?, &fixture.file("tls"))?;
+        Ok(fixture)
     }
 
     /// Creates a folder for one of the clusters.
@@ -314,14 +320,14 @@ fn write(identity: &Identity, file: &Path) -> Result<()> {
 }
 
 /// CPU seconds: used by the nodes, used by the client, and idle.
-struct Used([f64; 3]);
+struct CpuTime([f64; 3]);
 
-fn used(nodes: &[Process]) -> Result<Used> {
+fn cpu_time(nodes: &[Process]) -> Result<CpuTime> {
     let nodes = nodes.iter().map(Process::cpu_seconds).sum::<Result<f64>>()?;
-    Ok(Used([nodes, own_cpu_seconds()?, idle_seconds()?]))
+    Ok(CpuTime([nodes, own_cpu_seconds()?, idle_seconds()?]))
 }
 
-impl Used {
+impl CpuTime {
     fn since(&self, before: &Self) -> Self {
         Self(std::array::from_fn(|index| self.0[index] - before.0[index]))
     }
@@ -334,11 +340,11 @@ impl Used {
 
 /// Returns a random value of the maximum length for a tag value.
 fn value(rng: &mut Rng) -> String {
-    std::iter::repeat_with(|| rng.alphanumeric()).take(VALUE).collect()
+    std::iter::repeat_with(|| rng.alphanumeric()).take(VALUE_LEN).collect()
 }
 
 /// Prints progress to standard error, because a whole run takes many minutes.
-fn say(text: &str) {
+fn print_progress(text: &str) {
     // If standard error is closed, the failure cannot be reported.
     let _ = writeln!(std::io::stderr(), "{text}");
 }

@@ -1,10 +1,10 @@
 //! Runs clients against a cluster while its nodes are killed, paused and partitioned. No
 //! acknowledged mutation may be lost, and no response may be wrong.
 
-mod caller;
+mod final_check;
 mod nemesis;
 mod probe;
-mod reckoning;
+mod recording_client;
 mod workload;
 
 use std::collections::BTreeMap;
@@ -14,19 +14,19 @@ use anyhow::Result;
 use clap::Args;
 use tempfile::TempDir;
 
-use self::caller::Seen;
+use self::final_check::{FinalCheck, FinalChecker};
 use self::nemesis::{Nemesis, Report};
-use self::reckoning::{Reckoner, Reckoning};
+use self::recording_client::ClientLog;
 use self::workload::{CLIENTS, Workload};
 use super::{Common, Outcome};
 use crate::checkers::{Verdict, index, linear, revocation, survival};
 use crate::cluster::{Cluster, NODES};
-use crate::history::{self, Told};
+use crate::history::{self, Observed};
 
 /// How long the cluster may take to serve again after all three nodes were killed at once.
-const RETURN: Duration = Duration::from_secs(30);
+const RESTART_TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of violations of each kind that are shown.
-const SHOWN: usize = 10;
+const MAX_SHOWN: usize = 10;
 
 /// Arguments of `chaos`.
 #[derive(Debug, Args)]
@@ -61,22 +61,23 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let workload = Workload::start(&cluster, seed, options.think, began);
     let nemesis = Nemesis::new(&mut cluster, seed).await?;
     let time = Duration::from_secs(options.minutes * 60);
-    let report = if options.calm { nemesis.watch(time).await } else { nemesis.torment(time).await };
+    let report =
+        if options.calm { nemesis.watch(time).await } else { nemesis.inject_faults(time).await };
     let seen = workload.finish().await?;
 
-    let (back, reckoning) = match kill_all(&mut cluster).await {
-        Ok(back) => {
-            let reckoner = Reckoner { cluster: &cluster, began, next: CLIENTS };
-            (Ok(back), reckoner.reckon(&seen).await?)
+    let (restart_time, final_check) = match kill_all(&mut cluster).await {
+        Ok(restart_time) => {
+            let reckoner = FinalChecker { cluster: &cluster, began, next: CLIENTS };
+            (Ok(restart_time), reckoner.run(&seen).await?)
         }
-        Err(error) => (Err(error), Reckoning::default()),
+        Err(error) => (Err(error), FinalCheck::default()),
     };
     let (panics, alarms) = (cluster.panics()?, cluster.divergence_alarms()?);
-    let end = End { seen, report, back, reckoning, panics, alarms };
+    let end = ChaosRun { seen, report, restart_time, final_check, panics, alarms };
     drop(cluster);
     history::write(&folder.path().join("history.jsonl"), &end.history())?;
     let outcome = end.judge(options);
-    Ok(told_where(outcome, folder, options.keep))
+    Ok(keep_folder_if_needed(outcome, folder, options.keep))
 }
 
 /// Kills all nodes at once, restarts them, and returns how long they took to serve again.
@@ -88,12 +89,12 @@ async fn kill_all(cluster: &mut Cluster) -> Result<Duration> {
     for node in 0..NODES {
         cluster.start(node)?;
     }
-    cluster.settled(RETURN).await?;
+    cluster.wait_for_leader(RESTART_TIMEOUT).await?;
     Ok(since.elapsed())
 }
 
 /// Keeps the folder, and reports its path, if there are violations or `keep` is set.
-fn told_where(mut outcome: Outcome, folder: TempDir, keep: bool) -> Outcome {
+fn keep_folder_if_needed(mut outcome: Outcome, folder: TempDir, keep: bool) -> Outcome {
     let clean = outcome.violations.is_empty();
     if clean && !keep {
         return outcome;
@@ -108,20 +109,20 @@ fn told_where(mut outcome: Outcome, folder: TempDir, keep: bool) -> Outcome {
 }
 
 /// Everything that a chaos run recorded.
-struct End {
-    seen: Seen,
+struct ChaosRun {
+    seen: ClientLog,
     report: Report,
     /// How long the nodes took to serve again after the last kill.
-    back: Result<Duration>,
-    reckoning: Reckoning,
+    restart_time: Result<Duration>,
+    final_check: FinalCheck,
     panics: Vec<String>,
     /// The nodes' log lines that report diverging states.
     alarms: Vec<String>,
 }
 
-impl End {
+impl ChaosRun {
     fn history(&self) -> Vec<history::Operation> {
-        [&self.seen.history[..], &self.reckoning.seen.history].concat()
+        [&self.seen.history[..], &self.final_check.seen.history].concat()
     }
 
     fn judge(&self, options: &Options) -> Outcome {
@@ -130,7 +131,7 @@ impl End {
             ("index", index::check(&history)),
             ("revocation", revocation::check(&history)),
             ("linearizability", linear::check(&history)),
-            ("survival", survival::check(&self.seen.history, &self.reckoning.last, NODES)),
+            ("survival", survival::check(&self.seen.history, &self.final_check.last, NODES)),
         ];
         let mut outcome = Outcome { figures: self.figures(&verdicts), ..Outcome::default() };
         if options.expect_caught {
@@ -141,26 +142,29 @@ impl End {
             outcome.figures += &format!("; violations: {}", caught.join(", "));
             return outcome;
         }
-        for (by, what) in self.broken_promises(&verdicts) {
-            for violation in what.iter().take(SHOWN) {
+        for (by, what) in self.violations_by_source(&verdicts) {
+            for violation in what.iter().take(MAX_SHOWN) {
                 outcome.violation(format!("{by}: {violation}"));
             }
-            outcome.require(what.len() <= SHOWN, || format!("{by}: {} in all", what.len()));
+            outcome.require(what.len() <= MAX_SHOWN, || format!("{by}: {} in all", what.len()));
         }
         self.judge_run(options, &verdicts, &mut outcome);
         outcome
     }
 
     /// Returns the safety violations, grouped by the check that found them.
-    fn broken_promises(&self, verdicts: &[(&'static str, Verdict)]) -> Vec<(&str, Vec<String>)> {
+    fn violations_by_source(
+        &self,
+        verdicts: &[(&'static str, Verdict)],
+    ) -> Vec<(&str, Vec<String>)> {
         let mut unexpected = BTreeMap::<&str, usize>::new();
-        for (what, times) in self.seen.unexpected.iter().chain(&self.reckoning.seen.unexpected) {
+        for (what, times) in self.seen.unexpected.iter().chain(&self.final_check.seen.unexpected) {
             *unexpected.entry(what).or_default() += times;
         }
         let unexpected = unexpected.iter().map(|(what, times)| format!("{what}, {times} times"));
         let checkers = verdicts.iter().map(|(by, verdict)| (*by, verdict.violations.clone()));
         let others = [
-            ("reckoning", self.reckoning.violations.clone()),
+            ("reckoning", self.final_check.violations.clone()),
             ("comparison of states", self.alarms.clone()),
             ("unexpected reply", unexpected.collect()),
         ];
@@ -175,7 +179,7 @@ impl End {
         if let Some(failure) = &self.report.failure {
             outcome.violation(format!("liveness: {failure}"));
         }
-        if let Err(error) = &self.back {
+        if let Err(error) = &self.restart_time {
             outcome.violation(format!("liveness, after all nodes were killed: {error:#}"));
         }
         for (by, verdict) in verdicts {
@@ -185,7 +189,7 @@ impl End {
             let elections = self.report.elections;
             outcome.require(elections == 0, || format!("{elections} elections without a fault"));
         } else {
-            for gap in self.report.gaps(options.minutes) {
+            for gap in self.report.coverage_gaps(options.minutes) {
                 outcome.violation(format!("coverage: {gap}"));
             }
         }
@@ -196,24 +200,24 @@ impl End {
         let count = |of: fn(&history::Operation) -> bool| all.iter().filter(|op| of(op)).count();
         let judged: Vec<_> =
             verdicts.iter().map(|(by, verdict)| format!("{by} {}", verdict.judged)).collect();
-        let back = match &self.back {
-            Ok(back) => {
-                format!("all killed at once served again after {:.2} s", back.as_secs_f64())
+        let restart_time = match &self.restart_time {
+            Ok(restart_time) => {
+                format!("all killed at once served again after {:.2} s", restart_time.as_secs_f64())
             }
             Err(_) => "all killed at once did not serve again".into(),
         };
         format!(
             "{} operations of {CLIENTS} clients ({} acknowledged mutations, {} of unknown outcome, \
-             {} sent more than once); {}; {back}; {} keys and {} ciphertexts on {NODES} nodes, {} \
+             {} sent more than once); {}; {restart_time}; {} keys and {} ciphertexts on {NODES} nodes, {} \
              opened; judged: {}",
             all.len(),
             count(|operation| operation.effect().is_some()),
-            count(|operation| operation.told == Told::Nothing),
+            count(|operation| operation.observed == Observed::Nothing),
             count(|operation| operation.attempts > 1),
             self.report,
-            self.reckoning.keys,
-            self.seen.sealed.len(),
-            self.reckoning.opened,
+            self.final_check.keys,
+            self.seen.encrypted.len(),
+            self.final_check.decrypted,
             judged.join(", "),
         )
     }

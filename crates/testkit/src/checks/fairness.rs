@@ -49,10 +49,11 @@ pub struct Options {
 /// A call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let (quota, asked) = (options.quota, options.quota * options.times);
-    let more = format!("[[request_quota]]\naccount = {GREEDY:?}\nsymmetric = {quota}\n");
-    let node = Node::start_with(&options.common.binary, &more).await?;
-    let modest = Load::prepare(node.target(), options.rate, options.seconds).await?;
-    let greedy = Load::prepare(&node.create_account(GREEDY)?, asked, options.seconds).await?;
+    let extra_config = format!("[[request_quota]]\naccount = {GREEDY:?}\nsymmetric = {quota}\n");
+    let node = Node::start_with_config(&options.common.binary, &extra_config).await?;
+    let modest = FixedRateLoad::prepare(node.target(), options.rate, options.seconds).await?;
+    let greedy =
+        FixedRateLoad::prepare(&node.create_account(GREEDY)?, asked, options.seconds).await?;
     modest.run().await?;
     let (mut alone, mut beside) = (Vec::new(), Vec::new());
     let (mut done, mut refused) = (0, 0);
@@ -85,7 +86,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 }
 
 /// Encrypt calls at a fixed rate, spread evenly over several connections.
-pub(super) struct Load {
+pub(super) struct FixedRateLoad {
     target: Target,
     input: Value,
     rate: u32,
@@ -93,13 +94,13 @@ pub(super) struct Load {
 }
 
 /// The latency and the counts of one run of the load.
-pub(super) struct Measured {
+pub(super) struct LoadStats {
     pub(super) p99: f64,
     done: u64,
     refused: u64,
 }
 
-impl Load {
+impl FixedRateLoad {
     pub(super) async fn prepare(target: &Target, rate: u32, seconds: u32) -> Result<Self> {
         let created = Client::new(target.clone()).ok("CreateKey", &json!({})).await?;
         let key = created["KeyMetadata"]["KeyId"].as_str().context("a key without id")?;
@@ -107,7 +108,7 @@ impl Load {
         Ok(Self { target: target.clone(), input, rate, seconds })
     }
 
-    pub(super) async fn run(&self) -> Result<Measured> {
+    pub(super) async fn run(&self) -> Result<LoadStats> {
         let refused = Arc::new(AtomicU64::new(0));
         let period = Duration::from_secs(1) * CONNECTIONS / self.rate;
         let mut workers = JoinSet::new();
@@ -138,6 +139,6 @@ impl Load {
         let mut times = times?.concat();
         times.sort_by(f64::total_cmp);
         let p99 = times.get(times.len() * 99 / 100).copied().unwrap_or(f64::NAN);
-        Ok(Measured { p99, done: times.len() as u64, refused: refused.load(Ordering::Relaxed) })
+        Ok(LoadStats { p99, done: times.len() as u64, refused: refused.load(Ordering::Relaxed) })
     }
 }

@@ -16,7 +16,7 @@ use crate::node::{ACCOUNT, Node};
 
 const CONNECTIONS: usize = 32;
 /// The number of keys to which the measurements are extrapolated.
-const MANY: f64 = 1_000_000.0;
+const PROJECTED_KEYS: f64 = 1_000_000.0;
 
 /// Arguments of `listings`.
 #[derive(Debug, Args)]
@@ -34,15 +34,15 @@ pub struct Options {
 /// The node or a call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let most = options.keys * 2 + 1000;
-    let more = format!("[quotas]\nkeys_per_account = {}\n", most.min(1_000_000));
-    let mut node = Node::start_with(&options.common.binary, &more).await?;
+    let extra_config = format!("[quotas]\nkeys_per_account = {}\n", most.min(1_000_000));
+    let mut node = Node::start_with_config(&options.common.binary, &extra_config).await?;
     let begun = Instant::now();
     node.restart().await?;
     let (started_empty, empty) = (begun.elapsed().as_secs_f64(), node.resident_bytes()?);
     let made = seed(node.target(), options.keys).await?;
 
     let over = Arc::new(AtomicBool::new(false));
-    let others = tokio::spawn(come_and_go(node.target().clone(), over.clone()));
+    let others = tokio::spawn(churn(node.target().clone(), over.clone()));
     let mut outcome = Outcome::default();
     let keys = walk(node.target(), "ListKeys", "Keys", "KeyId", &json!({})).await?;
     let aliases = walk(node.target(), "ListAliases", "Aliases", "TargetKeyId", &json!({})).await?;
@@ -50,7 +50,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let retired = json!({ "RetiringPrincipal": root });
     let grants = walk(node.target(), "ListRetirableGrants", "Grants", "KeyId", &retired).await?;
     over.store(true, Ordering::Relaxed);
-    let came = others.await??;
+    let churned = others.await??;
 
     for (list, seen) in [("keys", &keys), ("aliases", &aliases), ("grants", &grants)] {
         let once: BTreeSet<&str> =
@@ -61,7 +61,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         let twice = seen.len() - once.len();
         outcome.require(twice == 0, || format!("{twice} {list} were listed twice"));
     }
-    outcome.require(came > 0, || "nothing came and went".into());
+    outcome.require(churned > 0, || "nothing came and went".into());
 
     let begun = Instant::now();
     node.restart().await?;
@@ -73,14 +73,14 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let per_key = resident.saturating_sub(empty) / options.keys.max(1) as u64;
     outcome.figures = format!(
         "{} keys with an alias, a tag and a grant each: listed {} keys, {} aliases, {} grants, each \
-         once, while {came} others came and went; {per_key} bytes per key, results for retries \
+         once, while {churned} others came and went; {per_key} bytes per key, results for retries \
          included, {:.0} MiB at a million; started again in {started:.2} s, {:.1} s at a million",
         made.len(),
         keys.len(),
         aliases.len(),
         grants.len(),
-        per_key as f64 * MANY / f64::from(1 << 20),
-        started_empty + (started - started_empty) * MANY / options.keys.max(1) as f64,
+        per_key as f64 * PROJECTED_KEYS / f64::from(1 << 20),
+        started_empty + (started - started_empty) * PROJECTED_KEYS / options.keys.max(1) as f64,
     );
     Ok(outcome)
 }
@@ -118,18 +118,18 @@ async fn make(client: &mut Client, alias: &str) -> Result<String> {
 }
 
 /// Creates keys and deletes their aliases and grants. Deleting a key itself would take days.
-async fn come_and_go(target: Target, over: Arc<AtomicBool>) -> Result<usize> {
-    let (mut client, mut came) = (Client::new(target), 0);
+async fn churn(target: Target, over: Arc<AtomicBool>) -> Result<usize> {
+    let (mut client, mut churned) = (Client::new(target), 0);
     while !over.load(Ordering::Relaxed) {
-        let alias = format!("alias/{}-passes-{came}", if came % 2 == 0 { "a" } else { "z" });
+        let alias = format!("alias/{}-passes-{churned}", if churned % 2 == 0 { "a" } else { "z" });
         let key = make(&mut client, &alias).await?;
         let grants = client.ok("ListGrants", &json!({ "KeyId": key })).await?;
         let grant = grants["Grants"][0]["GrantId"].as_str().context("a grant without id")?;
         client.ok("RevokeGrant", &json!({ "KeyId": key, "GrantId": grant })).await?;
         client.ok("DeleteAlias", &json!({ "AliasName": alias })).await?;
-        came += 1;
+        churned += 1;
     }
-    Ok(came)
+    Ok(churned)
 }
 
 /// Returns `member` of every listed item, following the pagination markers.

@@ -34,9 +34,9 @@ pub fn run() -> Result<()> {
     let mut output = io::stdout().lock();
     let mut keys = Keys::default();
     for line in io::stdin().lock().lines() {
-        let asked = serde_json::from_str(&line?)?;
-        let answer = match keys.of(&asked)? {
-            Ok(key) => key.answer(&asked)?,
+        let request = serde_json::from_str(&line?)?;
+        let answer = match keys.of(&request)? {
+            Ok(key) => key.answer(&request)?,
             Err(reason) => json!({ "refused": reason }),
         };
         writeln!(output, "{answer}")?;
@@ -55,12 +55,12 @@ enum Key {
 }
 
 impl Keys {
-    fn of(&mut self, asked: &Value) -> Result<Result<&Key, String>> {
-        let name = format!("{} {} {}", asked["spec"], asked["imported"], asked["public"]);
+    fn of(&mut self, request: &Value) -> Result<Result<&Key, String>> {
+        let name = format!("{} {} {}", request["spec"], request["imported"], request["public"]);
         if let Some(at) = self.0.iter().position(|(known, _)| *known == name) {
             return Ok(Ok(&self.0[at].1));
         }
-        match Key::parse(asked)? {
+        match Key::parse(request)? {
             Ok(key) => {
                 self.0.push_front((name, key));
                 self.0.truncate(KEPT_KEYS);
@@ -72,33 +72,37 @@ impl Keys {
 }
 
 impl Key {
-    fn parse(asked: &Value) -> Result<Result<Self, String>> {
-        let spec: KeySpec = name(asked, "spec")?;
-        if asked.get("public").is_some() {
-            let parsed = PublicKey::parse(spec, &bytes(asked, "public")?);
+    fn parse(request: &Value) -> Result<Result<Self, String>> {
+        let spec: KeySpec = name(request, "spec")?;
+        if request.get("public").is_some() {
+            let parsed = PublicKey::parse(spec, &bytes(request, "public")?);
             return Ok(parsed.map(|key| Self::Public(key.into())).map_err(|e| e.to_string()));
         }
-        let imported = KeyMaterial::import(spec, &bytes(asked, "imported")?);
+        let imported = KeyMaterial::import(spec, &bytes(request, "imported")?);
         Ok(imported.map(|key| Self::Material(key.into())).map_err(|e| e.to_string()))
     }
 
-    fn answer(&self, asked: &Value) -> Result<Value> {
-        let done = match text(asked, "do")? {
+    fn answer(&self, request: &Value) -> Result<Value> {
+        let done = match text(request, "do")? {
             "public_key" => Ok(made(self.public().context("it has no public key")?.der())),
             "mac" => self
                 .material()?
-                .mac(name(asked, "algorithm")?, &bytes(asked, "message")?)
+                .mac(name(request, "algorithm")?, &bytes(request, "message")?)
                 .map(|mac| made(&mac)),
             "verify_mac" => valid(self.material()?.verify_mac(
-                name(asked, "algorithm")?,
-                &bytes(asked, "message")?,
-                &bytes(asked, "proof")?,
+                name(request, "algorithm")?,
+                &bytes(request, "message")?,
+                &bytes(request, "proof")?,
             )),
             "sign" => self
                 .material()?
-                .sign(name(asked, "algorithm")?, message_type(asked)?, &bytes(asked, "message")?)
+                .sign(
+                    name(request, "algorithm")?,
+                    message_type(request)?,
+                    &bytes(request, "message")?,
+                )
                 .map(|signature| made(&signature)),
-            "verify" => valid(self.verify(asked)?),
+            "verify" => valid(self.verify(request)?),
             other => bail!("there is no `{other}`"),
         };
         Ok(done.unwrap_or_else(|error| json!({ "refused": error.to_string() })))
@@ -118,9 +122,9 @@ impl Key {
         }
     }
 
-    fn verify(&self, asked: &Value) -> Result<Result<(), OperationError>> {
-        let (algorithm, message_type) = (name(asked, "algorithm")?, message_type(asked)?);
-        let (message, signature) = (bytes(asked, "message")?, bytes(asked, "proof")?);
+    fn verify(&self, request: &Value) -> Result<Result<(), OperationError>> {
+        let (algorithm, message_type) = (name(request, "algorithm")?, message_type(request)?);
+        let (message, signature) = (bytes(request, "message")?, bytes(request, "proof")?);
         Ok(match self {
             Self::Material(key) => key.verify(algorithm, message_type, &message, &signature),
             Self::Public(key) => key.verify(algorithm, message_type, &message, &signature),
@@ -143,19 +147,19 @@ fn valid(verdict: Result<(), OperationError>) -> Result<Value, OperationError> {
     }
 }
 
-fn message_type(asked: &Value) -> Result<MessageType> {
-    name(asked, "message_type")
+fn message_type(request: &Value) -> Result<MessageType> {
+    name(request, "message_type")
 }
 
-fn name<T: FromStr>(asked: &Value, member: &str) -> Result<T> {
-    let text = text(asked, member)?;
+fn name<T: FromStr>(request: &Value, member: &str) -> Result<T> {
+    let text = text(request, member)?;
     text.parse().ok().with_context(|| format!("`{text}` is no {member}"))
 }
 
-fn bytes(asked: &Value, member: &str) -> Result<Vec<u8>> {
-    hex::decode(text(asked, member)?).with_context(|| format!("`{member}` is not in hex"))
+fn bytes(request: &Value, member: &str) -> Result<Vec<u8>> {
+    hex::decode(text(request, member)?).with_context(|| format!("`{member}` is not in hex"))
 }
 
-fn text<'a>(asked: &'a Value, member: &str) -> Result<&'a str> {
-    asked[member].as_str().with_context(|| format!("there is no text `{member}`"))
+fn text<'a>(request: &'a Value, member: &str) -> Result<&'a str> {
+    request[member].as_str().with_context(|| format!("there is no text `{member}`"))
 }

@@ -8,7 +8,7 @@ use clap::Args;
 use keystead_crypto::keyring::Keyring;
 use keystead_crypto::material::MaterialBinding;
 use keystead_crypto::seal::{self, Seal};
-use keystead_server::boot::{Place, Setup};
+use keystead_server::boot::{DataLocation, Setup};
 use keystead_state::{Key, View};
 use keystead_types::Region;
 
@@ -31,7 +31,8 @@ pub struct Options {
 /// # Errors
 /// The folder or the seal cannot be opened, or a key cannot be unwrapped.
 pub async fn run(options: &Options) -> Result<()> {
-    let (seals, place) = ([seal::file::open(&options.seal)?], Place::Folder(options.data.clone()));
+    let (seals, place) =
+        ([seal::file::open(&options.seal)?], DataLocation::Folder(options.data.clone()));
     let server = Setup::alone(&options.region, &place, &seals).open().await?;
     let view = server.view();
     let keyring = keyring(&view, &seals)?;

@@ -14,9 +14,9 @@ use crate::node::{Mode, Node};
 
 const CONNECTIONS: usize = 32;
 /// The number of requests before a measurement, to bring caches and buffers to a steady state.
-const WARMING: usize = 2000;
+const WARM_UP_REQUESTS: usize = 2000;
 /// The number of expired retry results that one command removes.
-const FORGOTTEN_AT_ONCE: usize = 64;
+const EXPIRED_PER_COMMAND: usize = 64;
 
 /// Arguments of `memory`.
 #[derive(Debug, Args)]
@@ -44,9 +44,9 @@ pub struct Options {
 pub async fn run(options: &Options) -> Result<Outcome> {
     let mut node = Node::start(&options.common.binary, Mode::Server).await?;
     create(node.target(), options.from).await?;
-    let few = Measured::take(&mut node, options, options.from).await?;
+    let few = MemoryUsage::take(&mut node, options, options.from).await?;
     create(node.target(), options.to - options.from).await?;
-    let many = Measured::take(&mut node, options, options.to).await?;
+    let many = MemoryUsage::take(&mut node, options, options.to).await?;
 
     let keys = (options.to - options.from) as u64;
     let slope = |few: u64, many: u64| many.saturating_sub(few) / keys;
@@ -67,16 +67,16 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 }
 
 /// Resident memory in bytes.
-struct Measured {
+struct MemoryUsage {
     running: u64,
     started: u64,
 }
 
-impl Measured {
+impl MemoryUsage {
     async fn take(node: &mut Node, options: &Options, keys: usize) -> Result<Self> {
         if options.settle > 0 {
             tokio::time::sleep(Duration::from_secs(options.settle)).await;
-            forget(node.target(), keys).await?;
+            expire_results(node.target(), keys).await?;
         }
         let running = node.resident_bytes()?;
         node.restart().await?;
@@ -106,10 +106,10 @@ async fn create(target: &Target, count: usize) -> Result<()> {
 }
 
 /// Sends enough mutations to remove the retry results of the CreateKey calls.
-async fn forget(target: &Target, keys: usize) -> Result<()> {
+async fn expire_results(target: &Target, keys: usize) -> Result<()> {
     let mut client = Client::new(target.clone());
     let key = any_key(&mut client).await?;
-    for _ in 0..keys.div_ceil(FORGOTTEN_AT_ONCE) {
+    for _ in 0..keys.div_ceil(EXPIRED_PER_COMMAND) {
         client.ok("UpdateKeyDescription", &json!({ "KeyId": key, "Description": "" })).await?;
     }
     Ok(())
@@ -118,7 +118,7 @@ async fn forget(target: &Target, keys: usize) -> Result<()> {
 async fn warm(target: &Target) -> Result<()> {
     let mut client = Client::new(target.clone());
     let key = any_key(&mut client).await?;
-    for _ in 0..WARMING {
+    for _ in 0..WARM_UP_REQUESTS {
         client.ok("Encrypt", &json!({ "KeyId": key, "Plaintext": "AAAA" })).await?;
     }
     Ok(())

@@ -19,7 +19,7 @@ use serde_json::json;
 
 use super::{Common, Outcome};
 use crate::client::{Client, Reply, Target};
-use crate::inputs::{Catalogue, Known};
+use crate::inputs::{Catalogue, KnownResources};
 use crate::mutate::{self, proto};
 use crate::node::{Mode, Node};
 use crate::{damage, grpc};
@@ -28,7 +28,7 @@ const CONNECTIONS: usize = 16;
 const KEYS: usize = 20;
 const CIPHERTEXTS: usize = 8;
 const MEBIBYTE: u64 = 1 << 20;
-const SHOWN: usize = 10;
+const MAX_SHOWN: usize = 10;
 const ATTEMPTS: usize = 3;
 
 /// Arguments of `mutations`.
@@ -59,7 +59,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 
     let mut outcome = Outcome::default();
     outcome.require(node.is_alive(), || format!("the node ended:\n{}", node.last_lines()));
-    for panic in node.panics()?.iter().take(SHOWN) {
+    for panic in node.panics()?.iter().take(MAX_SHOWN) {
         outcome.violation(format!("a panic: {panic}"));
     }
     let (counts, before) = match flooded {
@@ -90,14 +90,14 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 
 struct Job {
     target: Target,
-    known: Known,
+    known: KnownResources,
     catalogue: Catalogue,
     seed: u64,
 }
 
-async fn known(target: &Target) -> Result<Known> {
+async fn known(target: &Target) -> Result<KnownResources> {
     let mut client = Client::new(target.clone());
-    let mut known = Known::default();
+    let mut known = KnownResources::default();
     for number in 0..2 * KEYS {
         let output = client.ok("CreateKey", &json!({})).await?;
         let key = output["KeyMetadata"]["KeyId"].as_str().context("a key without id")?.to_owned();
@@ -229,7 +229,7 @@ impl Job {
         let input = self.catalogue.input(rng, operation.name, &self.known);
         let body = Bytes::from(input.to_string());
         let request = self.target.signed(operation.name, body.clone(), &[])?;
-        let mut bytes = damage::wire(&request, &body);
+        let mut bytes = damage::encode_request(&request, &body);
         damage::damage(rng, &mut bytes);
         let described = || described(operation.name, &bytes);
         let answer = damage::send(self.target.address, &bytes).await.with_context(described)?;

@@ -11,7 +11,7 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::bench::median;
-use super::fairness::Load;
+use super::fairness::FixedRateLoad;
 use super::{Common, Outcome};
 use crate::client::{Client, Target};
 use crate::node::Node;
@@ -39,7 +39,7 @@ pub struct Options {
 }
 
 /// One kind of heavy load.
-struct Worst {
+struct HeavyLoad {
     name: &'static str,
     connections: usize,
     operation: &'static str,
@@ -47,7 +47,7 @@ struct Worst {
 }
 
 /// Returns the loads that are most expensive for a node.
-fn worst(key: &str) -> [Worst; 5] {
+fn heavy_loads(key: &str) -> [HeavyLoad; 5] {
     let tags: Vec<Value> = (0..20_000)
         .map(|number| json!({ "TagKey": format!("tag-{number}"), "TagValue": "value" }))
         .collect();
@@ -60,7 +60,12 @@ fn worst(key: &str) -> [Worst; 5] {
         ("changes", 64, "UpdateKeyDescription", json!({ "KeyId": key, "Description": text })),
         ("denied", 64, "DescribeKey", json!({ "KeyId": key.replace(GREEDY, "000000000000") })),
     ]
-    .map(|(name, connections, operation, input)| Worst { name, connections, operation, input })
+    .map(|(name, connections, operation, input)| HeavyLoad {
+        name,
+        connections,
+        operation,
+        input,
+    })
 }
 
 /// Measures Encrypt with and without each heavy load, in turn.
@@ -68,19 +73,19 @@ fn worst(key: &str) -> [Worst; 5] {
 /// # Errors
 /// A call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
-    let (mut told, mut outcome) = (Vec::new(), Outcome::default());
+    let (mut summaries, mut outcome) = (Vec::new(), Outcome::default());
     for number in 0..5 {
         let (name, alone, beside, answered) =
             measure(&options.common.binary, options, number).await?;
         let ratio = beside / alone;
-        told.push(format!(
+        summaries.push(format!(
             "{name}: p99 {alone:.1} ms alone, {beside:.1} ms beside {answered:.0}/s (ratio {ratio:.1})"
         ));
         outcome.require(ratio <= options.most, || {
             format!("beside {name} requests the ratio is {ratio:.1}, above {}", options.most)
         });
     }
-    outcome.figures = format!("Encrypt at {}/s; {}", options.rate, told.join("; "));
+    outcome.figures = format!("Encrypt at {}/s; {}", options.rate, summaries.join("; "));
     Ok(outcome)
 }
 
@@ -91,18 +96,18 @@ async fn measure(
     options: &Options,
     number: usize,
 ) -> Result<(&'static str, f64, f64, f64)> {
-    let node = Node::start_with(binary, "").await?;
-    let modest = Load::prepare(node.target(), options.rate, options.seconds).await?;
+    let node = Node::start_with_config(binary, "").await?;
+    let modest = FixedRateLoad::prepare(node.target(), options.rate, options.seconds).await?;
     let greedy = node.create_account(GREEDY)?;
     let created = Client::new(greedy.clone()).ok("CreateKey", &json!({})).await?;
     let key = created["KeyMetadata"]["Arn"].as_str().context("a key without ARN")?;
-    let worst = worst(key).into_iter().nth(number).context("there are five kinds")?;
+    let load = heavy_loads(key).into_iter().nth(number).context("there are five kinds")?;
     modest.run().await?;
     let (mut alone, mut beside, mut answered) = (Vec::new(), Vec::new(), 0);
     for _ in 0..options.rounds {
         alone.push(modest.run().await?.p99);
         let (over, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-        let pressing = press(&greedy, &worst, &over, &count);
+        let pressing = flood(&greedy, &load, &over, &count);
         let measured = modest.run().await;
         over.store(true, Ordering::Relaxed);
         let pressed = tokio::task::spawn_blocking(|| pressing.join()).await?;
@@ -113,22 +118,22 @@ async fn measure(
     let middle = |of: &[f64]| median(of.iter().copied());
     #[expect(clippy::cast_precision_loss, reason = "far below 2^53")]
     let rate = answered as f64 / (options.rounds as f64 * f64::from(options.seconds));
-    Ok((worst.name, middle(&alone), middle(&beside), rate))
+    Ok((load.name, middle(&alone), middle(&beside), rate))
 }
 
 /// Sends the load on all its connections until `over` is set. The threads run at the lowest
 /// priority, as if on another machine, so that the measured calls wait for the node and not for
 /// these threads.
-fn press(
+fn flood(
     target: &Target,
-    worst: &Worst,
+    load: &HeavyLoad,
     over: &Arc<AtomicBool>,
     count: &Arc<AtomicU64>,
 ) -> JoinHandle<Result<()>> {
-    let workers: Vec<_> = (0..worst.connections)
+    let workers: Vec<_> = (0..load.connections)
         .map(|_| {
-            let (mut client, input) = (Client::new(target.clone()), worst.input.clone());
-            let (operation, over, count) = (worst.operation, over.clone(), count.clone());
+            let (mut client, input) = (Client::new(target.clone()), load.input.clone());
+            let (operation, over, count) = (load.operation, over.clone(), count.clone());
             async move {
                 while !over.load(Ordering::Relaxed) {
                     client.call(operation, &input).await?;

@@ -17,14 +17,14 @@ use crate::client::{Client, Target};
 const CONNECTIONS: usize = 64;
 
 /// Encrypt calls at a fixed rate per second.
-pub(super) struct Load {
+pub(super) struct PacedLoad {
     clients: Arc<Mutex<mpsc::Receiver<Client>>>,
     free: mpsc::Sender<Client>,
     input: Value,
     rate: u32,
 }
 
-impl Load {
+impl PacedLoad {
     /// Creates a key and spreads the connections evenly over `targets`.
     pub(super) async fn prepare(targets: &[Target], rate: u32) -> Result<Self> {
         let first = targets.first().context("no node to call")?;
@@ -39,7 +39,7 @@ impl Load {
     }
 
     /// Runs the load and returns the latencies, measured from each call's scheduled time.
-    pub(super) async fn measure(&self, seconds: u64) -> Result<Times> {
+    pub(super) async fn measure(&self, seconds: u64) -> Result<Latencies> {
         let mut due = interval(Duration::from_secs(1) / self.rate);
         due.set_missed_tick_behavior(MissedTickBehavior::Burst);
         let mut calls = JoinSet::new();
@@ -57,17 +57,17 @@ impl Load {
             });
         }
         let times: Result<_> = calls.join_all().await.into_iter().collect();
-        Ok(Times::of(times?))
+        Ok(Latencies::of(times?))
     }
 }
 
 /// Latency percentiles, in milliseconds.
-pub(super) struct Times {
+pub(super) struct Latencies {
     pub(super) p50: f64,
     pub(super) p99: f64,
 }
 
-impl Times {
+impl Latencies {
     fn of(mut times: Vec<f64>) -> Self {
         times.sort_by(f64::total_cmp);
         let at = |percent: usize| times.get(times.len() * percent / 100).copied();

@@ -45,10 +45,10 @@ pub async fn run(options: &Options) -> Result<Outcome> {
             tokio::spawn(create_keys(target.clone(), left.clone(), rng))
         })
         .collect();
-    let (mut told, mut attempts) = (BTreeSet::new(), 0);
+    let (mut returned, mut attempts) = (BTreeSet::new(), 0);
     for worker in workers {
         let (ids, tried) = worker.await??;
-        told.extend(ids);
+        returned.extend(ids);
         attempts += tried;
     }
     let listed = list_keys(&mut Client::new(node.target().clone())).await?;
@@ -57,13 +57,13 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         "{} calls, {attempts} attempts, {} replies dropped; {} keys told, {} keys there",
         options.calls,
         proxy.dropped(),
-        told.len(),
+        returned.len(),
         listed.len(),
     );
     let mut outcome = Outcome { figures, violations: Vec::new() };
     outcome.require(proxy.dropped() == options.calls, || "not every first reply was lost".into());
-    outcome.require(told.len() == options.calls, || "two calls were told of one key".into());
-    outcome.require(listed == told, || "the keys there are not the keys told of".into());
+    outcome.require(returned.len() == options.calls, || "two calls were told of one key".into());
+    outcome.require(listed == returned, || "the keys there are not the keys told of".into());
     Ok(outcome)
 }
 

@@ -3,14 +3,14 @@
 //! succeed, and no mutation may be applied after the revocation.
 
 mod clock;
-mod giving;
-mod household;
+mod iam_fixture;
 mod keys;
 mod lane;
 mod leaders;
 mod owner;
 mod right;
 mod session;
+mod setup;
 mod worker;
 
 use std::fmt::Write;
@@ -26,7 +26,7 @@ use tokio::task::JoinHandle;
 
 use self::clock::Clock;
 use self::lane::{Lane, Results};
-use self::leaders::{Changes, Usurper};
+use self::leaders::{Changes, LeaderDisruptor};
 use self::right::KINDS;
 use super::{Common, Outcome};
 use crate::checkers::race::{Counts, Suspect};
@@ -34,11 +34,11 @@ use crate::checks::revocation::keys::TENANT;
 use crate::cluster::Cluster;
 
 /// The number of violations of each kind that are shown.
-const SHOWN: usize = 10;
+const MAX_SHOWN: usize = 10;
 /// The longest average time between leader changes. With fewer changes, a run proves little.
 const SECONDS_PER_CHANGE: f64 = 15.0;
 /// How long a node waits for the leader's response before it resends a command, in nanoseconds.
-const SENT_AGAIN: u64 = 2_000_000_000;
+const RESEND_AFTER: u64 = 2_000_000_000;
 
 /// Arguments of `revocation`.
 #[derive(Debug, Args)]
@@ -74,14 +74,14 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         tokio::spawn(Lane::new(&cluster, number.into(), seed, clock, tenant, left).run())
     };
     let lanes: Vec<_> = (0..options.lanes).map(lane).collect();
-    let (over, heard) = watch::channel(false);
+    let (over, over_rx) = watch::channel(false);
     let rng = Rng::with_seed(seed ^ 0x7573_7572_7065_7200);
-    let usurper = Usurper { cluster: &mut cluster, clock, rng };
-    let (results, changes) = tokio::join!(finish(lanes, over), usurper.run(heard));
-    let end = End { results: results?, changes, seconds: clock.seconds() };
+    let disruptor = LeaderDisruptor { cluster: &mut cluster, clock, rng };
+    let (results, changes) = tokio::join!(finish(lanes, over), disruptor.run(over_rx));
+    let end = RevocationRun { results: results?, changes, seconds: clock.seconds() };
     let outcome = end.judge(options, &cluster.panics()?);
     drop(cluster);
-    Ok(told_where(outcome, folder, options.keep))
+    Ok(keep_folder_if_needed(outcome, folder, options.keep))
 }
 
 /// Waits for all lanes, then signals `over`.
@@ -99,7 +99,7 @@ async fn finish(lanes: Vec<JoinHandle<Results>>, over: watch::Sender<bool>) -> R
 }
 
 /// Keeps the folder, and reports its path, if there are violations or `keep` is set.
-fn told_where(mut outcome: Outcome, folder: TempDir, keep: bool) -> Outcome {
+fn keep_folder_if_needed(mut outcome: Outcome, folder: TempDir, keep: bool) -> Outcome {
     if keep || !outcome.violations.is_empty() {
         let text = format!("the nodes' folders are in {}", folder.keep().display());
         if outcome.violations.is_empty() {
@@ -112,18 +112,18 @@ fn told_where(mut outcome: Outcome, folder: TempDir, keep: bool) -> Outcome {
 }
 
 /// Everything that a revocation run recorded.
-struct End {
+struct RevocationRun {
     results: Results,
     changes: Changes,
     seconds: f64,
 }
 
-impl End {
+impl RevocationRun {
     fn judge(mut self, options: &Options, panics: &[String]) -> Outcome {
         let changes = &self.changes;
         let explained = |suspect: &Suspect| {
             let Suspect { invoked, returned, .. } = *suspect;
-            changes.touch(invoked, returned) || returned.saturating_sub(invoked) >= SENT_AGAIN
+            changes.overlaps(invoked, returned) || returned.saturating_sub(invoked) >= RESEND_AFTER
         };
         let open = self.results.found.resolve(explained);
         let mut outcome = Outcome { figures: self.figures(open), ..Outcome::default() };
@@ -143,10 +143,10 @@ impl End {
             ("unexpected reply", &unexpected),
             ("panic", &panics.to_vec()),
         ] {
-            for violation in what.iter().take(SHOWN) {
+            for violation in what.iter().take(MAX_SHOWN) {
                 outcome.violation(format!("{sort}: {violation}"));
             }
-            outcome.require(what.len() <= SHOWN, || format!("{sort}: {} in all", what.len()));
+            outcome.require(what.len() <= MAX_SHOWN, || format!("{sort}: {} in all", what.len()));
         }
         if let Some(failure) = &self.changes.failure {
             outcome.violation(format!("liveness: {failure}"));
@@ -206,10 +206,10 @@ impl End {
             counts.mutations_refused,
             self.changes.count(),
         );
-        for (deed, times) in &self.changes.done {
-            text += &format!(", by {deed:?} {times}").to_lowercase();
+        for (disruption, times) in &self.changes.done {
+            text += &format!(", by {disruption:?} {times}").to_lowercase();
         }
-        text += &format!("; {} elections besides", self.changes.unasked);
+        text += &format!("; {} elections besides", self.changes.spontaneous);
         text
     }
 }

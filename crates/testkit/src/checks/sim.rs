@@ -35,7 +35,7 @@ const REQUIRED: [&str; 18] = [
 ];
 
 /// The number of seeds from which all the `REQUIRED` events must occur.
-const MANY: u64 = 20;
+const MIN_SEEDS_FOR_COVERAGE: u64 = 20;
 
 /// Arguments of `sim`.
 #[derive(Debug, Args)]
@@ -75,12 +75,13 @@ pub fn run(options: &Options) -> Result<Outcome> {
             ));
         }
     }
-    for what in REQUIRED.into_iter().filter(|_| options.seeds >= MANY) {
+    for what in REQUIRED.into_iter().filter(|_| options.seeds >= MIN_SEEDS_FOR_COVERAGE) {
         outcome.require(counts.get(what) > Some(&0), || format!("nothing shown: no {what}"));
     }
-    let told: Vec<String> = counts.iter().map(|(what, count)| format!("{count} {what}")).collect();
+    let summaries: Vec<String> =
+        counts.iter().map(|(what, count)| format!("{count} {what}")).collect();
     let (seeds, took) = (options.seeds, began.elapsed().as_secs());
-    outcome.figures = format!("{seeds} seeds in {took} s: {}", told.join(", "));
+    outcome.figures = format!("{seeds} seeds in {took} s: {}", summaries.join(", "));
     Ok(outcome)
 }
 

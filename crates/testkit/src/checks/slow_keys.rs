@@ -9,7 +9,7 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use super::bench::median;
-use super::paced::{Load, Times};
+use super::paced::{Latencies, PacedLoad};
 use super::{Common, Outcome};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
@@ -45,7 +45,7 @@ pub struct Options {
 /// A call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let node = Node::start(&options.common.binary, Mode::Ephemeral).await?;
-    let load = Load::prepare(&[node.target().clone()], options.rate).await?;
+    let load = PacedLoad::prepare(&[node.target().clone()], options.rate).await?;
     load.measure(options.seconds).await?;
     let (mut rounds, mut created) = (Vec::new(), 0);
     for _ in 0..options.rounds {
@@ -54,7 +54,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         rounds.push((alone, load.measure(options.seconds).await?));
         created += creators.end().await?;
     }
-    let middle = |of: fn(&(Times, Times)) -> f64| median(rounds.iter().map(of));
+    let middle = |of: fn(&(Latencies, Latencies)) -> f64| median(rounds.iter().map(of));
     let ratio = middle(|(alone, beside)| beside.p99 / alone.p99);
     let figures = format!(
         "Encrypt at {}/s, medians of {} rounds of {} calls each: p50/p99 {:.2}/{:.2} ms alone, \

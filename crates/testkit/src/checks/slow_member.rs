@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use keystead_api::Wire;
 
-use super::paced::Load;
+use super::paced::PacedLoad;
 use super::{Common, Outcome};
 use crate::cluster::{Cluster, NODES};
 
@@ -34,11 +34,11 @@ pub struct Options {
 pub async fn run(options: &Options) -> Result<Outcome> {
     let folder = tempfile::Builder::new().prefix("keystead-member-").tempdir()?;
     let mut cluster = Cluster::form(&options.common.binary, folder.path()).await?;
-    let leader = cluster.settled(std::time::Duration::from_secs(60)).await?.leader;
+    let leader = cluster.wait_for_leader(std::time::Duration::from_secs(60)).await?.leader;
     let stopped = (0..NODES).find(|number| *number != leader).unwrap_or_default();
     let others = (0..NODES).filter(|number| *number != stopped);
     let targets: Vec<_> = others.map(|number| cluster.target(number, Wire::AwsJson)).collect();
-    let load = Load::prepare(&targets, options.rate).await?;
+    let load = PacedLoad::prepare(&targets, options.rate).await?;
     // Warm up: open the connections and fill the caches.
     load.measure(5).await?;
     let before = load.measure(options.healthy).await?;

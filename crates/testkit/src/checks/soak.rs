@@ -84,7 +84,7 @@ fn growth(peaks: &[u64; PERIODS]) -> f64 {
 
 /// Uses and changes one key; returns the number of calls.
 async fn call_until(end: Instant, target: Target, pace: Interval) -> Result<u64> {
-    let mut caller = Caller { client: Client::new(target.clone()), pace, calls: 0 };
+    let mut caller = PacedClient { client: Client::new(target.clone()), pace, calls: 0 };
     let created = caller.call("CreateKey", json!({})).await?;
     let key = created["KeyMetadata"]["KeyId"].as_str().context("a key without id")?;
     while Instant::now() < end {
@@ -96,13 +96,13 @@ async fn call_until(end: Instant, target: Target, pace: Interval) -> Result<u64>
     Ok(caller.calls)
 }
 
-struct Caller {
+struct PacedClient {
     client: Client,
     pace: Interval,
     calls: u64,
 }
 
-impl Caller {
+impl PacedClient {
     /// Runs one round. Names and contexts never repeat, so that an unbounded cache would show.
     async fn round(&mut self, key: &str) -> Result<()> {
         let name = format!("{key}-{}", self.calls);

@@ -11,12 +11,12 @@ use serde_json::{Value, json};
 use super::{Common, Outcome};
 use crate::client::{Client, Reply};
 use crate::node::{Mode, Node};
-use crate::trace::{self, Call};
+use crate::strace::{self, Call};
 
 const TRACE: &str = "trace";
 const TRACED: &str = "trace=write,writev,pwrite64,fsync,fdatasync,sendto,sendmsg";
 /// The bytes traced per system call: enough for a whole log record, or a response's headers.
-const SHOWN: &str = "8192";
+const MAX_TRACED_BYTES: &str = "8192";
 
 /// Arguments of `syscalls`.
 #[derive(Debug, Args)]
@@ -42,11 +42,11 @@ struct Acknowledged {
 /// # Errors
 /// The node, `strace` or a call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
-    let mut node = Node::start_by(&options.common.binary, Mode::Server, tracer).await?;
+    let mut node = Node::start_wrapped(&options.common.binary, Mode::Server, tracer).await?;
     let mut client = Client::new(node.target().clone());
     let acknowledged = drive(&mut client, options).await?;
     node.kill()?;
-    let calls = trace::parse(&finished_trace(&node.path(TRACE)).await?);
+    let calls = strace::parse(&finished_trace(&node.path(TRACE)).await?);
     let audit = node.audit().display().to_string();
 
     let mut outcome = Outcome::default();
@@ -54,8 +54,8 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     for mutation in &acknowledged {
         match check(&calls, mutation, &audit) {
             Ok(()) => synced += 1,
-            Err(Wrong::Unsynced) => unsynced += 1,
-            Err(Wrong::Other(what)) => {
+            Err(OrderViolation::Unsynced) => unsynced += 1,
+            Err(OrderViolation::Other(what)) => {
                 outcome.violation(format!("request {}: {what}", mutation.request_id));
             }
         }
@@ -78,10 +78,10 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 
 /// Returns the `strace` command. `-D` makes it a grandchild, so the node stays the direct child.
 fn tracer(folder: &Path) -> Vec<OsString> {
-    let words = ["strace", "-D", "-f", "-y", "-x", "-s", SHOWN, "-e", TRACED, "-o"];
-    let mut words: Vec<OsString> = words.map(OsString::from).into();
-    words.push(folder.join(TRACE).into());
-    words
+    let argv = ["strace", "-D", "-f", "-y", "-x", "-s", MAX_TRACED_BYTES, "-e", TRACED, "-o"];
+    let mut argv: Vec<OsString> = argv.map(OsString::from).into();
+    argv.push(folder.join(TRACE).into());
+    argv
 }
 
 /// Alternates mutations and reads on one connection.
@@ -146,28 +146,28 @@ async fn finished_trace(path: &Path) -> Result<String> {
 }
 
 /// The fault found in the system calls of one mutation.
-enum Wrong {
+enum OrderViolation {
     Unsynced,
     Other(&'static str),
 }
 
-fn check(calls: &[Call], mutation: &Acknowledged, audit: &str) -> Result<(), Wrong> {
+fn check(calls: &[Call], mutation: &Acknowledged, audit: &str) -> Result<(), OrderViolation> {
     let id = mutation.request_id.as_bytes();
     let reply = calls
         .iter()
         .find(|call| call.file.starts_with("socket:") && contains(&call.data, id))
-        .ok_or(Wrong::Other("its reply is not in the trace"))?;
+        .ok_or(OrderViolation::Other("its reply is not in the trace"))?;
     let recorded = |call: &&Call| call.file == audit && contains(&call.data, id);
     let recorded = calls.iter().find(recorded);
     if recorded.is_none_or(|call| call.ended >= reply.began) {
-        return Err(Wrong::Other("its audit line was not written before its reply"));
+        return Err(OrderViolation::Other("its audit line was not written before its reply"));
     }
     // The key of a log entry's row: one length byte, then the index in eight bytes.
     let row = [&[8][..], &mutation.index.to_be_bytes()].concat();
     let written = calls
         .iter()
         .find(|call| is_log_write(call) && contains(&call.data, &row))
-        .ok_or(Wrong::Other("its entry's write to the log is not in the trace"))?;
+        .ok_or(OrderViolation::Other("its entry's write to the log is not in the trace"))?;
     let synced = calls.iter().any(|call| {
         is_sync(call)
             && call.file == written.file
@@ -175,7 +175,7 @@ fn check(calls: &[Call], mutation: &Acknowledged, audit: &str) -> Result<(), Wro
             && call.began > written.ended
             && call.ended < reply.began
     });
-    if synced { Ok(()) } else { Err(Wrong::Unsynced) }
+    if synced { Ok(()) } else { Err(OrderViolation::Unsynced) }
 }
 
 fn is_log_write(call: &Call) -> bool {

@@ -41,13 +41,13 @@ pub struct Options {
 
 /// The part of a decryption's input that is wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Wrong {
+enum Corruption {
     Commitment,
     Tag,
     Context,
 }
 
-const CLASSES: [Wrong; 3] = [Wrong::Commitment, Wrong::Tag, Wrong::Context];
+const CLASSES: [Corruption; 3] = [Corruption::Commitment, Corruption::Tag, Corruption::Context];
 
 /// Times rejections of the three kinds, in random order.
 ///
@@ -60,26 +60,26 @@ pub fn run(options: &Options) -> Result<Outcome> {
     let mut order: Vec<usize> = (0..options.samples * CLASSES.len()).map(|at| at % 3).collect();
     rng.shuffle(&mut order);
     for _ in 0..1000 {
-        subject.refuse(Wrong::Tag, &mut rng)?;
+        subject.time_rejection(Corruption::Tag, &mut rng)?;
     }
     for class in order {
-        times[class].push(subject.refuse(CLASSES[class], &mut rng)?);
+        times[class].push(subject.time_rejection(CLASSES[class], &mut rng)?);
     }
     let mut outcome = Outcome::default();
-    let mut told = Vec::new();
+    let mut summaries = Vec::new();
     let samples = times.map(Sample::of);
     for (one, other) in [(0, 1), (0, 2), (1, 2)] {
         let t = samples[one].welch(&samples[other]);
         let pair = format!("{:?}/{:?} {t:.2}", CLASSES[one], CLASSES[other]);
         outcome.require(t.abs() < options.most, || format!("|t| of {pair}: the time tells"));
-        told.push(pair);
+        summaries.push(pair);
     }
     outcome.figures = format!(
         "refusals of {} ns to {} ns on average, {} of each class: t of {}",
         samples.iter().map(|sample| sample.mean).fold(f64::INFINITY, f64::min).round(),
         samples.iter().map(|sample| sample.mean).fold(0.0, f64::max).round(),
         options.samples,
-        told.join(", "),
+        summaries.join(", "),
     );
     Ok(outcome)
 }
@@ -107,14 +107,14 @@ impl Subject {
 
     /// Returns the nanoseconds taken to reject a ciphertext with this corruption. All kinds are
     /// prepared by the same code, so that caches and branch predictors treat them alike.
-    fn refuse(&self, wrong: Wrong, rng: &mut Rng) -> Result<f64> {
+    fn time_rejection(&self, wrong: Corruption, rng: &mut Rng) -> Result<f64> {
         let mut bytes = self.blob.clone();
         let commitment = COMMITMENT + rng.usize(..COMMITMENT_LEN);
         let tag = bytes.len() - 1 - rng.usize(..TAG_LEN);
         let flip = 1 << rng.u32(..8);
-        bytes[commitment] ^= flip * u8::from(wrong == Wrong::Commitment);
-        bytes[tag] ^= flip * u8::from(wrong == Wrong::Tag);
-        let context = [&self.right, &self.wrong][usize::from(wrong == Wrong::Context)];
+        bytes[commitment] ^= flip * u8::from(wrong == Corruption::Commitment);
+        bytes[tag] ^= flip * u8::from(wrong == Corruption::Tag);
+        let context = [&self.right, &self.wrong][usize::from(wrong == Corruption::Context)];
         let parsed = ParsedBlob::parse(&bytes)?;
         let began = Instant::now();
         let opened = black_box(blob::decrypt(&self.material, black_box(&parsed), context));

@@ -26,14 +26,14 @@ pub use self::network::Network;
 
 /// The number of nodes.
 pub const NODES: usize = 3;
-const CLIENTS: u16 = 9470;
-const PEERS: u16 = 9471;
-const OPERATIONS: u16 = 9472;
+const CLIENT_PORT: u16 = 9470;
+const PEER_PORT: u16 = 9471;
+const OPERATIONS_PORT: u16 = 9472;
 const POLL: Duration = Duration::from_millis(50);
 /// How long a cluster may take to form, the first start of each node included.
-const FORMATION: Duration = Duration::from_secs(120);
+const FORMATION_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a running node may take to report its readiness or status.
-const ANSWER: Duration = Duration::from_secs(2);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A running cluster. Dropping it kills its processes but keeps its folder.
 pub struct Cluster {
@@ -58,7 +58,7 @@ struct Clients {
 
 /// The leader and the term that all nodes agree on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Standing {
+pub struct Leadership {
     /// The number of the leader.
     pub leader: usize,
     /// The Raft term: the number of elections so far, including failed ones.
@@ -81,20 +81,24 @@ impl Cluster {
             let config = home.join("keystead.toml");
             fs::write(&config, configuration(number, folder))?;
             if number == 0 {
-                node::initialise(binary, &config)?.give_to(&mut cluster.clients.target);
+                node::initialise(binary, &config)?.apply_to(&mut cluster.clients.target);
             }
-            let mut words = Network::wrapper(number);
-            words.push(binary.into());
-            words.extend(["server", "--config"].map(OsString::from));
-            words.push(config.into());
-            let (data, process) = (home.join("data"), Process::new(words, &home));
+            let mut argv = Network::wrapper(number);
+            argv.push(binary.into());
+            argv.extend(["server", "--config"].map(OsString::from));
+            argv.push(config.into());
+            let (data, process) = (home.join("data"), Process::new(argv, &home));
             cluster.nodes.push(Node { data, process, paused: false });
             cluster.start(number)?;
         }
-        let deadline = Instant::now() + FORMATION;
-        cluster.settled(FORMATION).await?;
+        let deadline = Instant::now() + FORMATION_TIMEOUT;
+        cluster.wait_for_leader(FORMATION_TIMEOUT).await?;
         while cluster.voters().await? < NODES {
-            ensure!(Instant::now() < deadline, "not all nodes become voters: {}", cluster.words());
+            ensure!(
+                Instant::now() < deadline,
+                "not all nodes become voters: {}",
+                cluster.log_tails()
+            );
             tokio::time::sleep(POLL).await;
         }
         Ok(cluster)
@@ -106,7 +110,7 @@ impl Cluster {
             Wire::AwsJson => &self.clients.json,
             Wire::Proto => &self.clients.grpc,
         };
-        let address = SocketAddr::new(Network::address(number), CLIENTS);
+        let address = SocketAddr::new(Network::address(number), CLIENT_PORT);
         Target { address, tls: Some(tls.clone()), ..self.clients.target.clone() }
     }
 
@@ -144,14 +148,19 @@ impl Cluster {
     pub async fn revive(&mut self, number: usize, limit: Duration) -> Result<()> {
         let (deadline, operations) = (Instant::now() + limit, operations(number));
         self.start(number)?;
-        while !matches!(timeout(ANSWER, node::is_ready(operations)).await, Ok(Ok(true))) {
+        while !matches!(timeout(STATUS_TIMEOUT, node::is_ready(operations)).await, Ok(Ok(true))) {
             let Node { data, process, .. } = &mut self.nodes[number];
             if !process.is_alive() {
                 process.kill()?;
                 fs::remove_dir_all(data)?;
                 return process.start();
             }
-            ensure!(Instant::now() < deadline, "{} is not back: {}", name(number), self.words());
+            ensure!(
+                Instant::now() < deadline,
+                "{} is not back: {}",
+                name(number),
+                self.log_tails()
+            );
             tokio::time::sleep(POLL).await;
         }
         Ok(())
@@ -208,18 +217,18 @@ impl Cluster {
     ///
     /// # Errors
     /// `limit` passes, or a node has exited. The error includes the nodes' logs.
-    pub async fn settled(&mut self, limit: Duration) -> Result<Standing> {
+    pub async fn wait_for_leader(&mut self, limit: Duration) -> Result<Leadership> {
         let deadline = Instant::now() + limit;
         loop {
-            if let Some(standing) = self.agreement().await {
-                return Ok(standing);
+            if let Some(leadership) = self.agreement().await {
+                return Ok(leadership);
             }
             for (number, node) in self.nodes.iter_mut().enumerate() {
                 if !node.process.is_alive() {
                     bail!("{} has ended by itself:\n{}", name(number), node.process.last_lines());
                 }
             }
-            ensure!(Instant::now() < deadline, "not settled in {limit:?}: {}", self.words());
+            ensure!(Instant::now() < deadline, "not settled in {limit:?}: {}", self.log_tails());
             tokio::time::sleep(POLL).await;
         }
     }
@@ -232,7 +241,7 @@ impl Cluster {
         let request =
             proto::CreateAccountRequest { region: REGION.into(), account: account.into() };
         let answer = self.nodes[0].admin().await?.api().create_account(request).await;
-        let made = AdminClient::told(answer)?;
+        let made = AdminClient::into_message(answer)?;
         Ok(AccessKey { id: made.access_key_id, secret: made.secret_access_key, token: None })
     }
 
@@ -249,7 +258,7 @@ impl Cluster {
         let request =
             proto::TransferLeadershipRequest { region: REGION.into(), node: String::new() };
         let answer = self.nodes[leader].admin().await?.api().transfer_leadership(request).await;
-        AdminClient::told(answer)?;
+        AdminClient::into_message(answer)?;
         Ok(())
     }
 
@@ -271,14 +280,14 @@ impl Cluster {
         Ok(lines.collect::<Result<Vec<_>>>()?.concat())
     }
 
-    async fn agreement(&self) -> Option<Standing> {
+    async fn agreement(&self) -> Option<Leadership> {
         let (mut leaders, mut views) = (Vec::new(), Vec::new());
         for (number, node) in self.nodes.iter().enumerate() {
-            let ready = timeout(ANSWER, node::is_ready(operations(number))).await;
+            let ready = timeout(STATUS_TIMEOUT, node::is_ready(operations(number))).await;
             if !matches!(ready, Ok(Ok(true))) {
                 return None;
             }
-            let status = timeout(ANSWER, node.status()).await.ok()?.ok()?;
+            let status = timeout(STATUS_TIMEOUT, node.status()).await.ok()?.ok()?;
             if status.role() == proto::Role::Leader {
                 leaders.push(number);
             }
@@ -286,7 +295,7 @@ impl Cluster {
         }
         let [leader] = leaders[..] else { return None };
         let (term, _) = views[0];
-        views.iter().all(|view| *view == views[0]).then_some(Standing { leader, term })
+        views.iter().all(|view| *view == views[0]).then_some(Leadership { leader, term })
     }
 
     /// Returns the number of voters that `keystead cluster status` reports.
@@ -302,7 +311,7 @@ impl Cluster {
     }
 
     /// Returns the last log lines of all nodes.
-    fn words(&self) -> String {
+    fn log_tails(&self) -> String {
         let nodes = self.nodes.iter().enumerate();
         nodes
             .map(|(number, node)| format!("\n{}:\n{}", name(number), node.process.last_lines()))
@@ -341,7 +350,7 @@ impl Clients {
             json: Tls::new(&servers, "http/1.1", None)?,
             grpc: Tls::new(&servers, "h2", Some(&caller))?,
             target: Target {
-                address: SocketAddr::new(Network::address(0), CLIENTS),
+                address: SocketAddr::new(Network::address(0), CLIENT_PORT),
                 region: REGION.into(),
                 access_key_id: String::new(),
                 secret_access_key: String::new(),
@@ -353,14 +362,14 @@ impl Clients {
 }
 
 fn operations(number: usize) -> SocketAddr {
-    SocketAddr::new(Network::address(number), OPERATIONS)
+    SocketAddr::new(Network::address(number), OPERATIONS_PORT)
 }
 
 fn configuration(number: usize, folder: &Path) -> String {
     let own = |port| SocketAddr::new(Network::address(number), port).to_string();
     let shared = |name: &str| folder.join(name).display().to_string();
     let file = |file: &str| shared(&format!("{}/{file}", name(number)));
-    let peers = |node| SocketAddr::new(Network::address(node), PEERS).to_string();
+    let peers = |node| SocketAddr::new(Network::address(node), PEER_PORT).to_string();
     let seeds: Vec<_> = (0..NODES).map(peers).collect();
     format!(
         "region = {REGION:?}\ndata_dir = {:?}\nname = {:?}\n\
@@ -371,10 +380,10 @@ fn configuration(number: usize, folder: &Path) -> String {
          [[client_ca]]\nfile = {:?}\naccounts = [{ACCOUNT:?}]\n",
         file("data"),
         name(number),
-        own(CLIENTS),
-        own(OPERATIONS),
-        own(PEERS),
-        own(PEERS),
+        own(CLIENT_PORT),
+        own(OPERATIONS_PORT),
+        own(PEER_PORT),
+        own(PEER_PORT),
         shared("join.secret"),
         shared("tls.crt"),
         shared("tls.key"),

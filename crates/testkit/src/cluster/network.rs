@@ -16,7 +16,7 @@ const PORT: &str = "eth0";
 const OWN_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 99, 0, 254);
 /// An unused MAC address. Packets to a neighbour that is mapped to it are dropped silently, in that
 /// direction only.
-const NOWHERE: &str = "02:00:00:00:00:00";
+const BLACKHOLE_MAC: &str = "02:00:00:00:00:00";
 
 /// The networks of all nodes.
 pub struct Network {
@@ -73,7 +73,7 @@ impl Network {
         self.cuts.push((from, to));
         let address = Self::address(to).to_string();
         let name = name(from);
-        let neighbour = ["neighbour", "replace", &address, "lladdr", NOWHERE, "dev", PORT];
+        let neighbour = ["neighbour", "replace", &address, "lladdr", BLACKHOLE_MAC, "dev", PORT];
         ip(&[&["-netns", &name][..], &neighbour, &["nud", "permanent"]].concat())?;
         Ok(())
     }

@@ -46,7 +46,7 @@ const ERRORS: &[&str] = &[
 
 /// Returns the bytes of a connection that makes one call, damaged in a random way.
 pub fn damaged(rng: &mut Rng, request: &Request<Full<Bytes>>, body: &[u8]) -> Vec<u8> {
-    let mut frames = wire(request, body);
+    let mut frames = encode_request(request, body);
     match rng.u8(..8) {
         // Cases 0 to 5 damage whole frames.
         0 | 1 => break_frame(rng, &mut frames),
@@ -88,7 +88,7 @@ pub fn damaged(rng: &mut Rng, request: &Request<Full<Bytes>>, body: &[u8]) -> Ve
 /// # Errors
 /// The connection cannot be established, or is still open after 30 seconds.
 pub async fn send(address: SocketAddr, bytes: &[u8]) -> Result<Vec<u8>> {
-    super::within_time(async {
+    super::with_deadline(async {
         let mut stream = TcpStream::connect(address).await?;
         let mut answer = Vec::new();
         if stream.write_all(bytes).await.is_err() {
@@ -134,7 +134,7 @@ fn error(code: u8) -> &'static str {
 }
 
 /// Returns the connection preface and the frames of a call.
-fn wire(request: &Request<Full<Bytes>>, body: &[u8]) -> Vec<Vec<u8>> {
+fn encode_request(request: &Request<Full<Bytes>>, body: &[u8]) -> Vec<Vec<u8>> {
     let uri = request.uri();
     let mut block = Vec::new();
     let authority = uri.authority().map(|authority| authority.as_str()).unwrap_or_default();
@@ -246,7 +246,7 @@ mod tests {
     #[test]
     fn a_call_is_a_preface_and_whole_frames() {
         let (request, body) = call();
-        let frames = wire(&request, &body);
+        let frames = encode_request(&request, &body);
         assert_eq!(frames[0], HTTP2_PREFACE);
         let bytes = frames[1..].concat();
         let kinds: Vec<_> = split(&bytes).map(|(kind, ..)| kind).collect();

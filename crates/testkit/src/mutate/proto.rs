@@ -20,7 +20,7 @@ const HUGE: &[u64] =
 
 /// A message size above the service's limit, in bytes.
 const TOO_LARGE: usize = 1_200_000;
-const DEEPEST: usize = 50_000;
+const MAX_DEPTH: usize = 50_000;
 
 /// Builds a mutated gRPC body: changes one to three values of `input`, sometimes the message's
 /// bytes, and rarely the frame. `other` is a second message to splice parts from.
@@ -263,7 +263,7 @@ fn retype_field(rng: &mut Rng, message: &mut [u8]) {
 
 /// Returns groups or messages nested more deeply than any decoder should accept.
 fn nested(rng: &mut Rng) -> Vec<u8> {
-    let depth = rng.usize(50..=DEEPEST);
+    let depth = rng.usize(50..=MAX_DEPTH);
     let number = rng.u64(1..12);
     let mut message = Vec::new();
     if rng.bool() {
@@ -299,7 +299,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::inputs::{Catalogue, Known};
+    use crate::inputs::{Catalogue, KnownResources};
 
     fn shape(operation: &str) -> &'static MessageShape {
         let found = operations().iter().find(|shape| shape.name == operation).unwrap();
@@ -331,7 +331,7 @@ mod tests {
     fn every_valid_input_is_a_message_of_as_many_members() {
         let catalogue = Catalogue::new().unwrap();
         for name in catalogue.names() {
-            let input = catalogue.input(&mut Rng::with_seed(3), name, &Known::default());
+            let input = catalogue.input(&mut Rng::with_seed(3), name, &KnownResources::default());
             let message = encode(shape(name), &input);
             let whole = fields(&message).last().map_or(0, |field| field.end);
             assert_eq!(whole, message.len(), "{name}");

@@ -9,8 +9,8 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use super::commands::create_account;
-use super::host::Running;
-use super::mix;
+use super::derive_seed;
+use super::host::RunningNode;
 use super::world::World;
 
 const WRITERS: u64 = 5;
@@ -19,13 +19,14 @@ const READERS: u64 = 8;
 const ATTEMPTS: u32 = 6;
 const READ_LIMIT: Duration = Duration::from_secs(2);
 /// The size of each writer's own range of account numbers.
-const NUMBERS: u64 = 1_000_000;
+const ACCOUNTS_PER_WRITER: u64 = 1_000_000;
 
 /// Starts the clients. They stop when the simulation ends.
 pub(super) fn start(world: &Arc<World>) -> Vec<JoinHandle<()>> {
-    let rng = |client| Rng::with_seed(mix(world.seed, &[2, client]));
-    let writers = (1..=WRITERS)
-        .map(|client| tokio::spawn(write(Arc::clone(world), client * NUMBERS, rng(client))));
+    let rng = |client| Rng::with_seed(derive_seed(world.seed, &[2, client]));
+    let writers = (1..=WRITERS).map(|client| {
+        tokio::spawn(write(Arc::clone(world), client * ACCOUNTS_PER_WRITER, rng(client)))
+    });
     let readers = (WRITERS + 1..=WRITERS + READERS)
         .map(|client| tokio::spawn(read(Arc::clone(world), rng(client))));
     writers.chain(readers).collect()
@@ -50,7 +51,7 @@ async fn create(world: &World, number: u64, rng: &mut Rng) -> bool {
             world.count("proposals repeated");
             sleep(Duration::from_millis(rng.u64(5..100))).await;
         }
-        let Some((host, running)) = world.any(rng) else { continue };
+        let Some((host, running)) = world.random_running(rng) else { continue };
         if propose(world, number, &running).await {
             world.event(format!("account {number} through host {host}"));
             return true;
@@ -60,7 +61,7 @@ async fn create(world: &World, number: u64, rng: &mut Rng) -> bool {
 }
 
 /// Proposes a command once through this node. Returns whether it was acknowledged.
-pub(super) async fn propose(world: &World, number: u64, running: &Running) -> bool {
+pub(super) async fn propose(world: &World, number: u64, running: &RunningNode) -> bool {
     let fresh = world.is_calm().then(|| world.now());
     let proposed = running.call(running.node.propose(create_account(number))).await;
     let Some(Ok((outcome, index))) = proposed else { return false };
@@ -81,8 +82,8 @@ async fn read(world: Arc<World>, mut rng: Rng) {
         if world.is_over() {
             return;
         }
-        let Some((host, running)) = world.any(&mut rng) else { continue };
-        let before = world.ledger().before();
+        let Some((host, running)) = world.random_running(&mut rng) else { continue };
+        let before = world.ledger().read_floor();
         let deadline = Instant::now() + READ_LIMIT;
         match running.call(running.node.barrier(deadline)).await {
             Some(Ok(view)) => {

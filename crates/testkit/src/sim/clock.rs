@@ -30,7 +30,7 @@ impl HostClock {
     }
 
     /// Sets the clock's offset from the true time, in milliseconds.
-    pub(super) fn set_off(&self, by_ms: i64) {
+    pub(super) fn set_offset(&self, by_ms: i64) {
         self.off_ms.store(by_ms, Ordering::Relaxed);
     }
 }

@@ -6,18 +6,18 @@ use std::{fmt, io};
 
 use fastrand::Rng;
 use keystead_raft::SimStore;
-use keystead_raft::seams::{Batch, Column, KeyRange, Order, Row, Store, Synced};
+use keystead_raft::seams::{Batch, Column, KeyRange, Order, Row, Store, SyncCallback};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 /// The upper bound on the number of batches that a damaged disk loses.
-const MOST_LOST: usize = 32;
+const MAX_LOST_BATCHES: usize = 32;
 const SLOWEST_SYNC: Duration = Duration::from_millis(8);
 
 /// A [`SimStore`] whose syncs take simulated time. Waiting requests share the next sync.
 pub(super) struct Disk {
     store: Arc<SimStore>,
-    waiting: mpsc::UnboundedSender<Synced>,
+    waiting: mpsc::UnboundedSender<SyncCallback>,
 }
 
 impl Disk {
@@ -36,7 +36,7 @@ impl Disk {
 
     /// Returns the contents after the disk has lost some of its most recently synced writes.
     pub(super) fn damage(&self, rng: &mut Rng) -> SimStore {
-        self.store.damage(rng.usize(1..MOST_LOST))
+        self.store.damage(rng.usize(1..MAX_LOST_BATCHES))
     }
 
     /// Makes the next sync fail.
@@ -45,7 +45,11 @@ impl Disk {
     }
 }
 
-async fn sync_all(store: Arc<SimStore>, mut arrivals: mpsc::UnboundedReceiver<Synced>, rng: Rng) {
+async fn sync_all(
+    store: Arc<SimStore>,
+    mut arrivals: mpsc::UnboundedReceiver<SyncCallback>,
+    rng: Rng,
+) {
     let mut rng = rng;
     while let Some(first) = arrivals.recv().await {
         let mut waiting = vec![first];
@@ -78,17 +82,17 @@ impl Store for Disk {
         self.store.sync()
     }
 
-    fn sync_then(&self, done: Synced) {
+    fn sync_then(&self, done: SyncCallback) {
         // Sending fails only at the end of the simulation, when no task waits for the result.
         let _ = self.waiting.send(done);
     }
 
-    fn promise(&self, note: &[u8], durable: bool) -> io::Result<()> {
-        self.store.promise(note, durable)
+    fn write_watermark(&self, note: &[u8], durable: bool) -> io::Result<()> {
+        self.store.write_watermark(note, durable)
     }
 
-    fn promised(&self) -> io::Result<Option<Vec<u8>>> {
-        self.store.promised()
+    fn read_watermark(&self) -> io::Result<Option<Vec<u8>>> {
+        self.store.read_watermark()
     }
 
     fn get(&self, column: Column, key: &[u8]) -> io::Result<Option<Vec<u8>>> {

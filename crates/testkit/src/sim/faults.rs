@@ -13,25 +13,25 @@ use super::plan::{Fault, GUEST, Step, Target};
 use super::world::World;
 
 /// Slightly longer than the other nodes remember a voter's wrong clock.
-const REMEMBERED: Duration = Duration::from_secs(4);
+const CLOCK_SETTLE_TIME: Duration = Duration::from_secs(4);
 /// How long a membership change is retried.
-const PATIENCE: Duration = Duration::from_secs(20);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 const TRY_AGAIN: Duration = Duration::from_millis(300);
 
 /// Injects the planned faults and returns their tasks, some of which may still be running.
-pub(super) async fn carry_out(world: &Arc<World>, plan: Vec<Step>) -> Vec<JoinHandle<()>> {
+pub(super) async fn execute_plan(world: &Arc<World>, plan: Vec<Step>) -> Vec<JoinHandle<()>> {
     let mut tasks = Vec::new();
     for step in plan {
         sleep(step.after).await;
         if !world.ledger().violations().is_empty() {
             break;
         }
-        tasks.push(tokio::spawn(one(Arc::clone(world), step)));
+        tasks.push(tokio::spawn(inject(Arc::clone(world), step)));
     }
     tasks
 }
 
-async fn one(world: Arc<World>, step: Step) {
+async fn inject(world: Arc<World>, step: Step) {
     let Step { fault, lasts, .. } = step;
     world.event(step.to_string());
     match fault {
@@ -139,7 +139,7 @@ async fn cut(world: &World, target: Target, lasts: Duration, inward: bool, outwa
     }
     cuts.iter().for_each(|(from, to)| world.network.cut(*from, *to));
     sleep(lasts).await;
-    cuts.iter().for_each(|(from, to)| world.network.join(*from, *to));
+    cuts.iter().for_each(|(from, to)| world.network.uncut(*from, *to));
 }
 
 async fn cut_one_way(world: &World, from: Target, to: HostId, lasts: Duration) {
@@ -147,7 +147,7 @@ async fn cut_one_way(world: &World, from: Target, to: HostId, lasts: Duration) {
     world.count("one-way cuts");
     world.network.cut(from, to);
     sleep(lasts).await;
-    world.network.join(from, to);
+    world.network.uncut(from, to);
 }
 
 async fn storm(world: &World, lasts: Duration) {
@@ -159,13 +159,13 @@ async fn storm(world: &World, lasts: Duration) {
 
 /// Skews one clock by `by` milliseconds, then by `-by`, then resets it.
 pub(super) async fn set_clock(world: &World, target: Target, by: i64, lasts: Duration) {
-    let Ok(_turn) = world.attacking.try_lock() else { return };
+    let Ok(_turn) = world.skewing.try_lock() else { return };
     let Some(host) = world.resolve(target) else { return };
     world.count("clocks attacked");
     for off in [by, -by, 0] {
         world.event(format!("host {host}'s clock is off by {off} ms"));
-        world.hosts[host].clock.set_off(off);
-        sleep(if off == 0 { REMEMBERED } else { lasts }).await;
+        world.hosts[host].clock.set_offset(off);
+        sleep(if off == 0 { CLOCK_SETTLE_TIME } else { lasts }).await;
     }
 }
 
@@ -214,7 +214,7 @@ async fn change(world: &World, change: Change, becomes: Standing) -> bool {
     let mut rng = Rng::with_seed(world.seed);
     let trying = async {
         loop {
-            if let Some((_, running)) = world.any(&mut rng)
+            if let Some((_, running)) = world.random_running(&mut rng)
                 && let Some(Ok(standing)) = running.call(running.node.change(change.clone())).await
                 && standing == becomes
             {
@@ -227,5 +227,5 @@ async fn change(world: &World, change: Change, becomes: Standing) -> bool {
             sleep(TRY_AGAIN).await;
         }
     };
-    timeout(PATIENCE, trying).await.is_ok()
+    timeout(CHANGE_TIMEOUT, trying).await.is_ok()
 }

@@ -14,9 +14,9 @@ use tokio::time::Instant;
 
 use super::clock::HostClock;
 use super::commands::{Cluster, PROPOSE_TIMEOUT, timings};
+use super::derive_seed;
 use super::disk::Disk;
-use super::mix;
-use super::network::{HostId, Life, Network};
+use super::network::{BootId, HostId, Network};
 use super::transport::{SimTransport, address};
 
 pub(super) struct Host {
@@ -24,7 +24,7 @@ pub(super) struct Host {
     pub(super) clock: HostClock,
     cluster: Arc<Cluster>,
     network: Arc<Network>,
-    lives: Arc<AtomicU64>,
+    next_boot_id: Arc<AtomicU64>,
     state: Mutex<State>,
 }
 
@@ -33,7 +33,7 @@ struct State {
     node_id: NodeId,
     disk: Arc<Disk>,
     snapshots: Option<SnapshotStore>,
-    running: Option<(Running, oneshot::Sender<()>)>,
+    running: Option<(RunningNode, oneshot::Sender<()>)>,
     // A task is starting the node, so no other task may start it.
     starting: bool,
     // The disk's next sync was set to fail.
@@ -44,14 +44,14 @@ struct State {
 
 /// A node between one start and the next crash.
 #[derive(Clone)]
-pub(super) struct Running {
+pub(super) struct RunningNode {
     pub(super) node: Arc<Node>,
-    pub(super) life: Life,
+    pub(super) boot_id: BootId,
     // Resolves when the host drops the sender, which it does when the node crashes.
     over: Shared<oneshot::Receiver<()>>,
 }
 
-impl Running {
+impl RunningNode {
     /// Awaits `call`. Returns `None` if the node crashes first.
     pub(super) async fn call<T>(&self, call: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
@@ -73,15 +73,15 @@ impl Host {
         began: Instant,
         cluster: Arc<Cluster>,
         network: Arc<Network>,
-        lives: Arc<AtomicU64>,
+        next_boot_id: Arc<AtomicU64>,
     ) -> Self {
-        let mut rng = Rng::with_seed(mix(seed, &[u64::MAX, id as u64]));
+        let mut rng = Rng::with_seed(derive_seed(seed, &[u64::MAX, id as u64]));
         let (node_id, disk) = (NodeId(rng.u64(1..)), empty_disk(&mut rng));
         let (snapshots, running, starting) = (None, None, false);
         let (failing, damaged) = (false, false);
         let state = State { rng, node_id, disk, snapshots, running, starting, failing, damaged };
         let (clock, state) = (HostClock::new(began), Mutex::new(state));
-        Self { id, clock, cluster, network, lives, state }
+        Self { id, clock, cluster, network, next_boot_id, state }
     }
 
     pub(super) fn member(&self) -> Member {
@@ -93,7 +93,7 @@ impl Host {
     }
 
     /// Returns the node, if it is running.
-    pub(super) fn running(&self) -> Option<Running> {
+    pub(super) fn running(&self) -> Option<RunningNode> {
         self.lock().running.as_ref().map(|(running, _)| running.clone())
     }
 
@@ -101,17 +101,17 @@ impl Host {
     ///
     /// # Errors
     /// The node cannot start. That is a bug if the disk has suffered only a crash.
-    pub(super) async fn start(&self) -> Result<Option<Running>, StartError> {
-        let life = self.lives.fetch_add(1, Ordering::Relaxed);
+    pub(super) async fn start(&self) -> Result<Option<RunningNode>, StartError> {
+        let boot_id = self.next_boot_id.fetch_add(1, Ordering::Relaxed);
         let options = {
             let mut state = self.lock();
             if state.running.is_some() || std::mem::replace(&mut state.starting, true) {
                 return Ok(None);
             }
             let snapshots = state.snapshots.as_ref().map(SnapshotStore::after_crash);
-            self.options(&state, life, snapshots.unwrap_or_else(SnapshotStore::in_memory))
+            self.options(&state, boot_id, snapshots.unwrap_or_else(SnapshotStore::in_memory))
         };
-        self.network.begin(self.id, life);
+        self.network.begin(self.id, boot_id);
         let started = Node::start(options).await;
         let mut state = self.lock();
         state.starting = false;
@@ -119,22 +119,22 @@ impl Host {
         state.damaged = false;
         self.network.listen(self.id, node.inbox());
         let (end, over) = oneshot::channel();
-        let running = Running { node, life, over: over.shared() };
+        let running = RunningNode { node, boot_id, over: over.shared() };
         state.running = Some((running.clone(), end));
         Ok(Some(running))
     }
 
     /// Simulates a power failure. Returns the node that was running, if any.
-    pub(super) fn crash(&self) -> Option<Running> {
+    pub(super) fn crash(&self) -> Option<RunningNode> {
         self.end(false)
     }
 
     /// Kills the node and drops some of the disk's most recently synced writes.
-    pub(super) fn damage_disk(&self) -> Option<Running> {
+    pub(super) fn damage_disk(&self) -> Option<RunningNode> {
         self.end(true)
     }
 
-    fn end(&self, damaged: bool) -> Option<Running> {
+    fn end(&self, damaged: bool) -> Option<RunningNode> {
         let mut state = self.lock();
         let (ended, _end) = state.running.take()?;
         let disk = Arc::clone(&state.disk);
@@ -188,7 +188,7 @@ impl Host {
         self.lock().damaged
     }
 
-    fn options(&self, state: &State, life: Life, snapshots: SnapshotStore) -> NodeOptions {
+    fn options(&self, state: &State, boot_id: BootId, snapshots: SnapshotStore) -> NodeOptions {
         let format = Format {
             cluster_id: self.cluster.cluster_id,
             node_id: state.node_id,
@@ -202,7 +202,7 @@ impl Host {
         let clock: Arc<dyn Clock> = Arc::new(self.clock.clone());
         let transport = SimTransport {
             network: Arc::clone(&self.network),
-            from: (self.id, life),
+            from: (self.id, boot_id),
             node_id: state.node_id,
         };
         NodeOptions {
@@ -225,6 +225,6 @@ fn empty_disk(rng: &mut Rng) -> Arc<Disk> {
 }
 
 /// Returns the reason why a node has stopped itself, if it has.
-pub(super) fn failure(running: &Running) -> Option<String> {
+pub(super) fn failure(running: &RunningNode) -> Option<String> {
     running.node.stopped().now_or_never()
 }

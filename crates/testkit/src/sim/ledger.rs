@@ -8,7 +8,7 @@ use keystead_state::View;
 use keystead_types::{NodeId, UnixMillis};
 
 use super::commands::created_at;
-use super::network::{HostId, Life};
+use super::network::{BootId, HostId};
 
 /// The interval, in log indexes, between state digests: short enough that hosts share some.
 const COMPARED_EVERY: u64 = 32;
@@ -23,7 +23,7 @@ const CLOCK_BOUND_MS: u64 = 2000;
 pub(super) struct Ledger {
     acknowledged: Vec<Acknowledged>,
     // The highest index that any client has seen, in an acknowledgement or in a read.
-    told: u64,
+    highest_seen: u64,
     // The index at which each account was created, according to the first View that showed it.
     created: BTreeMap<u64, u64>,
     digests: BTreeMap<u64, Digest>,
@@ -31,8 +31,8 @@ pub(super) struct Ledger {
     // The indexes at which a host compared its state with that of another.
     compared: BTreeSet<(HostId, u64)>,
     terms: BTreeSet<u64>,
-    followed: BTreeMap<HostId, (Life, Vote)>,
-    sights: BTreeMap<HostId, Sight>,
+    followed: BTreeMap<HostId, (BootId, Vote)>,
+    observations: BTreeMap<HostId, Observation>,
     violations: Vec<String>,
 }
 
@@ -52,17 +52,17 @@ struct Digest {
 }
 
 /// The state of a node when it was last observed.
-struct Sight {
-    life: Life,
+struct Observation {
+    boot_id: BootId,
     applied: u64,
     clock: UnixMillis,
 }
 
 /// The acknowledgements and the index that a read must include, fixed when the read begins.
 #[derive(Clone, Copy)]
-pub(super) struct Before {
+pub(super) struct ReadFloor {
     acknowledged: usize,
-    told: u64,
+    highest_seen: u64,
 }
 
 impl Ledger {
@@ -101,7 +101,7 @@ impl Ledger {
     ) {
         let acknowledged = Acknowledged { number, index };
         self.acknowledged.push(acknowledged);
-        self.told = self.told.max(index);
+        self.highest_seen = self.highest_seen.max(index);
         self.check_one(acknowledged, view, "its own node, at once");
         if let Some(at) = fresh
             && view.clock().plus(CLOCK_BOUND_MS) < at
@@ -112,34 +112,34 @@ impl Ledger {
     }
 
     /// Returns the floor for a read that begins now.
-    pub(super) fn before(&self) -> Before {
-        Before { acknowledged: self.acknowledged.len(), told: self.told }
+    pub(super) fn read_floor(&self) -> ReadFloor {
+        ReadFloor { acknowledged: self.acknowledged.len(), highest_seen: self.highest_seen }
     }
 
     /// Checks that a read's View includes everything that any client saw before the read began.
-    pub(super) fn read(&mut self, host: HostId, before: Before, view: &View) {
-        if view.applied() < before.told {
-            let (applied, told) = (view.applied(), before.told);
+    pub(super) fn read(&mut self, host: HostId, before: ReadFloor, view: &View) {
+        if view.applied() < before.highest_seen {
+            let (applied, highest_seen) = (view.applied(), before.highest_seen);
             self.violation(format!(
-                "a stale read: host {host} gave index {applied} after {told} was known"
+                "a stale read: host {host} gave index {applied} after {highest_seen} was known"
             ));
         }
         for at in before.acknowledged.saturating_sub(RECENT)..before.acknowledged {
             self.check_one(self.acknowledged[at], view, "a read");
         }
-        self.told = self.told.max(view.applied());
+        self.highest_seen = self.highest_seen.max(view.applied());
     }
 
     /// Checks a node's status and View. May be called at any time; `now` is the true time.
-    pub(super) fn look(
+    pub(super) fn observe(
         &mut self,
         host: HostId,
-        life: Life,
+        boot_id: BootId,
         status: &Status,
         view: &View,
         now: UnixMillis,
     ) {
-        self.check_leader(host, life, status);
+        self.check_leader(host, boot_id, status);
         if let Some(comparison) = &status.comparison {
             if comparison.digests.len() > 1 {
                 self.compared.insert((host, comparison.index));
@@ -153,8 +153,9 @@ impl Ledger {
         {
             self.violation(format!("snapshots of index {index} differ; one is host {host}'s"));
         }
-        let sight = Sight { life, applied: view.applied(), clock: view.clock() };
-        let last = self.sights.insert(host, sight).filter(|last| last.life == life);
+        let observation = Observation { boot_id, applied: view.applied(), clock: view.clock() };
+        let last =
+            self.observations.insert(host, observation).filter(|last| last.boot_id == boot_id);
         if last.as_ref().is_some_and(|last| last.applied == view.applied()) {
             return;
         }
@@ -211,12 +212,12 @@ impl Ledger {
     }
 
     /// Checks that a node never follows a lower vote than before, unless it has restarted.
-    fn check_leader(&mut self, host: HostId, life: Life, status: &Status) {
+    fn check_leader(&mut self, host: HostId, boot_id: BootId, status: &Status) {
         let Some(leader) = status.leader else { return };
         let vote = (status.term, leader);
         self.terms.insert(status.term);
-        if let Some((of, last)) = self.followed.insert(host, (life, vote))
-            && of == life
+        if let Some((of, last)) = self.followed.insert(host, (boot_id, vote))
+            && of == boot_id
             && last > vote
         {
             let ((term, leader), (newer, other)) = (vote, last);
@@ -226,7 +227,7 @@ impl Ledger {
         }
     }
 
-    fn check_progress(&mut self, host: HostId, last: &Sight, view: &View) {
+    fn check_progress(&mut self, host: HostId, last: &Observation, view: &View) {
         if view.applied() < last.applied {
             let (before, after) = (last.applied, view.applied());
             self.violation(format!("host {host} fell back from index {before} to {after}"));

@@ -30,7 +30,7 @@ mod world;
 pub use run::{Report, run};
 
 /// Derives a separate seed for the purpose that the numbers in `name` identify.
-fn mix(seed: u64, name: &[u64]) -> u64 {
+fn derive_seed(seed: u64, name: &[u64]) -> u64 {
     name.iter().fold(seed, |mixed, number| {
         // SplitMix64.
         let mixed = (mixed ^ number).wrapping_add(0x9e37_79b9_7f4a_7c15);

@@ -10,13 +10,13 @@ use keystead_raft::Inbox;
 use keystead_raft::seams::Link;
 use keystead_types::NodeId;
 
-use super::mix;
+use super::derive_seed;
 
 /// Identifies a host. It stays the same when the node crashes, and even when the disk is lost.
 pub(super) type HostId = usize;
 
 /// Identifies one run of a node, from a start to a crash. Every start gets a new id.
-pub(super) type Life = u64;
+pub(super) type BootId = u64;
 
 /// The links between all hosts. Each direction is independent.
 pub(super) struct Network {
@@ -26,7 +26,7 @@ pub(super) struct Network {
 
 #[derive(Default)]
 struct State {
-    lives: BTreeMap<HostId, Life>,
+    boot_ids: BTreeMap<HostId, BootId>,
     inboxes: BTreeMap<HostId, Inbox>,
     // The number of active faults that cut each direction.
     cuts: BTreeMap<(HostId, HostId), u32>,
@@ -36,7 +36,7 @@ struct State {
 }
 
 /// The delay of one message, and whether it is lost.
-pub(super) struct Fate {
+pub(super) struct Delivery {
     pub(super) delay: Duration,
     pub(super) lost: bool,
 }
@@ -50,13 +50,13 @@ pub(super) enum Lost {
     Silently,
 }
 
-struct Weather {
+struct LinkQuality {
     slowest: Duration,
     loss: f64,
 }
 
-const CALM: Weather = Weather { slowest: Duration::from_millis(8), loss: 0.002 };
-const STORM: Weather = Weather { slowest: Duration::from_millis(120), loss: 0.1 };
+const CALM: LinkQuality = LinkQuality { slowest: Duration::from_millis(8), loss: 0.002 };
+const STORM: LinkQuality = LinkQuality { slowest: Duration::from_millis(120), loss: 0.1 };
 const QUICKEST: Duration = Duration::from_micros(200);
 /// Snapshots are large, so their delay is multiplied by this factor.
 const SNAPSHOT_FACTOR: u32 = 30;
@@ -67,8 +67,8 @@ impl Network {
     }
 
     /// Registers a new boot of a host, which can then send.
-    pub(super) fn begin(&self, host: HostId, life: Life) {
-        self.lock().lives.insert(host, life);
+    pub(super) fn begin(&self, host: HostId, boot_id: BootId) {
+        self.lock().boot_ids.insert(host, boot_id);
     }
 
     /// Makes a host reachable.
@@ -79,12 +79,12 @@ impl Network {
     /// Ends a host's current boot. Its messages in flight no longer arrive.
     pub(super) fn end(&self, host: HostId) {
         let mut state = self.lock();
-        state.lives.remove(&host);
+        state.boot_ids.remove(&host);
         state.inboxes.remove(&host);
     }
 
-    pub(super) fn is_current(&self, host: HostId, life: Life) -> bool {
-        self.lock().lives.get(&host) == Some(&life)
+    pub(super) fn is_current(&self, host: HostId, boot_id: BootId) -> bool {
+        self.lock().boot_ids.get(&host) == Some(&boot_id)
     }
 
     /// Drops all messages from one host to the other until [`Network::uncut`].
@@ -93,7 +93,7 @@ impl Network {
     }
 
     /// Ends one [`Network::cut`].
-    pub(super) fn join(&self, from: HostId, to: HostId) {
+    pub(super) fn uncut(&self, from: HostId, to: HostId) {
         if let Some(cuts) = self.lock().cuts.get_mut(&(from, to)) {
             *cuts = cuts.saturating_sub(1);
         }
@@ -114,17 +114,17 @@ impl Network {
     ///
     /// The random choice depends only on the message's number on its link, so that the order of
     /// tasks that run at the same instant does not affect other links.
-    pub(super) fn fate(&self, from: HostId, to: HostId, link: Link) -> Fate {
+    pub(super) fn delivery(&self, from: HostId, to: HostId, link: Link) -> Delivery {
         let mut state = self.lock();
-        let weather = if state.storms > 0 { STORM } else { CALM };
+        let quality = if state.storms > 0 { STORM } else { CALM };
         let number = state.sent.entry((from, to, link)).or_default();
         *number += 1;
         let way = [from as u64, to as u64, link as u64, *number];
-        let mut rng = Rng::with_seed(mix(self.seed, &way));
+        let mut rng = Rng::with_seed(derive_seed(self.seed, &way));
         // Squaring makes most messages quick and a few slow.
-        let slow = weather.slowest.mul_f64(rng.f64().powi(2));
+        let slow = quality.slowest.mul_f64(rng.f64().powi(2));
         let factor = if link == Link::Snapshot { SNAPSHOT_FACTOR } else { 1 };
-        Fate { delay: (QUICKEST + slow) * factor, lost: rng.f64() < weather.loss }
+        Delivery { delay: (QUICKEST + slow) * factor, lost: rng.f64() < quality.loss }
     }
 
     /// Counts a snapshot that was sent and installed.
@@ -138,18 +138,18 @@ impl Network {
     }
 
     /// Returns whether a message from this boot of a host can reach host `to` now.
-    pub(super) fn passes(&self, from: (HostId, Life), to: HostId) -> bool {
+    pub(super) fn passes(&self, from: (HostId, BootId), to: HostId) -> bool {
         let state = self.lock();
         let cut = state.cuts.get(&(from.0, to)).is_some_and(|cuts| *cuts > 0);
-        state.lives.get(&from.0) == Some(&from.1) && !cut
+        state.boot_ids.get(&from.0) == Some(&from.1) && !cut
     }
 
     /// Returns the inbox and boot id of the node on `host`, unless `id` names another node.
-    pub(super) fn inbox(&self, host: HostId, id: Option<NodeId>) -> Option<(Inbox, Life)> {
+    pub(super) fn inbox(&self, host: HostId, id: Option<NodeId>) -> Option<(Inbox, BootId)> {
         let state = self.lock();
         let inbox = state.inboxes.get(&host)?;
         let is_meant = id.is_none_or(|id| id == inbox.node_id());
-        Some((inbox.clone(), *state.lives.get(&host)?)).filter(|_| is_meant)
+        Some((inbox.clone(), *state.boot_ids.get(&host)?)).filter(|_| is_meant)
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

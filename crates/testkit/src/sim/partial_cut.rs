@@ -9,7 +9,7 @@ use super::network::HostId;
 use super::world::World;
 
 /// The same time limit as for an election after a leader's death.
-const ELECTED: Duration = Duration::from_millis(1200);
+const ELECTION_LIMIT: Duration = Duration::from_millis(1200);
 
 /// One of five nodes is down, and the leader reaches only one of the other three. Those three form
 /// a majority only with the node that still hears the old leader.
@@ -39,7 +39,7 @@ fn elected_without(members: usize, done: impl AsyncFn(&World, HostId, &[HostId])
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
         let run = async {
             let world = World::new(seed, members).expect("a region");
-            world.found().await.expect("a region that serves");
+            world.bootstrap().await.expect("a region that serves");
             sleep(Duration::from_secs(1)).await;
             let old = world.leader().expect("a leader");
             let others: Vec<HostId> = (0..members).filter(|host| *host != old).collect();
@@ -49,8 +49,8 @@ fn elected_without(members: usize, done: impl AsyncFn(&World, HostId, &[HostId])
                     sleep(Duration::from_millis(10)).await;
                 }
             };
-            let waited = timeout(ELECTED, elected).await;
-            assert!(waited.is_ok(), "seed {seed}: no other leader within {ELECTED:?}");
+            let waited = timeout(ELECTION_LIMIT, elected).await;
+            assert!(waited.is_ok(), "seed {seed}: no other leader within {ELECTION_LIMIT:?}");
         };
         runtime.expect("a runtime").block_on(run);
     }

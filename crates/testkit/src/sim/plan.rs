@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use super::mix;
+use super::derive_seed;
 use super::network::HostId;
 
 /// The number of hosts that are members from the start.
@@ -65,7 +65,7 @@ pub(super) struct Step {
 
 /// Returns a schedule of `steps` faults, which may overlap.
 pub(super) fn plan(seed: u64, steps: usize) -> Vec<Step> {
-    let mut rng = Rng::with_seed(mix(seed, &[1]));
+    let mut rng = Rng::with_seed(derive_seed(seed, &[1]));
     (0..steps)
         .map(|_| Step {
             after: Duration::from_millis(rng.u64(150..1200)),

@@ -10,20 +10,20 @@ use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::host::Running;
+use super::host::RunningNode;
 use super::network::HostId;
 use super::plan::{GUEST, MEMBERS, Target, clock_offset, plan};
 use super::world::World;
-use super::{clients, faults, mix};
+use super::{clients, derive_seed, faults};
 
 /// How long it may take, after all faults end, until there is a leader and every node serves.
-const RECOVERY: Duration = Duration::from_secs(5);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the fault tasks may take to finish after the last one has started.
-const AFTERMATH: Duration = Duration::from_secs(60);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a clock stays skewed while there are no other faults.
-const ATTACK: Duration = Duration::from_secs(2);
+const SKEW_DURATION: Duration = Duration::from_secs(2);
 /// How long an earlier clock skew may still have an effect.
-const CALMED: Duration = Duration::from_secs(4);
+const CLOCK_SETTLE_TIME: Duration = Duration::from_secs(4);
 const POLL: Duration = Duration::from_millis(10);
 
 /// The result of a run.
@@ -46,7 +46,7 @@ pub struct Report {
 /// # Errors
 /// The Region could not be bootstrapped, before any fault was injected.
 pub fn run(seed: u64, steps: usize) -> Result<Report> {
-    keystead_raft::seed_elections(mix(seed, &[3]));
+    keystead_raft::seed_elections(derive_seed(seed, &[3]));
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build()?;
     runtime.block_on(simulate(seed, steps))
 }
@@ -54,7 +54,7 @@ pub fn run(seed: u64, steps: usize) -> Result<Report> {
 async fn simulate(seed: u64, steps: usize) -> Result<Report> {
     let world = World::new(seed, MEMBERS)?;
     let watching = tokio::spawn(Arc::clone(&world).watch());
-    world.found().await?;
+    world.bootstrap().await?;
     let clients = clients::start(&world);
     tokio::select! {
         biased;
@@ -73,24 +73,27 @@ async fn violated(world: &World) {
 }
 
 async fn phases(world: &Arc<World>, steps: usize, clients: Vec<JoinHandle<()>>) {
-    let going_on = faults::carry_out(world, plan(world.seed, steps)).await;
+    let going_on = faults::execute_plan(world, plan(world.seed, steps)).await;
     world.event("no more faults");
-    if timeout(AFTERMATH, all(going_on)).await.is_err() {
-        let text = format!("what was begun is not over after {AFTERMATH:?}: {}", standing(world));
+    if timeout(DRAIN_TIMEOUT, all(going_on)).await.is_err() {
+        let text = format!(
+            "what was begun is not over after {DRAIN_TIMEOUT:?}: {}",
+            describe_hosts(world)
+        );
         world.ledger().violation(text);
     }
     for host in 0..GUEST {
         world.start(host).await;
     }
-    serves(world, 1).await;
-    attack_clocks(world).await;
+    check_liveness(world, 1).await;
+    skew_clocks(world).await;
     world.end();
     all(clients).await;
-    settled(world).await;
+    check_convergence(world).await;
     // Cut the power of all hosts at once, to check that acknowledged commands are on disk.
     faults::power_failure(world, Duration::ZERO).await;
-    serves(world, 2).await;
-    settled(world).await;
+    check_liveness(world, 2).await;
+    check_convergence(world).await;
 }
 
 async fn all(tasks: Vec<JoinHandle<()>>) {
@@ -101,11 +104,12 @@ async fn all(tasks: Vec<JoinHandle<()>>) {
 }
 
 /// Checks that there is a leader, and that every member accepts a command and answers a read.
-async fn serves(world: &World, round: u64) {
+async fn check_liveness(world: &World, round: u64) {
     let began = Instant::now();
     while members(world).is_none() {
-        if began.elapsed() > RECOVERY {
-            let text = format!("no leader of all within {RECOVERY:?}: {}", standing(world));
+        if began.elapsed() > RECOVERY_TIMEOUT {
+            let text =
+                format!("no leader of all within {RECOVERY_TIMEOUT:?}: {}", describe_hosts(world));
             return world.ledger().violation(text);
         }
         sleep(POLL).await;
@@ -113,12 +117,14 @@ async fn serves(world: &World, round: u64) {
     world.event(format!("a leader after {:?}", began.elapsed()));
     for (host, running) in members(world).unwrap_or_default() {
         let number = round * 1000 + host as u64 + 1;
-        let limit = Instant::now() + RECOVERY;
-        let proposed = timeout(RECOVERY, clients::propose(world, number, &running)).await;
+        let limit = Instant::now() + RECOVERY_TIMEOUT;
+        let proposed = timeout(RECOVERY_TIMEOUT, clients::propose(world, number, &running)).await;
         if proposed != Ok(true) {
-            world.ledger().violation(format!("host {host} takes no command within {RECOVERY:?}"));
+            world
+                .ledger()
+                .violation(format!("host {host} takes no command within {RECOVERY_TIMEOUT:?}"));
         }
-        let before = world.ledger().before();
+        let before = world.ledger().read_floor();
         match running.node.barrier(limit).await {
             Ok(view) => world.ledger().read(host, before, &view),
             Err(error) => world.ledger().violation(format!("host {host} answers no read: {error}")),
@@ -127,7 +133,7 @@ async fn serves(world: &World, round: u64) {
 }
 
 /// Returns the members that the leader lists, if all of them run and follow that leader.
-fn members(world: &World) -> Option<Vec<(HostId, Running)>> {
+fn members(world: &World) -> Option<Vec<(HostId, RunningNode)>> {
     let leader = world.hosts[world.leader()?].running()?.node.status();
     let member = |id| {
         let host = world.hosts.iter().find(|host| host.node_id() == id)?;
@@ -140,7 +146,7 @@ fn members(world: &World) -> Option<Vec<(HostId, Running)>> {
 }
 
 /// Describes each host's status, with the leader's member list, or every host's if none leads.
-fn standing(world: &World) -> String {
+fn describe_hosts(world: &World) -> String {
     let is_led = world.leader().is_some();
     let said = world.hosts.iter().map(|host| {
         let Some(running) = host.running() else { return format!("host {} is down", host.id) };
@@ -150,8 +156,8 @@ fn standing(world: &World) -> String {
             true => known.id.to_string(),
             false => format!("{} without a vote", known.id),
         });
-        let is_told = running.leads() || !is_led;
-        let members = members.filter(|_| is_told).collect::<Vec<_>>().join(" and ");
+        let shows_members = running.leads() || !is_led;
+        let members = members.filter(|_| shows_members).collect::<Vec<_>>().join(" and ");
         let (id, term, last) = (status.node_id, status.term, status.last_log.unwrap_or_default());
         format!(
             "host {} is {id} with entry {last}, follows {leader} in term {term} {members}",
@@ -162,42 +168,42 @@ fn standing(world: &World) -> String {
 }
 
 /// Skews one clock after another while clients keep writing and there are no other faults.
-async fn attack_clocks(world: &World) {
-    sleep(CALMED).await;
+async fn skew_clocks(world: &World) {
+    sleep(CLOCK_SETTLE_TIME).await;
     world.event("only clocks go wrong");
     world.set_calm(true);
-    let mut rng = Rng::with_seed(mix(world.seed, &[4]));
+    let mut rng = Rng::with_seed(derive_seed(world.seed, &[4]));
     for target in [Target::Leader, Target::Host(rng.usize(0..GUEST))] {
-        faults::set_clock(world, target, clock_offset(&mut rng), ATTACK).await;
+        faults::set_clock(world, target, clock_offset(&mut rng), SKEW_DURATION).await;
     }
     world.set_calm(false);
 }
 
 /// Checks that all members reach the same state, and that it includes the acknowledged commands.
-async fn settled(world: &World) {
+async fn check_convergence(world: &World) {
     let began = Instant::now();
-    let applied = |(_, running): &(HostId, Running)| running.node.status().applied;
+    let applied = |(_, running): &(HostId, RunningNode)| running.node.status().applied;
     loop {
         let members = members(world).unwrap_or_default();
         let first = members.first().and_then(applied);
         if first.is_some() && members.iter().all(|member| applied(member) == first) {
             break;
         }
-        if began.elapsed() > RECOVERY {
+        if began.elapsed() > RECOVERY_TIMEOUT {
             return world.ledger().violation("the members do not come to the same index");
         }
         sleep(POLL).await;
     }
     for (host, running) in members(world).unwrap_or_default() {
         let (view, mut ledger) = (running.node.view(), world.ledger());
-        let before = ledger.before();
+        let before = ledger.read_floor();
         ledger.read(host, before, &view);
         ledger.compare(host, &view);
     }
 }
 
 fn report(world: &World) -> Report {
-    let (mut counts, trace, digest) = world.told();
+    let (mut counts, trace, digest) = world.trace_summary();
     let ledger = world.ledger();
     counts.insert("terms with a leader", ledger.terms() as u64);
     counts.insert("commands acknowledged", ledger.acknowledged() as u64);

@@ -10,25 +10,25 @@ use std::time::Duration;
 use futures::{StreamExt, future, stream};
 use keystead_crypto::seal::SealedRoot;
 use keystead_raft::seams::{
-    AppendRequest, AppendResponse, Appended, Appends, Cancel, Confirmation, Link, NoAnswer, Peer,
-    PeerSnapshot, Pipeline, Proposal, RpcError, SnapshotResponse, StreamingError, TransferRequest,
-    TransferResponse, Transport, Vote, VoteRequest, VoteResponse,
+    AppendRequest, AppendRequests, AppendResponse, AppendResponses, Cancel, Confirmation, Link,
+    NoAnswer, Peer, PeerSnapshot, Pipeline, Proposal, RpcError, SnapshotResponse, StreamingError,
+    TransferRequest, TransferResponse, Transport, Vote, VoteRequest, VoteResponse,
 };
 use keystead_raft::{
-    AckReport, Change, ChangeError, Condition, Inbox, Incoming, NextRoot, NotLeading, ProposeError,
-    SnapshotData, Standing,
+    AckReport, Change, ChangeError, Inbox, IncomingSnapshot, MemberInfo, NextRoot, NotLeading,
+    ProposeError, SnapshotData, Standing,
 };
 use keystead_state::{Outcome, StateDigest};
 use keystead_types::NodeId;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::network::{HostId, Life, Lost, Network};
+use super::network::{BootId, HostId, Lost, Network};
 
 /// How long a silent connection lasts before it is given up.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// The delay before a lost message of a stream is retransmitted.
-const SENT_AGAIN: Duration = Duration::from_millis(200);
+const RESEND_AFTER: Duration = Duration::from_millis(200);
 
 /// Returns the address of a host.
 pub(super) fn address(host: HostId) -> String {
@@ -39,7 +39,7 @@ pub(super) fn address(host: HostId) -> String {
 #[derive(Debug)]
 pub(super) struct SimTransport {
     pub(super) network: Arc<Network>,
-    pub(super) from: (HostId, Life),
+    pub(super) from: (HostId, BootId),
     pub(super) node_id: NodeId,
 }
 
@@ -49,7 +49,7 @@ impl Transport for SimTransport {
         Box::new(SimPeer {
             caller: self.node_id,
             // An invalid address maps to a host that never exists.
-            way: Way {
+            route: Route {
                 network: Arc::clone(&self.network),
                 from: self.from,
                 to: to.unwrap_or(HostId::MAX),
@@ -62,63 +62,63 @@ impl Transport for SimTransport {
 
 /// The path from one boot of a node to another host.
 #[derive(Clone)]
-struct Way {
+struct Route {
     network: Arc<Network>,
-    from: (HostId, Life),
+    from: (HostId, BootId),
     to: HostId,
     node_id: Option<NodeId>,
     link: Link,
 }
 
-impl Way {
+impl Route {
     /// Delivers a request, and returns the receiver's inbox and boot id.
-    async fn there(&self) -> Result<(Inbox, Life), Lost> {
-        let fate = self.network.fate(self.from.0, self.to, self.link);
-        sleep(fate.delay).await;
-        if fate.lost || !self.network.passes(self.from, self.to) {
+    async fn deliver_request(&self) -> Result<(Inbox, BootId), Lost> {
+        let delivery = self.network.delivery(self.from.0, self.to, self.link);
+        sleep(delivery.delay).await;
+        if delivery.lost || !self.network.passes(self.from, self.to) {
             return Err(Lost::Silently);
         }
         self.network.inbox(self.to, self.node_id).ok_or(Lost::Refused)
     }
 
     /// Delivers the response from the receiver's boot `boot_id`.
-    async fn back(&self, life: Life) -> Result<(), Lost> {
-        let fate = self.network.fate(self.to, self.from.0, self.link);
-        sleep(fate.delay).await;
-        if !self.network.is_current(self.to, life) {
+    async fn deliver_response(&self, boot_id: BootId) -> Result<(), Lost> {
+        let delivery = self.network.delivery(self.to, self.from.0, self.link);
+        sleep(delivery.delay).await;
+        if !self.network.is_current(self.to, boot_id) {
             return Err(Lost::Refused);
         }
-        let passes = !fate.lost && self.network.passes((self.to, life), self.from.0);
+        let passes = !delivery.lost && self.network.passes((self.to, boot_id), self.from.0);
         if passes { Ok(()) } else { Err(Lost::Silently) }
     }
 
     /// Delivers one message of a stream, in either direction, if its receiver has not restarted. A
     /// stream has no gaps: a lost message is resent, and a failure breaks the stream.
-    async fn piece(&self, life: Life, there: bool) -> bool {
-        let ends = (self.from, (self.to, life));
-        let (from, to) = if there { ends } else { (ends.1, ends.0) };
-        let fate = self.network.fate(from.0, to.0, self.link);
-        sleep(if fate.lost { fate.delay + SENT_AGAIN } else { fate.delay }).await;
+    async fn deliver_stream_message(&self, boot_id: BootId, outbound: bool) -> bool {
+        let ends = (self.from, (self.to, boot_id));
+        let (from, to) = if outbound { ends } else { (ends.1, ends.0) };
+        let delivery = self.network.delivery(from.0, to.0, self.link);
+        sleep(if delivery.lost { delivery.delay + RESEND_AFTER } else { delivery.delay }).await;
         self.network.passes(from, to.0) && self.network.is_current(to.0, to.1)
     }
 
     /// Sends a request and waits for the response. Delivery continues if the caller goes away.
-    async fn ask<T, F>(
+    async fn call<T, F>(
         &self,
         limit: Duration,
-        ask: impl FnOnce(Inbox) -> F + Send + 'static,
+        call: impl FnOnce(Inbox) -> F + Send + 'static,
     ) -> Result<T, NoAnswer>
     where
         T: Send + 'static,
         F: Future<Output = Result<T, NoAnswer>> + Send,
     {
         let (answer, answered) = oneshot::channel();
-        let (way, began) = (self.clone(), Instant::now());
+        let (route, began) = (self.clone(), Instant::now());
         tokio::spawn(async move {
             let both_ways = async {
-                let (inbox, life) = way.there().await?;
-                let said = ask(inbox).await;
-                way.back(life).await.map(|()| said)
+                let (inbox, boot_id) = route.deliver_request().await?;
+                let said = call(inbox).await;
+                route.deliver_response(boot_id).await.map(|()| said)
             };
             let said = match both_ways.await {
                 Ok(said) => said,
@@ -141,7 +141,7 @@ impl Way {
 
 struct SimPeer {
     caller: NodeId,
-    way: Way,
+    route: Route,
 }
 
 #[async_trait::async_trait]
@@ -151,7 +151,7 @@ impl Peer for SimPeer {
         request: AppendRequest,
         limit: Duration,
     ) -> Result<AppendResponse, RpcError> {
-        Ok(self.way.ask(limit, |inbox| async move { inbox.append(request).await }).await?)
+        Ok(self.route.call(limit, |inbox| async move { inbox.append(request).await }).await?)
     }
 
     fn pipeline(&self) -> Option<&dyn Pipeline> {
@@ -164,7 +164,10 @@ impl Peer for SimPeer {
         pre: bool,
         limit: Duration,
     ) -> Result<VoteResponse, RpcError> {
-        Ok(self.way.ask(limit, move |inbox| async move { inbox.vote(request, pre).await }).await?)
+        Ok(self
+            .route
+            .call(limit, move |inbox| async move { inbox.vote(request, pre).await })
+            .await?)
     }
 
     async fn snapshot(
@@ -178,14 +181,15 @@ impl Peer for SimPeer {
         let read = snapshot.snapshot.reader().read_to_end(&mut bytes);
         read.map_err(|error| NoAnswer(error.to_string()))?;
         let snapshot = PeerSnapshot { snapshot: SnapshotData::from_bytes(bytes), ..snapshot };
-        let sending =
-            self.way.ask(limit, move |inbox| async move { inbox.snapshot(vote, snapshot).await });
+        let sending = self
+            .route
+            .call(limit, move |inbox| async move { inbox.snapshot(vote, snapshot).await });
         tokio::select! {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),
             answer = sending => {
                 let answer = answer?;
-                self.way.network.count_snapshot();
+                self.route.network.count_snapshot();
                 Ok(answer)
             }
         }
@@ -196,55 +200,58 @@ impl Peer for SimPeer {
         request: TransferRequest,
         limit: Duration,
     ) -> Result<TransferResponse, RpcError> {
-        Ok(self.way.ask(limit, |inbox| async move { inbox.transfer_leader(request).await }).await?)
+        Ok(self
+            .route
+            .call(limit, |inbox| async move { inbox.transfer_leader(request).await })
+            .await?)
     }
 
     async fn confirm(&self, vote: Vote, limit: Duration) -> Result<Confirmation, NoAnswer> {
-        self.way.ask(limit, move |inbox| async move { inbox.confirm(vote).await }).await
+        self.route.call(limit, move |inbox| async move { inbox.confirm(vote).await }).await
     }
 
     async fn read_index(&self, limit: Duration) -> Result<Result<u64, NotLeading>, NoAnswer> {
-        self.way.ask(limit, move |inbox| async move { inbox.read_index(limit).await }).await
+        self.route.call(limit, move |inbox| async move { inbox.read_index(limit).await }).await
     }
 
-    async fn condition(&self, limit: Duration) -> Result<Condition, NoAnswer> {
-        self.way.ask(limit, move |inbox| async move { Ok(inbox.condition()) }).await
+    async fn member_info(&self, limit: Duration) -> Result<MemberInfo, NoAnswer> {
+        self.route.call(limit, move |inbox| async move { Ok(inbox.member_info()) }).await
     }
 
     async fn digest(&self, index: u64, limit: Duration) -> Result<Option<StateDigest>, NoAnswer> {
-        self.way.ask(limit, move |inbox| async move { Ok(inbox.digest(index).await) }).await
+        self.route.call(limit, move |inbox| async move { Ok(inbox.digest(index).await) }).await
     }
 
     async fn fetch_snapshot(
         &self,
         at_least: u64,
-        mut incoming: Incoming,
+        mut incoming: IncomingSnapshot,
         limit: Duration,
     ) -> Result<PeerSnapshot, NoAnswer> {
-        let ask = move |inbox: Inbox| async move { inbox.fetch_snapshot(at_least).await };
-        let sent = self.way.ask(limit, ask).await?;
+        let call = move |inbox: Inbox| async move { inbox.fetch_snapshot(at_least).await };
+        let sent = self.route.call(limit, call).await?;
         std::io::copy(&mut sent.snapshot.reader(), &mut incoming)?;
         Ok(PeerSnapshot { snapshot: incoming.into_data()?, ..sent })
     }
 
-    async fn testify(&self, limit: Duration) -> Result<AckReport, NoAnswer> {
+    async fn ack_report(&self, limit: Duration) -> Result<AckReport, NoAnswer> {
         let caller = self.caller;
-        self.way.ask(limit, move |inbox| async move { inbox.testify(caller).await }).await
+        self.route.call(limit, move |inbox| async move { inbox.ack_report(caller).await }).await
     }
 
-    async fn remember(
+    async fn record_acks(
         &self,
         acknowledged: BTreeMap<u64, u64>,
         term: u64,
         limit: Duration,
     ) -> Result<(), NoAnswer> {
-        self.way
-            .ask(limit, move |inbox| async move { inbox.remember(&acknowledged, term).await })
+        self.route
+            .call(limit, move |inbox| async move { inbox.record_acks(&acknowledged, term).await })
             .await
     }
 
-    async fn letter_keys(&self, limit: Duration) -> Result<Vec<u8>, NoAnswer> {
-        self.way.ask(limit, move |inbox| async move { inbox.letter_keys() }).await
+    async fn new_receiver_keys(&self, limit: Duration) -> Result<Vec<u8>, NoAnswer> {
+        self.route.call(limit, move |inbox| async move { inbox.new_receiver_keys() }).await
     }
 
     async fn expect_root(
@@ -252,7 +259,7 @@ impl Peer for SimPeer {
         next: NextRoot,
         limit: Duration,
     ) -> Result<Vec<SealedRoot>, NoAnswer> {
-        self.way.ask(limit, move |inbox| async move { inbox.expect_root(next) }).await
+        self.route.call(limit, move |inbox| async move { inbox.expect_root(next) }).await
     }
 
     async fn propose(
@@ -260,8 +267,8 @@ impl Peer for SimPeer {
         command: Proposal,
         limit: Duration,
     ) -> Result<Result<(Outcome, u64), ProposeError>, NoAnswer> {
-        let ask = move |inbox: Inbox| async move { Ok(inbox.propose(command, limit).await) };
-        self.way.ask(limit, ask).await
+        let call = move |inbox: Inbox| async move { Ok(inbox.propose(command, limit).await) };
+        self.route.call(limit, call).await
     }
 
     async fn change(
@@ -270,20 +277,24 @@ impl Peer for SimPeer {
         limit: Duration,
     ) -> Result<Result<Standing, ChangeError>, NoAnswer> {
         let caller = self.caller;
-        let ask = move |inbox: Inbox| async move {
+        let call = move |inbox: Inbox| async move {
             // A caller that is a member has already looked for the leader itself.
             let is_member = inbox.standing(caller) != Standing::Absent;
             Ok(inbox.change(change, is_member).await)
         };
-        self.way.ask(limit, ask).await
+        self.route.call(limit, call).await
     }
 }
 
 #[async_trait::async_trait]
 impl Pipeline for SimPeer {
-    async fn append_all(&self, requests: Appends, limit: Duration) -> Result<Appended, RpcError> {
-        let (way, began) = (self.way.clone(), Instant::now());
-        let (inbox, life) = match way.there().await {
+    async fn append_all(
+        &self,
+        requests: AppendRequests,
+        limit: Duration,
+    ) -> Result<AppendResponses, RpcError> {
+        let (route, began) = (self.route.clone(), Instant::now());
+        let (inbox, boot_id) = match route.deliver_request().await {
             Ok(there) => there,
             Err(Lost::Refused) => return Err(NoAnswer("nobody is there".into()).into()),
             Err(Lost::Silently) => {
@@ -292,11 +303,11 @@ impl Pipeline for SimPeer {
             }
         };
         let broken = Arc::new(AtomicBool::new(false));
-        let (outward, breaks) = (way.clone(), Arc::clone(&broken));
+        let (outward, breaks) = (route.clone(), Arc::clone(&broken));
         let carried = requests.then(move |request| {
-            let (way, broken) = (outward.clone(), Arc::clone(&breaks));
+            let (route, broken) = (outward.clone(), Arc::clone(&breaks));
             async move {
-                let arrived = way.piece(life, true).await;
+                let arrived = route.deliver_stream_message(boot_id, true).await;
                 broken.fetch_or(!arrived, Ordering::Relaxed);
                 arrived.then_some(request)
             }
@@ -305,11 +316,11 @@ impl Pipeline for SimPeer {
         let carried = carried.filter_map(future::ready);
         let answers = inbox.append_all(carried.boxed());
         let answers = stream::unfold(Some(answers), move |answers| {
-            let (way, broken) = (way.clone(), Arc::clone(&broken));
+            let (route, broken) = (route.clone(), Arc::clone(&broken));
             async move {
                 let mut answers = answers?;
                 let error = match answers.next().await {
-                    Some(Ok(answer)) if way.piece(life, false).await => {
+                    Some(Ok(answer)) if route.deliver_stream_message(boot_id, false).await => {
                         return Some((Ok(answer), Some(answers)));
                     }
                     Some(Err(error)) => error,

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::clock::true_time;
 use super::commands::Cluster;
-use super::host::{Host, Running, failure};
+use super::host::{Host, RunningNode, failure};
 use super::ledger::{Ledger, Vote};
 use super::network::{HostId, Network};
 use super::plan::{MEMBERS, Target};
@@ -27,7 +27,7 @@ const ALL_EVERY: u32 = 100;
 /// The pause between two enrolment steps of a joining node.
 const ENROL_EVERY: Duration = Duration::from_millis(200);
 /// How long the Region may take to form.
-const FOUNDING: Duration = Duration::from_secs(30);
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct World {
     pub(super) seed: u64,
@@ -36,7 +36,7 @@ pub(super) struct World {
     /// Held until a lost disk's node is replaced, so that only one disk is lost at a time.
     pub(super) replacing: tokio::sync::Mutex<()>,
     /// Held while a clock is skewed, so that only one clock is wrong at a time.
-    pub(super) attacking: tokio::sync::Mutex<()>,
+    pub(super) skewing: tokio::sync::Mutex<()>,
     /// Held during a guest's visit, even while its host is down, so that visits do not overlap.
     pub(super) hosting: tokio::sync::Mutex<()>,
     cluster: Arc<Cluster>,
@@ -60,17 +60,17 @@ impl World {
     /// Creates a Region with `members` hosts, plus one host for the guest.
     pub(super) fn new(seed: u64, members: usize) -> Result<Arc<Self>> {
         let (began, network) = (Instant::now(), Arc::new(Network::new(seed)));
-        let (cluster, lives) = (Arc::new(Cluster::new()?), Arc::default());
+        let (cluster, next_boot_id) = (Arc::new(Cluster::new()?), Arc::default());
         let host = |id| {
             let (cluster, network) = (Arc::clone(&cluster), Arc::clone(&network));
-            Host::new(id, seed, began, cluster, network, Arc::clone(&lives))
+            Host::new(id, seed, began, cluster, network, Arc::clone(&next_boot_id))
         };
         Ok(Arc::new(Self {
             seed,
             hosts: (0..=members).map(host).collect(),
             network,
             replacing: tokio::sync::Mutex::default(),
-            attacking: tokio::sync::Mutex::default(),
+            skewing: tokio::sync::Mutex::default(),
             hosting: tokio::sync::Mutex::default(),
             cluster,
             began,
@@ -82,7 +82,7 @@ impl World {
     }
 
     /// Bootstraps the Region: the first host initialises it, and the others join.
-    pub(super) async fn found(self: &Arc<Self>) -> Result<()> {
+    pub(super) async fn bootstrap(self: &Arc<Self>) -> Result<()> {
         let founding = async {
             self.start(0).await;
             let first = self.hosts[0].running();
@@ -95,7 +95,7 @@ impl World {
             }
             Ok(())
         };
-        timeout(FOUNDING, founding).await?
+        timeout(BOOTSTRAP_TIMEOUT, founding).await?
     }
 
     /// Starts a host's node, unless it is running.
@@ -125,7 +125,7 @@ impl World {
         self.ended(host, self.hosts[host].damage_disk());
     }
 
-    fn ended(&self, host: HostId, ended: Option<Running>) {
+    fn ended(&self, host: HostId, ended: Option<RunningNode>) {
         let Some(ended) = ended else { return };
         self.count("crashes");
         if ended.leads() {
@@ -167,12 +167,12 @@ impl World {
             for host in &self.hosts {
                 let Some(running) = host.running() else { continue };
                 if let Some(reason) = failure(&running) {
-                    self.stopped_by_itself(host, &reason);
+                    self.handle_stopped_node(host, &reason);
                     continue;
                 }
                 let (status, view) = (running.node.status(), running.node.view());
                 let mut ledger = self.ledger();
-                ledger.look(host.id, running.life, &status, &view, self.now());
+                ledger.observe(host.id, running.boot_id, &status, &view, self.now());
                 if tick.is_multiple_of(ALL_EVERY) {
                     ledger.check_all(&view, &format!("host {}", host.id));
                 }
@@ -187,7 +187,7 @@ impl World {
         }
     }
 
-    fn stopped_by_itself(&self, host: &Host, reason: &str) {
+    fn handle_stopped_node(&self, host: &Host, reason: &str) {
         if host.is_failing() {
             self.count("disks failed");
         } else {
@@ -197,7 +197,7 @@ impl World {
     }
 
     /// Returns a random host whose node is running.
-    pub(super) fn any(&self, rng: &mut Rng) -> Option<(HostId, Running)> {
+    pub(super) fn random_running(&self, rng: &mut Rng) -> Option<(HostId, RunningNode)> {
         let running = |host: &Host| Some((host.id, host.running()?));
         let running: Vec<_> = self.hosts.iter().filter_map(running).collect();
         rng.choice(running)
@@ -206,7 +206,7 @@ impl World {
     /// Returns the leader's host. If several nodes claim to lead, the highest vote wins.
     pub(super) fn leader(&self) -> Option<HostId> {
         let leading = self.hosts.iter().filter_map(|host| {
-            let status = host.running().filter(Running::leads)?.node.status();
+            let status = host.running().filter(RunningNode::leads)?.node.status();
             Some(((status.term, status.node_id), host.id))
         });
         leading.max().map(|(_, host)| host)
@@ -243,7 +243,7 @@ impl World {
     }
 
     /// Returns the counters, the trace's lines and the trace's digest.
-    pub(super) fn told(&self) -> (BTreeMap<&'static str, u64>, Vec<String>, u64) {
+    pub(super) fn trace_summary(&self) -> (BTreeMap<&'static str, u64>, Vec<String>, u64) {
         let trace = self.trace();
         (trace.counts.clone(), trace.lines.clone(), trace.hasher.finish())
     }

@@ -15,7 +15,7 @@
 //! Both digests are SHA-256 chained over the parts. Encryption is randomised, so the bytes differ
 //! from node to node. The digest of the plaintext records is the same on every replica.
 
-mod place;
+mod store;
 
 use std::io::{self, BufReader, Read, Write};
 
@@ -33,7 +33,7 @@ use crate::snapshot_data::{Reader, SnapshotData};
 use crate::types::{LogId, Snapshot, SnapshotMeta, StoredMembership};
 use crate::wire::{LogIdForm, StoredMembershipForm, Wire};
 
-pub use place::SnapshotStore;
+pub use store::SnapshotStore;
 
 const MAGIC: [u8; 8] = *b"KSTDSNAP";
 
@@ -123,8 +123,8 @@ pub(super) fn write_to(
     codec: &Codec,
 ) -> io::Result<()> {
     // The root key may have been rotated since the View was taken.
-    let codec = codec.under(&header.sealed_roots);
-    let mut writer = Chained::new(output);
+    let codec = codec.for_seals(&header.sealed_roots);
+    let mut writer = DigestWriter::new(output);
     writer.write_part(&MAGIC)?;
     let encoded = header.encode();
     writer.write_part(&[&length(&encoded)?.to_be_bytes()[..], &encoded].concat())?;
@@ -311,12 +311,12 @@ impl Digest {
 }
 
 /// A writer that keeps the digest of its parts.
-struct Chained<W> {
+struct DigestWriter<W> {
     inner: W,
     digest: Digest,
 }
 
-impl<W: Write> Chained<W> {
+impl<W: Write> DigestWriter<W> {
     fn new(inner: W) -> Self {
         Self { inner, digest: Digest::default() }
     }

@@ -5,7 +5,7 @@ mod world;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use keystead_lifecycle::boot::{Place, Setup};
+use keystead_lifecycle::boot::{DataLocation, Setup};
 use keystead_policy::{Attached, Caller, Context, Grant, Policies, Query, Rules, Verdict, decide};
 use keystead_state::proto::command::Operation;
 use keystead_state::{NamedPolicy, User, proto as state};
@@ -19,7 +19,7 @@ const STATES: u64 = 1000;
 
 async fn region() -> RegionServer {
     let (name, seals) = (REGION.parse().unwrap(), [Seal::in_memory().unwrap()]);
-    let setup = Setup::alone(&name, &Place::Memory, &seals);
+    let setup = Setup::alone(&name, &DataLocation::Memory, &seals);
     setup.open_or_initialise().await.unwrap()
 }
 
@@ -209,13 +209,13 @@ async fn access_keys_are_told_by_age_state_and_owner() {
     let user = world.principals.iter().find(is_user).unwrap().clone();
     let (account, name) = (user.account().number(), user.user_name().unwrap().to_owned());
     for (id, active) in [("AKIANEW", true), ("AKIAOFF", false)] {
-        world.must(Operation::CreateAccessKey(state::CreateAccessKey {
+        world.must_apply(Operation::CreateAccessKey(state::CreateAccessKey {
             account,
             user: name.clone(),
             access_key_id: id.into(),
             sealed_secret: vec![5; 60],
         }));
-        world.must(Operation::UpdateAccessKey(state::UpdateAccessKey {
+        world.must_apply(Operation::UpdateAccessKey(state::UpdateAccessKey {
             account,
             user: name.clone(),
             access_key_id: id.into(),

@@ -43,7 +43,7 @@ impl Dice {
     }
 
     /// Returns `true` with a probability of `percent` in 100.
-    pub(super) fn falls(&mut self, percent: u64) -> bool {
+    pub(super) fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
 
@@ -72,7 +72,7 @@ impl World {
             suspended: Vec::new(),
             index: 0,
         };
-        world.must(Operation::Initialise(proto::Initialise {
+        world.must_apply(Operation::Initialise(proto::Initialise {
             cluster_id: vec![7; 16],
             region: REGION.into(),
             sealed_roots: Vec::new(),
@@ -95,7 +95,7 @@ impl World {
 
     fn account(&mut self, dice: &mut Dice, account: u64) {
         let id = AccountId::from_number(account).unwrap();
-        self.must(Operation::CreateAccount(proto::CreateAccount {
+        self.must_apply(Operation::CreateAccount(proto::CreateAccount {
             account,
             access_key_id: format!("ACCESS{account}"),
             sealed_secret: vec![4; 60],
@@ -103,7 +103,7 @@ impl World {
         }));
         self.principals.push(Principal::Root(id));
         for (at, name) in POLICIES.into_iter().enumerate() {
-            self.must(Operation::CreateManagedPolicy(proto::CreateManagedPolicy {
+            self.must_apply(Operation::CreateManagedPolicy(proto::CreateManagedPolicy {
                 policy_id: format!("ANPA{:017}", account + at as u64),
                 account,
                 path: "/".into(),
@@ -116,18 +116,18 @@ impl World {
             let group_id = format!("AGPA{:017}", account + at as u64);
             let (path, name) = ("/".into(), name.to_owned());
             let group = proto::CreateGroup { group_id, account, path, name: name.clone() };
-            self.must(Operation::CreateGroup(group));
+            self.must_apply(Operation::CreateGroup(group));
             self.permissions(dice, EntityKind::Group, account, &name);
         }
         for (at, name) in USERS.into_iter().enumerate() {
-            if dice.falls(70) {
+            if dice.chance(70) {
                 self.user(dice, account, name, account + at as u64);
             }
         }
-        if account == ACCOUNTS[2] && dice.falls(30) {
+        if account == ACCOUNTS[2] && dice.chance(30) {
             let suspended = true;
             let change = proto::SetAccountSuspended { account, suspended };
-            self.must(Operation::SetAccountSuspended(change));
+            self.must_apply(Operation::SetAccountSuspended(change));
             self.suspended.push(id);
         }
     }
@@ -136,13 +136,13 @@ impl World {
         let id = format!("AIDA{number:017}");
         let path = dice.one(&["/", "/team/"]);
         let tags = [("team".to_owned(), dice.one(&["red", "blue"]).to_owned())];
-        self.must(Operation::CreateUser(proto::CreateUser {
+        self.must_apply(Operation::CreateUser(proto::CreateUser {
             user_id: id.clone(),
             account,
             path: path.into(),
             name: name.into(),
             tags: BTreeMap::from(tags),
-            boundary: if dice.falls(25) { dice.one(&POLICIES).into() } else { String::new() },
+            boundary: if dice.chance(25) { dice.one(&POLICIES).into() } else { String::new() },
         }));
         self.principals.push(Principal::User {
             account: AccountId::from_number(account).unwrap(),
@@ -151,30 +151,30 @@ impl World {
         });
         self.permissions(dice, EntityKind::User, account, name);
         for group in GROUPS {
-            if dice.falls(30) {
+            if dice.chance(30) {
                 let (user, group) = (name.into(), group.into());
                 let joins = proto::AddUserToGroup { account, user, group };
-                self.must(Operation::AddUserToGroup(joins));
+                self.must_apply(Operation::AddUserToGroup(joins));
             }
         }
     }
 
     fn permissions(&mut self, dice: &mut Dice, kind: EntityKind, account: u64, name: &str) {
         let entity = Some(EntityRef { kind: kind.into(), account, name: name.into() });
-        if dice.falls(30) {
+        if dice.chance(30) {
             let (name, document) = ("mine".into(), identity_policy(dice));
             let put = proto::PutInlinePolicy { entity: entity.clone(), name, document };
-            self.must(Operation::PutInlinePolicy(put));
+            self.must_apply(Operation::PutInlinePolicy(put));
         }
-        if dice.falls(30) {
+        if dice.chance(30) {
             let policy = dice.one(&POLICIES).into();
-            self.must(Operation::AttachPolicy(proto::AttachPolicy { entity, policy }));
+            self.must_apply(Operation::AttachPolicy(proto::AttachPolicy { entity, policy }));
         }
     }
 
     fn key(&mut self, dice: &mut Dice) {
         let account = ACCOUNTS[0];
-        self.must(Operation::CreateKey(proto::CreateKey {
+        self.must_apply(Operation::CreateKey(proto::CreateKey {
             key: self.key_ref(),
             account,
             spec: KeySpec::SymmetricDefault.code().into(),
@@ -192,13 +192,13 @@ impl World {
             ..Default::default()
         }));
         let (name, target) = ("alias/it".into(), self.key_ref());
-        self.must(Operation::CreateAlias(proto::CreateAlias { account, name, target }));
+        self.must_apply(Operation::CreateAlias(proto::CreateAlias { account, name, target }));
     }
 
     fn grant(&mut self, dice: &mut Dice, number: u8) {
         let mut names: Vec<_> = self.principals.iter().map(ToString::to_string).collect();
         names.push(SERVICE.into());
-        let subset = dice.falls(30).then(|| {
+        let subset = dice.chance(30).then(|| {
             let pairs = BTreeMap::from([("dept".to_owned(), "finance".to_owned())]);
             proto::EncryptionContextRecord { pairs }
         });
@@ -215,14 +215,14 @@ impl World {
             constraints: Some(proto::GrantConstraintsRecord { subset, ..Default::default() }),
             ..Default::default()
         };
-        self.must(Operation::CreateGrant(proto::CreateGrant { grant: Some(grant) }));
+        self.must_apply(Operation::CreateGrant(proto::CreateGrant { grant: Some(grant) }));
     }
 
     fn key_policy(&self, dice: &mut Dice) -> String {
         let statements: Vec<_> = (0..1 + dice.below(3))
             .map(|at| {
-                let denies = dice.falls(20);
-                let principal = if denies && dice.falls(20) {
+                let denies = dice.chance(20);
+                let principal = if denies && dice.chance(20) {
                     format!(r#""NotPrincipal": {}"#, self.named(dice))
                 } else {
                     format!(r#""Principal": {}"#, self.named(dice))
@@ -252,7 +252,7 @@ impl World {
         Some(proto::KeyRef { id: self.key.bytes().to_vec(), multi_region: false })
     }
 
-    pub(super) fn must(&mut self, operation: Operation) {
+    pub(super) fn must_apply(&mut self, operation: Operation) {
         self.index += 1;
         let command = Command {
             time_ms: 1_700_000_000_000 + self.index,
@@ -277,7 +277,7 @@ pub(super) fn request(dice: &mut Dice) -> (&'static str, Option<&'static str>) {
 fn identity_policy(dice: &mut Dice) -> String {
     let statements: Vec<_> = (0..1 + dice.below(2))
         .map(|at| {
-            let denies = dice.falls(15);
+            let denies = dice.chance(15);
             statement(dice, denies, &format!(r#""Sid": "I{at}", "#))
         })
         .collect();

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use http::HeaderMap;
 use http::header::{HeaderName, HeaderValue};
 use keystead_server::sigv4::{
-    AmzDate, Credentials, Expect, PathRule, Rejection, canonical_request, parse, sign,
+    AmzDate, Credentials, ExpectedScope, PathRule, Rejection, canonical_request, parse, sign,
     string_to_sign, verify,
 };
 use keystead_types::UnixMillis;
@@ -158,7 +158,7 @@ fn the_verifier_accepts_all_that_sign_what_must_be_signed() {
         let authorization = parse(&request).unwrap();
         let regions = [authorization.region];
         let services = [authorization.service];
-        let mut expect = Expect::new(&regions, &services);
+        let mut expect = ExpectedScope::new(&regions, &services);
         expect.path = case.path_rule;
         let key = derive(&authorization, case.secret);
         let now = UnixMillis(u64::try_from(authorization.date.seconds).unwrap() * 1000);

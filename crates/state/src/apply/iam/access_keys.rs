@@ -2,16 +2,16 @@
 
 use keystead_types::{AccessKeyId, AccountId, UserId};
 
-use super::{Execution, account, done, entity, parse};
+use super::{OpResult, account, done, entity, parse};
 use crate::apply::Refusal;
-use crate::apply::versions::ENDED_IS_ENDED;
+use crate::apply::versions::SESSION_END_VERSION;
 use crate::limits::ACCESS_KEYS_PER_OWNER;
 use crate::model::Credential;
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
-pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateAccessKey) -> Execution {
+pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateAccessKey) -> OpResult {
     let id: AccessKeyId = parse(&op.access_key_id)?;
     let (account, user) = owner(next, at, op.account, &op.user)?;
     if next.view.credential(&id).is_some() {
@@ -35,13 +35,13 @@ pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateAcces
     Ok(OutcomeResult::AccessKeyCreated(proto::AccessKeyCreated { access_key_id }))
 }
 
-pub(crate) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateAccessKey) -> Execution {
+pub(crate) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateAccessKey) -> OpResult {
     let mut key = find(next, at, op.account, &op.user, &op.access_key_id)?;
     if key.active != op.active {
         if !op.active {
             key.rights_removed_at = next.index();
             // Sessions contain the version, so a new one keeps them invalid after reactivation.
-            if next.view.cluster_version() >= ENDED_IS_ENDED {
+            if next.view.cluster_version() >= SESSION_END_VERSION {
                 key.version = next.index();
             }
         }
@@ -51,7 +51,7 @@ pub(crate) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateAcces
     Ok(done())
 }
 
-pub(crate) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteAccessKey) -> Execution {
+pub(crate) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteAccessKey) -> OpResult {
     let key = find(next, at, op.account, &op.user, &op.access_key_id)?;
     next.remove_credential(&key);
     Ok(done())

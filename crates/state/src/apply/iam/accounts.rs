@@ -2,15 +2,15 @@
 
 use keystead_types::UnixMillis;
 
-use super::{Execution, account, done};
-use crate::apply::versions::ENDED_IS_ENDED;
+use super::{OpResult, account, done};
+use crate::apply::versions::SESSION_END_VERSION;
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
 pub(crate) fn set_suspended(
     next: &mut Transition<'_>,
     op: &proto::SetAccountSuspended,
-) -> Execution {
+) -> OpResult {
     let id = account(next, op.account)?;
     let mut account = next.view.account(id).ok_or(Reason::AccountNotFound)?.clone();
     if account.suspended != op.suspended {
@@ -19,7 +19,7 @@ pub(crate) fn set_suspended(
             next.advance_clock(account.ended_until);
         } else {
             account.rights_removed_at = next.index();
-            if next.view.cluster_version() >= ENDED_IS_ENDED {
+            if next.view.cluster_version() >= SESSION_END_VERSION {
                 // Add 1 so that a session issued in this millisecond also ends.
                 account.ended_until = UnixMillis(next.view.clock.0.saturating_add(1));
             }

@@ -1,14 +1,14 @@
 //! Commands that attach managed policies to users, groups and roles, and detach them.
 
-use super::entity::{self, Holder};
-use super::{Execution, done};
+use super::entity::{self, PolicyHolder};
+use super::{OpResult, done};
 use crate::limits::ATTACHED_POLICIES;
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
-pub(crate) fn attach(next: &mut Transition<'_>, at: u64, op: &proto::AttachPolicy) -> Execution {
-    let mut holder = Holder::find(next, at, op.entity.as_ref())?;
-    let policy = entity::attachable(next, at, holder.account().number(), &op.policy)?;
+pub(crate) fn attach(next: &mut Transition<'_>, at: u64, op: &proto::AttachPolicy) -> OpResult {
+    let mut holder = PolicyHolder::find(next, at, op.entity.as_ref())?;
+    let policy = entity::attachable_policy(next, at, holder.account().number(), &op.policy)?;
     let attached = &mut holder.permissions().attached;
     if attached.insert(policy) {
         if attached.len() > ATTACHED_POLICIES {
@@ -19,9 +19,9 @@ pub(crate) fn attach(next: &mut Transition<'_>, at: u64, op: &proto::AttachPolic
     Ok(done())
 }
 
-pub(crate) fn detach(next: &mut Transition<'_>, at: u64, op: &proto::DetachPolicy) -> Execution {
-    let mut holder = Holder::find(next, at, op.entity.as_ref())?;
-    let policy = entity::attachable(next, at, holder.account().number(), &op.policy)?;
+pub(crate) fn detach(next: &mut Transition<'_>, at: u64, op: &proto::DetachPolicy) -> OpResult {
+    let mut holder = PolicyHolder::find(next, at, op.entity.as_ref())?;
+    let policy = entity::attachable_policy(next, at, holder.account().number(), &op.policy)?;
     if !holder.permissions().attached.remove(&policy) {
         return Err(Reason::PolicyNotAttached.into());
     }

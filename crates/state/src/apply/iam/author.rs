@@ -4,10 +4,10 @@ use std::str::FromStr;
 
 use keystead_types::{AccountId, Arn, OidcProviderId, PolicyId, RoleId, UserId};
 
-use super::sessions::refuse_ended;
+use super::sessions::refuse_revoked;
 use super::{parse, refuse_stale};
 use crate::apply::Refusal;
-use crate::apply::versions::AS_DOCUMENTED;
+use crate::apply::versions::AWS_POLICY_VERSION;
 use crate::model::{Role, User};
 use crate::proto::{Command, Reason};
 use crate::transition::Transition;
@@ -31,13 +31,13 @@ pub(in crate::apply) fn check_author(
         let user = next.view.user(&id).ok_or(Refusal::Stale)?;
         check_account(next, user.account, at)?;
         check_user(next, user, at)?;
-        refuse_ended(user.sessions_valid_after, issued)?;
+        refuse_revoked(user.sessions_valid_after, issued)?;
     }
     if let Some(id) = role {
         let role = next.view.role(&id).ok_or(Refusal::Stale)?;
         check_account(next, role.account, at)?;
         check_role(next, role, at)?;
-        refuse_ended(role.sessions_valid_after, issued)?;
+        refuse_revoked(role.sessions_valid_after, issued)?;
     }
     if let Some(id) = unique_id::<OidcProviderId>(&command.provider_id)? {
         next.view.oidc_provider(&id).ok_or(Refusal::Stale)?;
@@ -47,7 +47,7 @@ pub(in crate::apply) fn check_author(
     let Some(account) = account else { return Ok(()) };
     if user.is_none() && role.is_none() {
         let root = next.view.account(account).map(|account| account.sessions_valid_after);
-        root.map_or(Ok(()), |valid_after| refuse_ended(valid_after, issued))?;
+        root.map_or(Ok(()), |valid_after| refuse_revoked(valid_after, issued))?;
     }
     check_account(next, account, at)
 }
@@ -88,7 +88,7 @@ fn check_service(next: &Transition<'_>, command: &Command) -> Result<(), Refusal
     }
     refuse_stale(key.rights_removed_at, at)?;
     let account = next.view.account(key.account).ok_or(Refusal::Stale)?;
-    refuse_ended(account.sessions_valid_after, command.session_issued_ms)?;
+    refuse_revoked(account.sessions_valid_after, command.session_issued_ms)?;
     check_account(next, key.account, at)
 }
 
@@ -120,7 +120,7 @@ fn check_role(next: &Transition<'_>, role: &Role, at: u64) -> Result<(), Refusal
 
 fn check_policy(next: &Transition<'_>, id: PolicyId, at: u64) -> Result<(), Refusal> {
     let policy = next.view.managed_policy(&id).ok_or(Refusal::Stale)?;
-    if policy.account == AccountId::AWS && next.view.cluster_version() < AS_DOCUMENTED {
+    if policy.account == AccountId::AWS && next.view.cluster_version() < AWS_POLICY_VERSION {
         return Err(Refusal::Stale);
     }
     refuse_stale(policy.rights_removed_at, at)

@@ -2,7 +2,7 @@
 //! still counts as removing rights: policies of others may depend on that boundary.
 
 use super::entity::{self, put_role, put_user};
-use super::{Execution, done};
+use super::{OpResult, done};
 use crate::proto;
 use crate::transition::Transition;
 
@@ -10,9 +10,9 @@ pub(crate) fn put(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::PutPermissionsBoundary,
-) -> Execution {
+) -> OpResult {
     let mut user = entity::user(next, at, op.account, &op.user)?;
-    let policy = entity::attachable(next, at, op.account, &op.policy)?;
+    let policy = entity::attachable_policy(next, at, op.account, &op.policy)?;
     if user.boundary.replace(policy) != Some(policy) {
         put_user(next, user);
     }
@@ -23,7 +23,7 @@ pub(crate) fn delete(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::DeletePermissionsBoundary,
-) -> Execution {
+) -> OpResult {
     let mut user = entity::user(next, at, op.account, &op.user)?;
     if user.boundary.take().is_some() {
         put_user(next, user);
@@ -35,9 +35,9 @@ pub(crate) fn put_of_role(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::PutRoleBoundary,
-) -> Execution {
+) -> OpResult {
     let mut role = entity::role(next, at, op.account, &op.role)?;
-    let policy = entity::attachable(next, at, op.account, &op.policy)?;
+    let policy = entity::attachable_policy(next, at, op.account, &op.policy)?;
     if role.boundary.replace(policy) != Some(policy) {
         put_role(next, role);
     }
@@ -48,7 +48,7 @@ pub(crate) fn delete_of_role(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::DeleteRoleBoundary,
-) -> Execution {
+) -> OpResult {
     let mut role = entity::role(next, at, op.account, &op.role)?;
     if role.boundary.take().is_some() {
         put_role(next, role);

@@ -7,7 +7,7 @@ use keystead_types::{
 
 use super::{account, parse, refuse_stale};
 use crate::apply::Refusal;
-use crate::apply::versions::AS_DOCUMENTED;
+use crate::apply::versions::AWS_POLICY_VERSION;
 use crate::limits::{GROUP_INLINE_SIZE, ROLE_INLINE_SIZE, USER_INLINE_SIZE};
 use crate::model::{Group, ManagedPolicy, OidcProvider, Permissions, Role, User};
 use crate::proto::{EntityKind, EntityRef, Reason};
@@ -80,13 +80,13 @@ pub(super) fn managed_policy(
 }
 
 /// Resolves a managed policy: by name in the account, or by ARN if it is an AWS managed policy.
-pub(super) fn attachable(
+pub(super) fn attachable_policy(
     next: &Transition<'_>,
     at: u64,
     owner: u64,
     named: &str,
 ) -> Result<PolicyId, Refusal> {
-    if !named.starts_with("arn:") || next.view.cluster_version() < AS_DOCUMENTED {
+    if !named.starts_with("arn:") || next.view.cluster_version() < AWS_POLICY_VERSION {
         return managed_policy(next, at, owner, named).map(|policy| policy.id);
     }
     let arn: IamArn = parse(named)?;
@@ -95,13 +95,13 @@ pub(super) fn attachable(
 }
 
 /// An entity that can have policies.
-pub(super) enum Holder {
+pub(super) enum PolicyHolder {
     User(User),
     Group(Group),
     Role(Role),
 }
 
-impl Holder {
+impl PolicyHolder {
     /// Returns the user, group or role that a command names.
     pub(super) fn find(
         next: &Transition<'_>,

@@ -3,13 +3,13 @@
 use keystead_types::{GroupId, GroupName};
 
 use super::entity::{self, put_group, put_user};
-use super::{Execution, account, done, parse};
+use super::{OpResult, account, done, parse};
 use crate::limits::{GROUPS_PER_ACCOUNT, GROUPS_PER_USER};
 use crate::model::{Group, Permissions};
 use crate::proto::{self, EntityRef, Reason};
 use crate::transition::Transition;
 
-pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateGroup) -> Execution {
+pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateGroup) -> OpResult {
     let id: GroupId = parse(&op.group_id)?;
     let (path, name): (_, GroupName) = (parse(&op.path)?, parse(&op.name)?);
     let account = account(next, op.account)?;
@@ -34,7 +34,7 @@ pub(super) fn update(
     entity: &EntityRef,
     new_name: Option<&str>,
     new_path: Option<&str>,
-) -> Execution {
+) -> OpResult {
     let mut group = entity::group(next, at, entity.account, &entity.name)?;
     if let Some(name) = new_name {
         group.name = parse(name)?;
@@ -49,7 +49,7 @@ pub(super) fn update(
     Ok(done())
 }
 
-pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> Execution {
+pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> OpResult {
     let group = entity::group(next, at, entity.account, &entity.name)?;
     if next.view.members_of(&group.id).next().is_some() {
         return Err(Reason::GroupHasMembers.into());
@@ -64,11 +64,7 @@ pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> 
     Ok(done())
 }
 
-pub(crate) fn add_user(
-    next: &mut Transition<'_>,
-    at: u64,
-    op: &proto::AddUserToGroup,
-) -> Execution {
+pub(crate) fn add_user(next: &mut Transition<'_>, at: u64, op: &proto::AddUserToGroup) -> OpResult {
     let group = entity::group(next, at, op.account, &op.group)?;
     let mut user = entity::user(next, at, op.account, &op.user)?;
     if user.groups.insert(group.id) {
@@ -84,7 +80,7 @@ pub(crate) fn remove_user(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::RemoveUserFromGroup,
-) -> Execution {
+) -> OpResult {
     let group = entity::group(next, at, op.account, &op.group)?;
     let mut user = entity::user(next, at, op.account, &op.user)?;
     if user.groups.remove(&group.id) {

@@ -2,18 +2,18 @@
 
 use keystead_types::PolicyName;
 
-use super::entity::Holder;
-use super::{Execution, done, parse};
+use super::entity::PolicyHolder;
+use super::{OpResult, done, parse};
 use crate::model::policy_size;
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
-pub(crate) fn put(next: &mut Transition<'_>, at: u64, op: &proto::PutInlinePolicy) -> Execution {
+pub(crate) fn put(next: &mut Transition<'_>, at: u64, op: &proto::PutInlinePolicy) -> OpResult {
     let name: PolicyName = parse(&op.name)?;
     if op.document.is_empty() {
         return Err(Reason::Malformed.into());
     }
-    let mut holder = Holder::find(next, at, op.entity.as_ref())?;
+    let mut holder = PolicyHolder::find(next, at, op.entity.as_ref())?;
     let limit = holder.inline_limit();
     let permissions = holder.permissions();
     permissions.inline.remove(&name);
@@ -29,9 +29,9 @@ pub(crate) fn delete(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::DeleteInlinePolicy,
-) -> Execution {
+) -> OpResult {
     let name: PolicyName = parse(&op.name)?;
-    let mut holder = Holder::find(next, at, op.entity.as_ref())?;
+    let mut holder = PolicyHolder::find(next, at, op.entity.as_ref())?;
     if holder.permissions().inline.remove(&name).is_none() {
         return Err(Reason::InlinePolicyNotFound.into());
     }

@@ -3,13 +3,13 @@
 use keystead_types::{PolicyId, PolicyName};
 
 use super::entity::{self, put_managed_policy};
-use super::{Execution, account, done, parse, tags};
+use super::{OpResult, account, done, parse, tags};
 use crate::limits::POLICIES_PER_ACCOUNT;
 use crate::model::{ManagedPolicy, PolicyVersion};
 use crate::proto::{self, EntityKind, EntityRef, Reason};
 use crate::transition::Transition;
 
-pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedPolicy) -> Execution {
+pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedPolicy) -> OpResult {
     let id: PolicyId = parse(&op.policy_id)?;
     let (path, name): (_, PolicyName) = (parse(&op.path)?, parse(&op.name)?);
     if op.document.is_empty() {
@@ -46,7 +46,7 @@ pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedPolicy)
     Ok(done())
 }
 
-pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> Execution {
+pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> OpResult {
     let policy = entity::managed_policy(next, at, entity.account, &entity.name)?;
     if next.view.entities_of(&policy.id).next().is_some() {
         return Err(Reason::ManagedPolicyInUse.into());

@@ -21,13 +21,13 @@ pub(super) mod versions;
 
 use arguments::{account, parse, refuse_stale};
 
-use super::{Execution, Refusal, done};
+use super::{OpResult, Refusal, done};
 use crate::proto::{DeleteEntity, EntityKind, Reason, UpdateEntity};
 use crate::transition::Transition;
 
 pub(super) use author::check_author;
 
-pub(super) fn update(next: &mut Transition<'_>, at: u64, op: &UpdateEntity) -> Execution {
+pub(super) fn update(next: &mut Transition<'_>, at: u64, op: &UpdateEntity) -> OpResult {
     let (new_name, new_path) = (op.new_name.as_deref(), op.new_path.as_deref());
     let entity = op.entity.as_ref().ok_or(Reason::Malformed)?;
     match entity.kind() {
@@ -40,7 +40,7 @@ pub(super) fn update(next: &mut Transition<'_>, at: u64, op: &UpdateEntity) -> E
     }
 }
 
-pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &DeleteEntity) -> Execution {
+pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &DeleteEntity) -> OpResult {
     let entity = op.entity.as_ref().ok_or(Reason::Malformed)?;
     match entity.kind() {
         EntityKind::User => users::delete(next, at, entity),

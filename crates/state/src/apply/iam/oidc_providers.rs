@@ -4,13 +4,13 @@
 use keystead_types::{Issuer, OidcProviderId};
 
 use super::entity::{self, put_oidc_provider};
-use super::{Execution, account, done, parse, tags};
+use super::{OpResult, account, done, parse, tags};
 use crate::limits::{CLIENT_IDS_PER_PROVIDER, OIDC_PROVIDERS_PER_ACCOUNT};
 use crate::model::OidcProvider;
 use crate::proto::{self, EntityKind, EntityRef, Reason};
 use crate::transition::Transition;
 
-pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateOidcProvider) -> Execution {
+pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateOidcProvider) -> OpResult {
     let (id, issuer): (OidcProviderId, Issuer) = (parse(&op.provider_id)?, parse(&op.issuer)?);
     let account = account(next, op.account)?;
     if next.view.oidc_provider_of(account, &issuer).is_some() {
@@ -42,7 +42,7 @@ pub(crate) fn add_client_id(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::AddClientId,
-) -> Execution {
+) -> OpResult {
     let mut provider = entity::oidc_provider(next, at, op.account, &op.issuer)?;
     add(&mut provider.client_ids, &op.client_id)?;
     put_oidc_provider(next, provider);
@@ -53,7 +53,7 @@ pub(crate) fn remove_client_id(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::RemoveClientId,
-) -> Execution {
+) -> OpResult {
     let mut provider = entity::oidc_provider(next, at, op.account, &op.issuer)?;
     provider.client_ids.retain(|client_id| *client_id != op.client_id);
     put_oidc_provider(next, provider);
@@ -64,14 +64,14 @@ pub(crate) fn put_thumbprints(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::PutThumbprints,
-) -> Execution {
+) -> OpResult {
     let mut provider = entity::oidc_provider(next, at, op.account, &op.issuer)?;
     provider.thumbprints = op.thumbprints.clone();
     put_oidc_provider(next, provider);
     Ok(done())
 }
 
-pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> Execution {
+pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> OpResult {
     let provider = entity::oidc_provider(next, at, entity.account, &entity.name)?;
     next.remove_oidc_provider(&provider);
     Ok(done())

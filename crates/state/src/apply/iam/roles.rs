@@ -3,14 +3,14 @@
 use keystead_types::{RoleId, RoleName, UnixMillis};
 
 use super::entity::{self, put_role};
-use super::{Execution, account, done, parse, tags};
+use super::{OpResult, account, done, parse, tags};
 use crate::apply::policies;
 use crate::limits::{ROLE_SESSION_SECONDS, ROLES_PER_ACCOUNT};
 use crate::model::{Permissions, Role};
 use crate::proto::{self, EntityKind, EntityRef, Reason};
 use crate::transition::Transition;
 
-pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateRole) -> Execution {
+pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateRole) -> OpResult {
     let id: RoleId = parse(&op.role_id)?;
     let (path, name): (_, RoleName) = (parse(&op.path)?, parse(&op.name)?);
     let account = account(next, op.account)?;
@@ -25,11 +25,11 @@ pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateRole)
     }
     let boundary = match op.boundary.as_str() {
         "" => None,
-        policy => Some(entity::attachable(next, at, op.account, policy)?),
+        policy => Some(entity::attachable_policy(next, at, op.account, policy)?),
     };
     let (max_session_seconds, tags) =
         (duration(op.max_session_seconds)?, tags::initial(next.view, EntityKind::Role, &op.tags)?);
-    let trust_policy = policies::trust(next.view, &op.trust_policy)?;
+    let trust_policy = policies::parse_trust_policy(next.view, &op.trust_policy)?;
     let role = Role {
         id,
         account,
@@ -49,7 +49,7 @@ pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateRole)
     Ok(done())
 }
 
-pub(crate) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateRole) -> Execution {
+pub(crate) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateRole) -> OpResult {
     let mut role = entity::role(next, at, op.account, &op.role)?;
     if let Some(description) = &op.description {
         role.description = description.as_str().into();
@@ -65,15 +65,15 @@ pub(crate) fn put_trust_policy(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::UpdateAssumeRolePolicy,
-) -> Execution {
+) -> OpResult {
     let mut role = entity::role(next, at, op.account, &op.role)?;
-    let trust_policy = policies::trust(next.view, &op.trust_policy)?;
+    let trust_policy = policies::parse_trust_policy(next.view, &op.trust_policy)?;
     role.trust_policy = next.share_policy(trust_policy);
     put_role(next, role);
     Ok(done())
 }
 
-pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> Execution {
+pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> OpResult {
     let role = entity::role(next, at, entity.account, &entity.name)?;
     if !role.permissions.inline.is_empty() {
         return Err(Reason::HasInlinePolicies.into());

@@ -3,13 +3,13 @@
 use keystead_types::UnixMillis;
 
 use super::entity::{self, put_role, put_user};
-use super::{Execution, account, done};
+use super::{OpResult, account, done};
 use crate::apply::Refusal;
 use crate::model::{Account, Role, User};
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
-pub(crate) fn revoke(next: &mut Transition<'_>, at: u64, op: &proto::RevokeSessions) -> Execution {
+pub(crate) fn revoke(next: &mut Transition<'_>, at: u64, op: &proto::RevokeSessions) -> OpResult {
     // Add 1 so that a session issued in this millisecond also ends.
     let from = UnixMillis(next.view.clock.0.saturating_add(1));
     match (op.user.as_str(), op.role.as_str()) {
@@ -51,6 +51,6 @@ pub(crate) fn revoke_all(next: &mut Transition<'_>) {
 }
 
 /// Returns `Stale` if the request's session was revoked. An `issued_ms` of 0 means no session.
-pub(super) fn refuse_ended(valid_after: UnixMillis, issued_ms: u64) -> Result<(), Refusal> {
+pub(super) fn refuse_revoked(valid_after: UnixMillis, issued_ms: u64) -> Result<(), Refusal> {
     if issued_ms != 0 && issued_ms < valid_after.0 { Err(Refusal::Stale) } else { Ok(()) }
 }

@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::entity::{self, put_managed_policy, put_oidc_provider, put_role, put_user};
-use super::{Execution, done};
+use super::{OpResult, done};
 use crate::apply::Refusal;
-use crate::apply::versions::AS_DOCUMENTED;
+use crate::apply::versions::AWS_POLICY_VERSION;
 use crate::limits::TAGS_PER_ENTITY;
 use crate::proto::{self, EntityKind, EntityRef, Reason};
 use crate::transition::Transition;
@@ -15,11 +15,11 @@ use crate::view::View;
 
 type Tags = BTreeMap<String, String>;
 
-pub(crate) fn tag(next: &mut Transition<'_>, at: u64, op: &proto::TagEntity) -> Execution {
+pub(crate) fn tag(next: &mut Transition<'_>, at: u64, op: &proto::TagEntity) -> OpResult {
     change(next, at, op.entity.as_ref(), |tags, case| add(tags, &op.tags, case))
 }
 
-pub(crate) fn untag(next: &mut Transition<'_>, at: u64, op: &proto::UntagEntity) -> Execution {
+pub(crate) fn untag(next: &mut Transition<'_>, at: u64, op: &proto::UntagEntity) -> OpResult {
     change(next, at, op.entity.as_ref(), |tags, case| {
         op.tag_keys.iter().for_each(|name| remove(tags, name, case));
         Ok(())
@@ -29,23 +29,23 @@ pub(crate) fn untag(next: &mut Transition<'_>, at: u64, op: &proto::UntagEntity)
 /// Whether tag keys are compared case-sensitively.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Case {
-    Ignored,
-    Kept,
+    Insensitive,
+    Sensitive,
 }
 
 impl Case {
     fn of(view: &View, kind: EntityKind) -> Self {
         match kind {
-            EntityKind::User | EntityKind::Role => Self::Ignored,
-            _ if view.cluster_version() < AS_DOCUMENTED => Self::Ignored,
-            _ => Self::Kept,
+            EntityKind::User | EntityKind::Role => Self::Insensitive,
+            _ if view.cluster_version() < AWS_POLICY_VERSION => Self::Insensitive,
+            _ => Self::Sensitive,
         }
     }
 
     fn name(self, name: &str) -> Cow<'_, str> {
         match self {
-            Self::Ignored => name.to_ascii_lowercase().into(),
-            Self::Kept => name.into(),
+            Self::Insensitive => name.to_ascii_lowercase().into(),
+            Self::Sensitive => name.into(),
         }
     }
 }
@@ -62,7 +62,7 @@ fn change(
     at: u64,
     entity: Option<&EntityRef>,
     change: impl FnOnce(&mut Tags, Case) -> Result<(), Reason>,
-) -> Execution {
+) -> OpResult {
     let entity = entity.ok_or(Reason::Malformed)?;
     let case = Case::of(next.view, entity.kind());
     match entity.kind() {

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use keystead_types::{UnixMillis, UserId, UserName};
 
 use super::entity::{self, put_user};
-use super::{Execution, account, done, parse, tags};
+use super::{OpResult, account, done, parse, tags};
 use crate::limits::USERS_PER_ACCOUNT;
 use crate::model::{Permissions, User};
 use crate::proto::{self, EntityKind, EntityRef, Reason};
 use crate::transition::Transition;
 
-pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateUser) -> Execution {
+pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateUser) -> OpResult {
     let id: UserId = parse(&op.user_id)?;
     let (path, name): (_, UserName) = (parse(&op.path)?, parse(&op.name)?);
     let account = account(next, op.account)?;
@@ -26,7 +26,7 @@ pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateUser)
     }
     let boundary = match op.boundary.as_str() {
         "" => None,
-        policy => Some(entity::attachable(next, at, op.account, policy)?),
+        policy => Some(entity::attachable_policy(next, at, op.account, policy)?),
     };
     let user = User {
         id,
@@ -51,7 +51,7 @@ pub(super) fn update(
     entity: &EntityRef,
     new_name: Option<&str>,
     new_path: Option<&str>,
-) -> Execution {
+) -> OpResult {
     let mut user = entity::user(next, at, entity.account, &entity.name)?;
     if let Some(name) = new_name {
         user.name = parse(name)?;
@@ -66,7 +66,7 @@ pub(super) fn update(
     Ok(done())
 }
 
-pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> Execution {
+pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> OpResult {
     let user = entity::user(next, at, entity.account, &entity.name)?;
     if next.view.access_keys_of(user.account, Some(&user.id)).next().is_some() {
         return Err(Reason::UserHasAccessKeys.into());

@@ -1,7 +1,7 @@
 //! Commands for managed policy versions. Only the default version affects rights.
 
 use super::entity::{self, put_managed_policy};
-use super::{Execution, done};
+use super::{OpResult, done};
 use crate::limits::POLICY_VERSIONS;
 use crate::model::PolicyVersion;
 use crate::proto::outcome::Result as OutcomeResult;
@@ -12,7 +12,7 @@ pub(crate) fn create(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::CreatePolicyVersion,
-) -> Execution {
+) -> OpResult {
     if op.document.is_empty() {
         return Err(Reason::Malformed.into());
     }
@@ -39,7 +39,7 @@ pub(crate) fn delete(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::DeletePolicyVersion,
-) -> Execution {
+) -> OpResult {
     let mut policy = entity::managed_policy(next, at, op.account, &op.policy)?;
     if policy.version(op.version).is_none() {
         return Err(Reason::PolicyVersionNotFound.into());
@@ -57,7 +57,7 @@ pub(crate) fn set_default(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::SetDefaultPolicyVersion,
-) -> Execution {
+) -> OpResult {
     let mut policy = entity::managed_policy(next, at, op.account, &op.policy)?;
     if policy.version(op.version).is_none() {
         return Err(Reason::PolicyVersionNotFound.into());

@@ -3,8 +3,8 @@
 
 use keystead_types::{KeyId, Region};
 
-use super::take_over::take_back;
-use crate::apply::Execution;
+use super::take_over::cancel_take_over;
+use crate::apply::OpResult;
 use crate::apply::execution::key_id;
 use crate::model::{Key, Replica, Revision};
 use crate::proto::outcome::Result as OutcomeResult;
@@ -12,7 +12,7 @@ use crate::proto::{self, Reason};
 use crate::transition::{self, Transition};
 
 /// Fails over the named keys or, if none are named, all keys related to the lost Region.
-pub(in crate::apply) fn fail_over(next: &mut Transition<'_>, op: &proto::FailOver) -> Execution {
+pub(in crate::apply) fn fail_over(next: &mut Transition<'_>, op: &proto::FailOver) -> OpResult {
     let lost: Region = op.region.parse().map_err(|_| Reason::Malformed)?;
     let own = next.view.region().cloned().ok_or(Reason::NotInitialised)?;
     if lost == own {
@@ -29,7 +29,7 @@ pub(in crate::apply) fn fail_over(next: &mut Transition<'_>, op: &proto::FailOve
     for id in ids {
         let Some(key) = next.key(&id) else { continue };
         if key.as_primary().is_some() {
-            go_on(next, &key, &lost);
+            stop_waiting_for(next, &key, &lost);
         } else if promote(next, &key, &own, &lost) {
             promoted.push(id.into());
         }
@@ -54,16 +54,16 @@ fn promote(next: &mut Transition<'_>, key: &Key, own: &Region, lost: &Region) ->
     let holds = Some(Revision::default());
     relatives.replicas.iter_mut().for_each(|replica| replica.holds = holds);
     relatives.replicas.push(Replica::offered(lost.clone(), relatives.revision));
-    let spreads = new.spreads();
-    next.renew(&mut new, spreads);
-    new.settle_deletion(next.view.clock);
+    let spreads = new.is_spreading();
+    next.bump_revision(&mut new, spreads);
+    new.update_deletion_state(next.view.clock);
     next.put_key(new);
-    tell(next, key.id, lost);
+    enqueue_change(next, key.id, lost);
     true
 }
 
 /// Stops a primary from waiting for its replica in the lost Region.
-fn go_on(next: &mut Transition<'_>, key: &Key, lost: &Region) {
+fn stop_waiting_for(next: &mut Transition<'_>, key: &Key, lost: &Region) {
     let mut new = key.clone();
     let Some(relatives) = new.multi_region.as_deref_mut() else { return };
     let moves = relatives.successor.as_ref() == Some(lost);
@@ -74,21 +74,21 @@ fn go_on(next: &mut Transition<'_>, key: &Key, lost: &Region) {
     };
     replica.holds = None;
     if moves {
-        take_back(&mut new, next.tag);
-        next.tell_replicas(&new);
-    } else if !new.is_succeeded() {
+        cancel_take_over(&mut new, next.tag);
+        next.notify_replicas(&new);
+    } else if !new.has_successor() {
         // A new primary would otherwise keep waiting for its predecessor.
         new.end_update();
     }
-    next.settle(&mut new);
+    next.update_spreading(&mut new);
     next.put_key(new);
-    tell(next, key.id, lost);
+    enqueue_change(next, key.id, lost);
 }
 
 /// Queues the key's shared properties, to be sent when the Region is reachable again.
-fn tell(next: &mut Transition<'_>, id: KeyId, region: &Region) {
+fn enqueue_change(next: &mut Transition<'_>, id: KeyId, region: &Region) {
     let key = next.key(&id);
     if let Some(relatives) = key.as_deref().and_then(|key| key.multi_region.as_deref()) {
-        next.tell(region, id, transition::change(relatives));
+        next.enqueue(region, id, transition::change_message(relatives));
     }
 }

@@ -4,8 +4,8 @@
 use keystead_types::{KeyId, Region};
 
 use super::{orphans, replicas, shared, take_over};
-use crate::apply::versions::FAILS_OVER;
-use crate::apply::{Execution, done};
+use crate::apply::versions::FAILOVER_VERSION;
+use crate::apply::{OpResult, done};
 use crate::model::{Key, RegionStream, Revision, generation};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::region_message::Kind;
@@ -19,7 +19,7 @@ pub(in crate::apply) fn receive(
     next: &mut Transition<'_>,
     command: &Command,
     op: &proto::ReceiveMessages,
-) -> Execution {
+) -> OpResult {
     let (region, mut stream) = stream(next, &op.region)?;
     let name = op.stream.as_slice().try_into().map_err(|_| Reason::Malformed)?;
     if stream.incoming != Some(name) {
@@ -42,11 +42,13 @@ pub(in crate::apply) fn receive(
             // A change gets its contents when it is sent, so a peer that was rolled back may repeat
             // it with other contents. Apply repeated changes, and let the revisions decide.
             Some(kind) if is_known && !matches!(kind, Kind::Change(_)) => {}
-            Some(Kind::AllTold(told)) => {
-                stream.wanted = stream.wanted.filter(|wanted| told.wanted != *wanted);
+            Some(Kind::AllTold(sync)) => {
+                stream.wanted = stream.wanted.filter(|wanted| sync.wanted != *wanted);
                 stream.joining &= stream.wanted.is_some();
             }
-            Some(kind) => take(next, command, &region, &message.key_id, kind, &mut received),
+            Some(kind) => {
+                apply_message(next, command, &region, &message.key_id, kind, &mut received)
+            }
             None => {}
         }
     }
@@ -58,7 +60,7 @@ pub(in crate::apply) fn receive(
     Ok(OutcomeResult::MessagesReceived(Box::new(received)))
 }
 
-fn take(
+fn apply_message(
     next: &mut Transition<'_>,
     command: &Command,
     from: &Region,
@@ -71,14 +73,14 @@ fn take(
     let id = KeyId::new(bytes, true);
     match kind {
         Kind::Offer(offer) => {
-            if replicas::take_offer(next, command, from, id, offer) {
+            if replicas::handle_offer(next, command, from, id, offer) {
                 received.created.push(name);
             }
         }
         Kind::Change(change) => {
             let before = revision_of(next, id);
             let was_primary = next.key(&id).is_some_and(|key| key.as_primary().is_some());
-            shared::take_change(next, from, id, change);
+            shared::handle_change(next, from, id, change);
             if revision_of(next, id) != before {
                 received.synchronised.push(name.clone());
             }
@@ -90,19 +92,19 @@ fn take(
         }
         Kind::Refusal(refusal) => {
             let reason = i32::try_from(refusal.reason).unwrap_or_default();
-            if replicas::take_refusal(next, from, id, refusal.since, reason) {
+            if replicas::handle_refusal(next, from, id, refusal.since, reason) {
                 received.refused.push(proto::RefusedReplica { key: Some(name), reason });
             }
         }
-        Kind::End(end) => replicas::take_end(next, from, id, end),
-        Kind::Inquiry(inquiry) => shared::take_inquiry(next, from, id, inquiry),
-        Kind::PrimaryEnd(end) => orphans::take_primary_end(next, from, id, end),
+        Kind::End(end) => replicas::handle_replica_end(next, from, id, end),
+        Kind::Inquiry(inquiry) => shared::handle_inquiry(next, from, id, inquiry),
+        Kind::PrimaryEnd(end) => orphans::handle_primary_end(next, from, id, end),
         Kind::TakeOver(question) => {
-            if take_over::take_take_over(next, from, id, question) {
+            if take_over::handle_take_over(next, from, id, question) {
                 received.primaries.push(name);
             }
         }
-        Kind::TakeOverRefusal(refusal) => take_over::take_refusal(next, from, id, refusal),
+        Kind::TakeOverRefusal(refusal) => take_over::handle_refusal(next, from, id, refusal),
         // This message is not about a key; `receive` handles it.
         Kind::AllTold(_) => {}
     }
@@ -116,7 +118,7 @@ fn revision_of(next: &Transition<'_>, id: KeyId) -> Option<Revision> {
 pub(in crate::apply) fn confirm(
     next: &mut Transition<'_>,
     op: &proto::ConfirmMessages,
-) -> Execution {
+) -> OpResult {
     let (region, stream) = stream(next, &op.region)?;
     if op.stream != stream.outgoing || op.through > stream.sent {
         return Err(Reason::MessagesMissing.into());
@@ -136,27 +138,32 @@ pub(in crate::apply) fn confirm(
             && let Ok(id) = message.key_id.as_slice().try_into()
         {
             let revision = change.revision.map(read_revision).unwrap_or_default();
-            holds(next, KeyId::new(id, true), &region, revision);
+            record_replica_revision(next, KeyId::new(id, true), &region, revision);
         }
     }
     Ok(done())
 }
 
 /// Records that a replica holds `revision`. Once all do, new key material can become current.
-pub(super) fn holds(next: &mut Transition<'_>, id: KeyId, region: &Region, revision: Revision) {
+pub(super) fn record_replica_revision(
+    next: &mut Transition<'_>,
+    id: KeyId,
+    region: &Region,
+    revision: Revision,
+) {
     let Some(key) = next.key(&id) else { return };
     let mut key = Key::clone(&key);
     let Some(relatives) = key.multi_region.as_deref_mut() else { return };
     let newest = relatives.revision;
     let Some(replica) = relatives.replica_mut(region) else { return };
     // While its Region counted as lost, the replica was sent no changes.
-    let is_back = replica.holds.is_none() && next.view.cluster_version() >= FAILS_OVER;
+    let is_back = replica.holds.is_none() && next.view.cluster_version() >= FAILOVER_VERSION;
     replica.holds = replica.holds.max(Some(revision));
     if is_back && revision < newest {
-        let change = transition::change(relatives);
-        next.tell(region, id, change);
+        let change = transition::change_message(relatives);
+        next.enqueue(region, id, change);
     }
-    next.settle(&mut key);
+    next.update_spreading(&mut key);
     key.finish_take_over();
     next.put_key(key);
 }

@@ -10,8 +10,8 @@ mod take_over;
 
 use keystead_types::Region;
 
-use super::versions::FAILS_OVER;
-use super::{Execution, done};
+use super::versions::FAILOVER_VERSION;
+use super::{OpResult, done};
 use crate::model::{RegionIdentity, RegionPeer, RegionStream};
 use crate::proto::{self, Reason};
 use crate::records;
@@ -19,14 +19,14 @@ use crate::transition::Transition;
 
 pub(super) use fail_over::fail_over;
 pub(super) use messages::{confirm, receive};
-pub(super) use replicas::{end_of_replica, replicate};
+pub(super) use replicas::{notify_replica_deleted, replicate};
 pub(super) use resynchronise::resynchronise;
 pub(super) use take_over::update_primary;
 
 pub(super) fn create_identity(
     next: &mut Transition<'_>,
     op: &proto::CreateRegionIdentity,
-) -> Execution {
+) -> OpResult {
     if next.view.region_identity().is_some() {
         return Err(Reason::RegionIdentityExists.into());
     }
@@ -38,7 +38,7 @@ pub(super) fn create_identity(
 
 /// Connects a Region and sends it all keys that have a related key there, because it may have been
 /// connected before. For a Region that is already connected, only updates the endpoints.
-pub(super) fn add_peer(next: &mut Transition<'_>, op: &proto::AddRegionPeer) -> Execution {
+pub(super) fn add_peer(next: &mut Transition<'_>, op: &proto::AddRegionPeer) -> OpResult {
     let peer = op.peer.clone().and_then(records::read_peer).ok_or(Reason::Malformed)?;
     let peer = RegionPeer { added: next.view.clock, ..peer };
     let stream = op.stream.as_slice().try_into().map_err(|_| Reason::Malformed)?;
@@ -55,7 +55,7 @@ pub(super) fn add_peer(next: &mut Transition<'_>, op: &proto::AddRegionPeer) -> 
     }
     next.put_region_peer(peer);
     let first = RegionStream::first(stream);
-    let joining = next.view.cluster_version() >= FAILS_OVER;
+    let joining = next.view.cluster_version() >= FAILOVER_VERSION;
     next.put_region_stream(
         &region,
         match joining {
@@ -63,21 +63,21 @@ pub(super) fn add_peer(next: &mut Transition<'_>, op: &proto::AddRegionPeer) -> 
             false => first,
         },
     );
-    resynchronise::tell_all(next, &region);
+    resynchronise::enqueue_full_sync(next, &region);
     Ok(done())
 }
 
 /// Disconnects a Region. Its replicas remain related keys, but no primary waits for them. A primary
 /// that was moving to that Region stays here.
-pub(super) fn remove_peer(next: &mut Transition<'_>, op: &proto::RemoveRegionPeer) -> Execution {
+pub(super) fn remove_peer(next: &mut Transition<'_>, op: &proto::RemoveRegionPeer) -> OpResult {
     let region: Region = op.region.parse().map_err(|_| Reason::Malformed)?;
     if next.view.region_peer(&region).is_none() {
         return Err(Reason::RegionPeerNotFound.into());
     }
-    if next.view.cluster_version() < FAILS_OVER && replicas::is_successor(next, &region) {
+    if next.view.cluster_version() < FAILOVER_VERSION && replicas::is_successor(next, &region) {
         return Err(Reason::PrimaryMoving.into());
     }
     next.remove_region_peer(&region);
-    replicas::forget(next, &region);
+    replicas::forget_peer(next, &region);
     Ok(done())
 }

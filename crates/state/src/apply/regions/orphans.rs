@@ -10,7 +10,7 @@ use crate::transition::{self, Transition};
 
 /// Handles the report that the primary's Region has no such key. The key in the alphabetically
 /// first remaining Region becomes the primary. If that key is missing too, the step repeats.
-pub(super) fn take_primary_end(
+pub(super) fn handle_primary_end(
     next: &mut Transition<'_>,
     from: &Region,
     id: KeyId,
@@ -42,13 +42,13 @@ pub(super) fn take_primary_end(
         // The replicas will report which revision they hold.
         let holds = Some(Revision::default());
         relatives.replicas.iter_mut().for_each(|replica| replica.holds = holds);
-        let spreads = new.spreads();
-        next.renew(&mut new, spreads);
-        new.settle_deletion(next.view.clock);
+        let spreads = new.is_spreading();
+        next.bump_revision(&mut new, spreads);
+        new.update_deletion_state(next.view.clock);
         next.put_key(new);
     } else {
-        let nomination = transition::change(relatives);
+        let nomination = transition::change_message(relatives);
         next.put_key(new);
-        next.tell(&heir, id, nomination);
+        next.enqueue(&heir, id, nomination);
     }
 }

@@ -4,10 +4,10 @@ use keystead_types::{
     AccountId, KeyArn, KeyId, KeyManager, KeySpec, KeyState, KeyUsage, Origin, Region,
 };
 
-use super::take_over::take_back;
+use super::take_over::cancel_take_over;
 use crate::apply::execution::{refuse_unknown_relatives, refuse_unusable};
-use crate::apply::versions::FAILS_OVER;
-use crate::apply::{Execution, done, fresh_customer_key, policies};
+use crate::apply::versions::FAILOVER_VERSION;
+use crate::apply::{OpResult, done, fresh_customer_key, policies};
 use crate::model::{Family, Key, MultiRegion, RefusedOffer, Replica, Revision};
 use crate::proto::region_message::Kind;
 use crate::proto::{self, Command, Reason};
@@ -21,7 +21,7 @@ pub(in crate::apply) fn replicate(
     next: &mut Transition<'_>,
     command: &Command,
     op: &proto::ReplicateKey,
-) -> Execution {
+) -> OpResult {
     let mut key = fresh_customer_key(next, command.authorised_at, op.key.as_ref())?;
     let region: Region = op.region.parse().map_err(|_| Reason::Malformed)?;
     refuse_unusable(&key)?;
@@ -35,7 +35,7 @@ pub(in crate::apply) fn replicate(
         return Err(Reason::RegionPeerNotFound.into());
     }
     if let Some(check) = &op.lockout_check {
-        let policy = policies::given(next.view, &op.policy)?;
+        let policy = policies::parse_key_policy(next.view, &op.policy)?;
         let resource = KeyArn { region: region.clone(), account: key.account, id: key.id };
         policies::refuse_lockout(next.view, command, check, &resource, &policy)?;
     }
@@ -56,19 +56,19 @@ pub(in crate::apply) fn replicate(
     };
     let id = key.id;
     next.put_key(key);
-    next.tell(&region, id, Kind::Offer(offer));
+    next.enqueue(&region, id, Kind::Offer(offer));
     Ok(done())
 }
 
 /// Creates the offered replica, or sends a refusal. Returns whether a replica was created.
-pub(super) fn take_offer(
+pub(super) fn handle_offer(
     next: &mut Transition<'_>,
     command: &Command,
     from: &Region,
     id: KeyId,
     offer: &proto::ReplicaOffer,
 ) -> bool {
-    let known = next.key(&id).filter(|key| is_offered(key, from, offer));
+    let known = next.key(&id).filter(|key| matches_offer(key, from, offer));
     let new = match &known {
         // One of the two Regions was rolled back; the reply with this key's revision shows which.
         Some(known) => Ok(Key::clone(known)),
@@ -77,14 +77,14 @@ pub(super) fn take_offer(
     match new {
         Ok(key) => {
             // Report the replica's revision (empty at first), so that the primary sends its own.
-            let own = key.multi_region.as_deref().map(transition::change);
+            let own = key.multi_region.as_deref().map(transition::change_message);
             next.put_key(key);
-            own.into_iter().for_each(|own| next.tell(from, id, own));
+            own.into_iter().for_each(|own| next.enqueue(from, id, own));
         }
         Err(reason) => {
             let reason = u32::try_from(i32::from(reason)).unwrap_or_default();
             let refusal = proto::ReplicaRefusal { since: offer.since, reason };
-            next.tell(from, id, Kind::Refusal(refusal));
+            next.enqueue(from, id, Kind::Refusal(refusal));
             return false;
         }
     }
@@ -92,7 +92,7 @@ pub(super) fn take_offer(
 }
 
 /// Returns whether `key` is the offered replica, or is related to the key that makes the offer.
-fn is_offered(key: &Key, from: &Region, offer: &proto::ReplicaOffer) -> bool {
+fn matches_offer(key: &Key, from: &Region, offer: &proto::ReplicaOffer) -> bool {
     let Some(relatives) = key.multi_region.as_deref() else { return false };
     let since = offer.since.map(read_revision);
     let family = offer.shared.as_ref().and_then(|shared| Family::read(&shared.family));
@@ -123,7 +123,7 @@ fn replica(
     if next.view.key_count_of(account) >= quotas.keys_per_account {
         return Err(Reason::KeyLimit);
     }
-    let policy = policies::given(next.view, &offer.policy)?;
+    let policy = policies::parse_key_policy(next.view, &offer.policy)?;
     Ok(Key {
         id,
         account,
@@ -158,7 +158,7 @@ fn replica(
 }
 
 /// Handles a peer's refusal of a replica. Returns whether this Region had made that offer.
-pub(super) fn take_refusal(
+pub(super) fn handle_refusal(
     next: &mut Transition<'_>,
     from: &Region,
     id: KeyId,
@@ -167,7 +167,7 @@ pub(super) fn take_refusal(
 ) -> bool {
     let Some(mut key) = primary_of(next, from, id, since) else { return false };
     let at = next.view.clock;
-    if next.view.cluster_version() >= FAILS_OVER
+    if next.view.cluster_version() >= FAILOVER_VERSION
         && let Some(relatives) = key.multi_region.as_deref_mut()
     {
         // Store the refusal, because the caller may not have waited for the answer.
@@ -179,7 +179,7 @@ pub(super) fn take_refusal(
 }
 
 /// Handles the message that a peer's replica was deleted.
-pub(super) fn take_end(
+pub(super) fn handle_replica_end(
     next: &mut Transition<'_>,
     from: &Region,
     id: KeyId,
@@ -208,11 +208,11 @@ fn drop_replica(next: &mut Transition<'_>, mut key: Key, region: &Region) {
     relatives.replicas.retain(|replica| replica.region != *region);
     if relatives.successor.as_ref() == Some(region) {
         // The successor was deleted, so it can no longer answer the takeover request.
-        take_back(&mut key, next.tag);
-        next.tell_replicas(&key);
+        cancel_take_over(&mut key, next.tag);
+        next.notify_replicas(&key);
     }
-    key.settle_deletion(next.view.clock);
-    next.settle(&mut key);
+    key.update_deletion_state(next.view.clock);
+    next.update_spreading(&mut key);
     key.finish_take_over();
     next.put_key(key);
 }
@@ -225,7 +225,7 @@ pub(super) fn is_successor(next: &Transition<'_>, region: &Region) -> bool {
 }
 
 /// Withdraws open offers to a disconnected Region, and stops all primaries from waiting for it.
-pub(super) fn forget(next: &mut Transition<'_>, region: &Region) {
+pub(super) fn forget_peer(next: &mut Transition<'_>, region: &Region) {
     let keys: Vec<KeyId> = next.view.multi_region_keys().collect();
     for id in keys {
         let Some(key) = next.key(&id) else { continue };
@@ -238,11 +238,11 @@ pub(super) fn forget(next: &mut Transition<'_>, region: &Region) {
             continue;
         }
         if new.as_primary().is_some_and(|primary| primary.successor.as_ref() == Some(region)) {
-            take_back(&mut new, next.tag);
-            next.tell_replicas(&new);
+            cancel_take_over(&mut new, next.tag);
+            next.notify_replicas(&new);
         }
-        next.settle(&mut new);
-        if !new.is_succeeded() {
+        next.update_spreading(&mut new);
+        if !new.has_successor() {
             // A new primary would otherwise keep waiting for its predecessor.
             new.end_update();
         }
@@ -253,8 +253,8 @@ pub(super) fn forget(next: &mut Transition<'_>, region: &Region) {
 }
 
 /// Notifies the primary that this replica was deleted.
-pub(in crate::apply) fn end_of_replica(next: &mut Transition<'_>, key: &Key) {
+pub(in crate::apply) fn notify_replica_deleted(next: &mut Transition<'_>, key: &Key) {
     let Some(relatives) = key.as_replica() else { return };
     let since = relatives.since.map(revision);
-    next.tell(&relatives.primary.clone(), key.id, Kind::End(proto::ReplicaEnd { since }));
+    next.enqueue(&relatives.primary.clone(), key.id, Kind::End(proto::ReplicaEnd { since }));
 }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use keystead_types::{KeyId, Region};
 
 use super::messages::stream;
-use super::take_over::take_over;
-use crate::apply::{Execution, done};
-use crate::model::{Key, RegionStream, generation, name_stream};
+use super::take_over::take_over_request;
+use crate::apply::{OpResult, done};
+use crate::model::{Key, RegionStream, generation, stream_name};
 use crate::proto::region_message::Kind;
 use crate::proto::{self, Reason, RegionMessage};
 use crate::transition::{self, Transition};
@@ -18,47 +18,47 @@ use crate::view::Cursors;
 pub(in crate::apply) fn resynchronise(
     next: &mut Transition<'_>,
     op: &proto::Resynchronise,
-) -> Execution {
+) -> OpResult {
     let (region, _) = stream(next, &op.region)?;
     let random = op.stream.as_slice().try_into().map_err(|_| Reason::Malformed)?;
     let wanted = op.wanted.as_slice().try_into().map_err(|_| Reason::Malformed)?;
     let peer = op.peer.as_ref().and_then(Cursors::read).ok_or(Reason::Malformed)?;
-    if next.view.is_set_back(&region, &peer) && stream(next, &op.region)?.1.joining {
+    if next.view.is_rolled_back(&region, &peer) && stream(next, &op.region)?.1.joining {
         // The peer was connected before, and this Region no longer knows the old streams.
-        begin_anew(next, &region, &peer, random);
+        restart_stream(next, &region, &peer, random);
         if let Some(stream) = next.view.region_stream(&region).copied() {
             next.put_region_stream(&region, RegionStream { wanted: Some(wanted), ..stream });
         }
-        inquire(next, &region);
-    } else if next.view.is_set_back(&region, &peer) {
-        begin_anew(next, &region, &peer, random);
+        enqueue_inquiries(next, &region);
+    } else if next.view.is_rolled_back(&region, &peer) {
+        restart_stream(next, &region, &peer, random);
         // If one peer knows more than this Region, the others may too.
         let all: Vec<Region> = next.view.region_peers().map(|peer| peer.region.clone()).collect();
         for region in &all {
             let Some(stream) = next.view.region_stream(region).copied() else { continue };
             let asks = RegionStream { wanted: Some(wanted), joining: false, ..stream };
             next.put_region_stream(region, asks);
-            inquire(next, region);
+            enqueue_inquiries(next, region);
         }
     }
     let Some(stream) = next.view.region_stream(&region).copied() else { return Ok(done()) };
-    if peer.is_to_be_told(&stream) {
+    if peer.needs_full_sync(&stream) {
         next.put_region_stream(&region, RegionStream { answered: peer.wanted, ..stream });
-        tell_all(next, &region);
+        enqueue_full_sync(next, &region);
         let wanted = peer.wanted.map(Vec::from).unwrap_or_default();
-        next.tell_of_no_key(&region, Kind::AllTold(proto::AllTold { wanted }));
+        next.enqueue_control(&region, Kind::AllTold(proto::AllTold { wanted }));
     }
     Ok(done())
 }
 
 /// Starts a new outgoing stream with a full sync. The incoming stream continues from the peer's
 /// position; the caller requests a full sync to cover the earlier messages.
-fn begin_anew(next: &mut Transition<'_>, region: &Region, peer: &Cursors, random: [u8; 16]) {
+fn restart_stream(next: &mut Transition<'_>, region: &Region, peer: &Cursors, random: [u8; 16]) {
     let Some(old) = next.view.region_stream(region).copied() else { return };
     let known = peer.incoming.as_ref().map_or(0, generation);
     let newest = generation(&old.outgoing).max(known);
     let mut new = RegionStream {
-        outgoing: name_stream(random, newest + 1),
+        outgoing: stream_name(random, newest + 1),
         sent: 0,
         confirmed_tag: 0,
         answered: None,
@@ -70,13 +70,13 @@ fn begin_anew(next: &mut Transition<'_>, region: &Region, peer: &Cursors, random
         (new.received, new.received_tag) = (peer.confirmed, peer.confirmed_tag);
     }
     for message in next.begin_stream(region, new) {
-        next.tell_again(region, &message);
+        next.requeue(region, &message);
     }
-    tell_all(next, region);
+    enqueue_full_sync(next, region);
 }
 
 /// Asks a peer for related keys, for each key that has no known related key there.
-fn inquire(next: &mut Transition<'_>, region: &Region) {
+fn enqueue_inquiries(next: &mut Transition<'_>, region: &Region) {
     let Some(own) = next.view.region().cloned() else { return };
     let keys: Vec<KeyId> = next.view.multi_region_keys().collect();
     for id in keys {
@@ -84,15 +84,15 @@ fn inquire(next: &mut Transition<'_>, region: &Region) {
         let relatives = key.as_deref().and_then(|key| key.multi_region.as_deref());
         let unrelated = relatives.filter(|relatives| !relatives.is_related(region));
         if let Some(proof) = unrelated.and_then(|relatives| relatives.family.proof(id, &own)) {
-            next.tell(region, id, Kind::Inquiry(proto::RelativeInquiry { proof: proof.into() }));
+            next.enqueue(region, id, Kind::Inquiry(proto::RelativeInquiry { proof: proof.into() }));
         }
     }
 }
 
 /// Queues a message for every key that has a related key in `region`.
-pub(super) fn tell_all(next: &mut Transition<'_>, region: &Region) {
-    let untold = next.view.outbox(region).map(|(_, message)| message);
-    let offers = untold.filter(|message| matches!(message.kind, Some(Kind::Offer(_))));
+pub(super) fn enqueue_full_sync(next: &mut Transition<'_>, region: &Region) {
+    let unconfirmed = next.view.outbox(region).map(|(_, message)| message);
+    let offers = unconfirmed.filter(|message| matches!(message.kind, Some(Kind::Offer(_))));
     let offers: BTreeMap<Vec<u8>, Arc<RegionMessage>> =
         offers.map(|offer| (offer.key_id.clone(), offer.clone())).collect();
     let keys: Vec<KeyId> = next.view.multi_region_keys().collect();
@@ -100,18 +100,18 @@ pub(super) fn tell_all(next: &mut Transition<'_>, region: &Region) {
         let Some(key) = next.key(&id) else { continue };
         // Repeat an open offer: a replica gets no key material before the peer accepts it.
         if let Some(offer) = offers.get(&id.bytes()[..]) {
-            next.tell_again(region, offer);
-        } else if let Some(kind) = told(next, &key, region) {
-            next.tell(region, id, kind);
+            next.requeue(region, offer);
+        } else if let Some(kind) = sync_message(next, &key, region) {
+            next.enqueue(region, id, kind);
         }
     }
 }
 
 /// Returns the message that brings the related key in `region` up to date, if there is such a key.
-fn told(next: &Transition<'_>, key: &Key, region: &Region) -> Option<Kind> {
+fn sync_message(next: &Transition<'_>, key: &Key, region: &Region) -> Option<Kind> {
     let relatives = key.multi_region.as_deref().filter(|relatives| relatives.is_related(region))?;
     Some(match relatives.successor.as_ref() == Some(region) {
-        true => take_over(relatives, region, next.tag),
-        false => transition::change(relatives),
+        true => take_over_request(relatives, region, next.tag),
+        false => transition::change_message(relatives),
     })
 }

@@ -4,13 +4,13 @@
 
 use keystead_types::{KeyId, KeyState, Region};
 
-use super::shared::Told;
+use super::shared::ReceivedProperties;
 use crate::apply::execution::{refuse_unknown_relatives, refuse_unusable};
-use crate::apply::{Execution, done, fresh_customer_key};
+use crate::apply::{OpResult, done, fresh_customer_key};
 use crate::model::{Key, MultiRegion, Replica, Revision};
 use crate::proto::region_message::Kind;
 use crate::proto::{self, Reason};
-use crate::records::{read_replica, read_revision, revision, told_replica};
+use crate::records::{read_replica, read_revision, revision, shared_replica_record};
 use crate::transition::{self, Transition};
 
 /// Asks the Region of a replica to become the primary.
@@ -18,7 +18,7 @@ pub(in crate::apply) fn update_primary(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::UpdatePrimaryRegion,
-) -> Execution {
+) -> OpResult {
     let mut key = fresh_customer_key(next, at, op.key.as_ref())?;
     let region: Region = op.region.parse().map_err(|_| Reason::Malformed)?;
     let relatives = key.as_primary().ok_or(Reason::KeyNotPrimary)?;
@@ -35,32 +35,32 @@ pub(in crate::apply) fn update_primary(
     if next.view.region_peer(&region).is_none() {
         return Err(Reason::RegionPeerNotFound.into());
     }
-    let question = take_over(relatives, &region, next.tag);
+    let question = take_over_request(relatives, &region, next.tag);
     key.state = KeyState::Updating;
     key.multi_region.iter_mut().for_each(|relatives| relatives.successor = Some(region.clone()));
     let id = key.id;
     next.put_key(key);
-    next.tell(&region, id, question);
+    next.enqueue(&region, id, question);
     Ok(done())
 }
 
 /// Builds the takeover request that a primary sends to its successor.
-pub(super) fn take_over(relatives: &MultiRegion, successor: &Region, tag: u64) -> Kind {
+pub(super) fn take_over_request(relatives: &MultiRegion, successor: &Region, tag: u64) -> Kind {
     let since = relatives.revision.first_after(1, tag);
     let holds = Some(revision(Revision::default()));
     let old = Replica::offered(relatives.primary.clone(), since);
-    let old = proto::ReplicaRecord { holds, ..told_replica(&old) };
+    let old = proto::ReplicaRecord { holds, ..shared_replica_record(&old) };
     let others = relatives.replicas.iter().filter(|replica| replica.region != *successor);
     let others = others.map(|replica| proto::ReplicaRecord {
         holds: replica.holds.map(revision),
-        ..told_replica(replica)
+        ..shared_replica_record(replica)
     });
     let replicas = others.chain([old]).collect();
     Kind::TakeOver(proto::TakeOver { revision: Some(revision(since)), shared: None, replicas })
 }
 
 /// Makes this replica the primary, or sends a refusal. Returns whether it became the primary.
-pub(super) fn take_take_over(
+pub(super) fn handle_take_over(
     next: &mut Transition<'_>,
     from: &Region,
     id: KeyId,
@@ -72,23 +72,23 @@ pub(super) fn take_take_over(
     if let Some(relatives) = relatives.filter(|own| own.revision.epoch >= first.epoch) {
         // The request was already answered, but the sender does not know the answer.
         if relatives.is_related(from) {
-            next.tell(from, id, transition::change(relatives));
+            next.enqueue(from, id, transition::change_message(relatives));
         }
         return false;
     }
-    if let Some(mut key) = key.and_then(|key| successor(next, from, &key, first, op)) {
-        let spreads = key.spreads();
-        next.renew(&mut key, spreads);
+    if let Some(mut key) = key.and_then(|key| promoted_key(next, from, &key, first, op)) {
+        let spreads = key.is_spreading();
+        next.bump_revision(&mut key, spreads);
         next.put_key(key);
         return true;
     }
     let refusal = proto::TakeOverRefusal { revision: Some(revision(first)) };
-    next.tell(from, id, Kind::TakeOverRefusal(refusal));
+    next.enqueue(from, id, Kind::TakeOverRefusal(refusal));
     false
 }
 
 /// Returns the replica changed into the new primary, or `None` if it cannot take over.
-fn successor(
+fn promoted_key(
     next: &Transition<'_>,
     from: &Region,
     key: &Key,
@@ -99,8 +99,8 @@ fn successor(
     if relatives.primary != *from || key.state != KeyState::Enabled {
         return None;
     }
-    let told = Told::read(op.shared.as_ref()?)?;
-    if !told.is_of(key, from) || !told.is_complete(key) {
+    let received = ReceivedProperties::read(op.shared.as_ref()?)?;
+    if !received.matches_key(key, from) || !received.is_complete(key) {
         return None;
     }
     let replicas: Vec<_> = op.replicas.iter().map(read_replica).collect::<Option<_>>()?;
@@ -109,7 +109,7 @@ fn successor(
         return None;
     }
     let mut new = key.clone();
-    told.take_into(&mut new);
+    received.apply_to(&mut new);
     new.state = KeyState::Updating;
     new.multi_region = Some(Box::new(MultiRegion {
         primary: next.view.region()?.clone(),
@@ -127,7 +127,7 @@ fn successor(
 
 /// Handles the successor's refusal. The old primary continues in a later epoch, in which the
 /// refused request can no longer be accepted.
-pub(super) fn take_refusal(
+pub(super) fn handle_refusal(
     next: &mut Transition<'_>,
     from: &Region,
     id: KeyId,
@@ -145,12 +145,12 @@ pub(super) fn take_refusal(
     relatives.successor = None;
     relatives.revision = asked.first_after(1, tag);
     key.end_update();
-    next.tell_replicas(&key);
+    next.notify_replicas(&key);
     next.put_key(key);
 }
 
 /// Cancels a takeover: the key stays the primary, whatever its successor answers.
-pub(super) fn take_back(key: &mut Key, tag: u64) {
+pub(super) fn cancel_take_over(key: &mut Key, tag: u64) {
     if let Some(relatives) = key.multi_region.as_deref_mut() {
         relatives.successor = None;
         relatives.revision = relatives.revision.first_after(2, tag);

@@ -172,7 +172,7 @@ pub fn mixed_step() -> BoxedStrategy<Step> {
 
 /// Generates steps that create a few IAM entities, followed by random KMS and IAM steps.
 pub fn mixed_steps(most: usize) -> impl Strategy<Value = Vec<Step>> {
-    let beginning = iam::beginning().into_iter().map(|first| {
+    let beginning = iam::initial_operations().into_iter().map(|first| {
         let action = Action::Iam(Box::new(first));
         Step { action, time: 0, lag: 0, request: None, access_key: None }
     });

@@ -93,20 +93,23 @@ fn a_lost_operation_takes_effect_later_or_never_and_once() {
 
 #[test]
 fn gives_up_where_too_much_is_under_way() {
-    let all: Vec<_> = (0..=SLOTS as u64).map(|number| done(Enable, 10 + number, 1000)).collect();
+    let all: Vec<_> =
+        (0..=MAX_IN_FLIGHT as u64).map(|number| done(Enable, 10 + number, 1000)).collect();
     let verdict = check(&history(&all));
     assert!(verdict.violations[0].contains("not decided"), "{verdict:?}");
-    assert!(fits(&all[..SLOTS]));
+    assert!(fits(&all[..MAX_IN_FLIGHT]));
 }
 
 /// Decides linearisability by trying every possible order.
 fn brute_force(operations: &[Operation], order: &mut Vec<usize>, state: KeyState) -> bool {
     let left = || (0..operations.len()).filter(|number| !order.contains(number));
-    if left().all(|number| operations[number].told == Told::Nothing) {
+    if left().all(|number| operations[number].observed == Observed::Nothing) {
         return true;
     }
     let candidates: Vec<_> = left()
-        .filter(|next| left().all(|other| operations[other].latest() >= operations[*next].invoked))
+        .filter(|next| {
+            left().all(|other| operations[other].latest_effect_time() >= operations[*next].invoked)
+        })
         .collect();
     candidates.into_iter().any(|next| {
         let Some(state) = step(state, &operations[next]) else { return false };

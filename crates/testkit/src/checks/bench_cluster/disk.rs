@@ -11,8 +11,8 @@ use crate::checks::bench::median;
 
 const BLOCK: [u8; 4096] = [7; 4096];
 
-const MOST: usize = 1000;
-const LONGEST: Duration = Duration::from_secs(5);
+const MAX_SAMPLES: usize = 1000;
+const MAX_DURATION: Duration = Duration::from_secs(5);
 
 /// Returns the median time, in milliseconds, to append 4 KiB to a file in `folder` and call
 /// `fdatasync`.
@@ -24,7 +24,7 @@ pub(super) fn sync_milliseconds(folder: &Path) -> Result<f64> {
     let mut file = OpenOptions::new().create(true).append(true).open(&path)?;
     let start = Instant::now();
     let mut took = Vec::new();
-    while took.len() < MOST && start.elapsed() < LONGEST {
+    while took.len() < MAX_SAMPLES && start.elapsed() < MAX_DURATION {
         let start = Instant::now();
         file.write_all(&BLOCK)?;
         file.sync_data()?;

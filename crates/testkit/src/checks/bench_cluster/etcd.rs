@@ -11,8 +11,8 @@ use anyhow::{Context, Result, bail, ensure};
 use fastrand::Rng;
 use prost::Message;
 
-use super::load::Caller;
-use super::{Cluster, Ground, NODES, POLL, START, value, write};
+use super::load::LoadClient;
+use super::{Cluster, Fixture, NODES, POLL, START_TIMEOUT, value, write};
 use crate::client::Target;
 use crate::grpc::{self, Client};
 use crate::mutate::proto;
@@ -69,8 +69,8 @@ impl Etcd {
     ///
     /// # Errors
     /// The cluster does not form. The error includes a node's log.
-    pub(super) async fn start(program: &Path, ground: &Ground) -> Result<Self> {
-        let folder = ground.folder("etcd")?;
+    pub(super) async fn start(program: &Path, fixture: &Fixture) -> Result<Self> {
+        let folder = fixture.folder("etcd")?;
         let authority = Authority::new("etcd peers")?;
         fs::write(folder.join("peers.crt"), authority.pem())?;
         write(&authority.peer(Ipv4Addr::LOCALHOST.into())?, &folder.join("peer"))?;
@@ -80,16 +80,16 @@ impl Etcd {
             (0..NODES).map(|node| format!("{}={}", name(node), url(peers[node]))).collect();
         let (mut processes, mut targets) = (Vec::new(), Vec::new());
         for node in 0..NODES {
-            let mut words =
+            let mut argv =
                 vec![program.into(), "--initial-cluster".into(), members.join(",").into()];
-            words.extend(settings(node, clients[node], peers[node]));
-            words.extend(files(ground, &folder));
+            argv.extend(settings(node, clients[node], peers[node]));
+            argv.extend(files(fixture, &folder));
             let home = folder.join(name(node));
             fs::create_dir(&home)?;
-            let mut process = Process::new(words, &home);
+            let mut process = Process::new(argv, &home);
             process.start()?;
             processes.push(process);
-            targets.push(ground.target((Ipv4Addr::LOCALHOST, clients[node]).into())?);
+            targets.push(fixture.target((Ipv4Addr::LOCALHOST, clients[node]).into())?);
         }
         let mut started = Self { processes, targets, version: String::new() };
         started.wait().await?;
@@ -97,7 +97,7 @@ impl Etcd {
     }
 
     async fn wait(&mut self) -> Result<()> {
-        let deadline = Instant::now() + START;
+        let deadline = Instant::now() + START_TIMEOUT;
         loop {
             for process in &mut self.processes {
                 ensure!(process.is_alive(), "a node ended:\n{}", process.last_lines());
@@ -149,14 +149,14 @@ impl Cluster for Etcd {
         statuses.iter().position(leads).context("the leader is none of the nodes")
     }
 
-    fn writer(&self, number: usize, node: usize, mut rng: Rng) -> Caller {
+    fn writer(&self, number: usize, node: usize, mut rng: Rng) -> LoadClient {
         let mut names = (0..NAMES).cycle();
         let message = move || {
             // The name is as long as a KMS key id plus a tag name.
             let key = format!("{number:036}/tag-{}", names.next().unwrap_or_default());
             PutRequest { key: key.into_bytes(), value: value(&mut rng).into_bytes() }
         };
-        Caller::new((node, &self.targets[node]), PUT.into(), message)
+        LoadClient::new((node, &self.targets[node]), PUT.into(), message)
     }
 }
 
@@ -181,11 +181,11 @@ fn settings(node: usize, client: u16, peer: u16) -> Vec<OsString> {
     settings.as_flattened().iter().chain(&switches).map(OsString::from).collect()
 }
 
-fn files(ground: &Ground, folder: &Path) -> impl Iterator<Item = OsString> {
+fn files(fixture: &Fixture, folder: &Path) -> impl Iterator<Item = OsString> {
     let files = [
-        ("--cert-file", ground.file("tls.crt")),
-        ("--key-file", ground.file("tls.key")),
-        ("--trusted-ca-file", ground.file("clients.crt")),
+        ("--cert-file", fixture.file("tls.crt")),
+        ("--key-file", fixture.file("tls.key")),
+        ("--trusted-ca-file", fixture.file("clients.crt")),
         ("--peer-cert-file", folder.join("peer.crt")),
         ("--peer-key-file", folder.join("peer.key")),
         ("--peer-trusted-ca-file", folder.join("peers.crt")),

@@ -3,20 +3,20 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::load::{Load, Percentiles};
-use super::{Options, Side, Way};
+use super::load::{LoadRun, Percentiles};
+use super::{Options, Side, WriteRoute};
 use crate::checks::Outcome;
 use crate::checks::bench::median;
 
 /// The measurements, with one value per round.
 #[derive(Default)]
-pub(super) struct Measured {
+pub(super) struct Measurements {
     /// `fdatasync` latencies, in milliseconds.
     syncs: Vec<f64>,
     /// The barrier latency of the leader and of a follower in an idle cluster, in milliseconds.
     barrier: Option<(f64, f64)>,
     /// Mutations per second.
-    rates: BTreeMap<(Side, Way), Vec<f64>>,
+    rates: BTreeMap<(Side, WriteRoute), Vec<f64>>,
     /// Encrypt latencies without writers (`false`) and with writers (`true`).
     latencies: BTreeMap<bool, Vec<Latency>>,
 }
@@ -29,7 +29,7 @@ pub(super) struct Latency {
     followers: Percentiles,
 }
 
-impl Measured {
+impl Measurements {
     /// Records an `fdatasync` latency.
     pub(super) fn sync(&mut self, milliseconds: f64) {
         self.syncs.push(milliseconds);
@@ -41,8 +41,8 @@ impl Measured {
     }
 
     /// Records a rate in mutations per second.
-    pub(super) fn rate(&mut self, side: Side, way: Way, rate: f64) {
-        self.rates.entry((side, way)).or_default().push(rate);
+    pub(super) fn rate(&mut self, side: Side, route: WriteRoute, rate: f64) {
+        self.rates.entry((side, route)).or_default().push(rate);
     }
 
     /// Records an Encrypt latency.
@@ -58,7 +58,7 @@ impl Measured {
              s, etcd {}",
             etcd.unwrap_or("not measured")
         )];
-        parts.extend(Way::ALL.map(|way| self.way(way)));
+        parts.extend(WriteRoute::ALL.map(|route| self.route(route)));
         let sync = median(self.syncs.iter().copied());
         parts.push(format!("fdatasync of 4 KiB p50 {sync:.2} ms"));
         if let Some((leader, follower)) = self.barrier {
@@ -79,35 +79,37 @@ impl Measured {
 
     /// Adds a violation for each ratio that is below its minimum.
     pub(super) fn judge(&self, options: &Options, outcome: &mut Outcome) {
-        for (way, least) in [(Way::Leader, options.least_leader), (Way::All, options.least_all)] {
-            if let Some(ratio) = self.ratio(way, way) {
+        for (route, least) in
+            [(WriteRoute::Leader, options.least_leader), (WriteRoute::All, options.least_all)]
+        {
+            if let Some(ratio) = self.ratio(route, route) {
                 outcome.require(ratio >= least, || {
                     format!(
                         "mutations through {} are {ratio:.2} of etcd's, below {least}",
-                        way.name()
+                        route.name()
                     )
                 });
             }
         }
     }
 
-    fn way(&self, way: Way) -> String {
+    fn route(&self, route: WriteRoute) -> String {
         let mut parts = Vec::new();
         for side in [Side::Keystead, Side::Etcd] {
-            if let Some(rates) = self.rates.get(&(side, way)) {
+            if let Some(rates) = self.rates.get(&(side, route)) {
                 parts.push(format!("{} {:.0}", side.name(), median(rates.iter().copied())));
             }
         }
-        parts.extend(self.ratio(way, way).map(|ratio| format!("ratio {ratio:.2}")));
-        if way != Way::Leader {
-            let ratio = self.ratio(way, Way::Leader);
+        parts.extend(self.ratio(route, route).map(|ratio| format!("ratio {ratio:.2}")));
+        if route != WriteRoute::Leader {
+            let ratio = self.ratio(route, WriteRoute::Leader);
             parts.extend(ratio.map(|ratio| format!("to etcd's leader {ratio:.2}")));
         }
-        format!("through {}: {}", way.name(), parts.join(", "))
+        format!("through {}: {}", route.name(), parts.join(", "))
     }
 
     /// Returns the median per-round ratio of Keystead's rate on `ours` to etcd's on `theirs`.
-    fn ratio(&self, ours: Way, theirs: Way) -> Option<f64> {
+    fn ratio(&self, ours: WriteRoute, theirs: WriteRoute) -> Option<f64> {
         let ours = self.rates.get(&(Side::Keystead, ours))?;
         let theirs = self.rates.get(&(Side::Etcd, theirs))?;
         Some(median(ours.iter().zip(theirs).map(|(ours, theirs)| ours / theirs)))
@@ -116,7 +118,7 @@ impl Measured {
 
 impl Latency {
     /// Computes the latencies of a run during which `leader` was the leader.
-    pub(super) fn of(load: &Load, leader: usize) -> Self {
+    pub(super) fn of(load: &LoadRun, leader: usize) -> Self {
         Self {
             all: load.percentiles(|_| true),
             leader: load.percentiles(|node| node == leader),
@@ -157,24 +159,24 @@ mod tests {
     use super::*;
 
     fn options() -> Options {
-        let words = ["bench", "--binary", "keystead", "--folder", "."];
-        let matches = Options::augment_args(Command::new("bench")).get_matches_from(words);
+        let argv = ["bench", "--binary", "keystead", "--folder", "."];
+        let matches = Options::augment_args(Command::new("bench")).get_matches_from(argv);
         Options::from_arg_matches(&matches).unwrap()
     }
 
     /// Returns three rounds with equal rates through the leader and through all nodes.
-    fn measured(ours: [f64; 3], theirs: [f64; 3]) -> Measured {
-        let mut measured = Measured::default();
-        for way in [Way::Leader, Way::All] {
+    fn measured(ours: [f64; 3], theirs: [f64; 3]) -> Measurements {
+        let mut measured = Measurements::default();
+        for route in [WriteRoute::Leader, WriteRoute::All] {
             for (ours, theirs) in ours.into_iter().zip(theirs) {
-                measured.rate(Side::Keystead, way, ours);
-                measured.rate(Side::Etcd, way, theirs);
+                measured.rate(Side::Keystead, route, ours);
+                measured.rate(Side::Etcd, route, theirs);
             }
         }
         measured
     }
 
-    fn violations(measured: &Measured) -> usize {
+    fn violations(measured: &Measurements) -> usize {
         let mut outcome = Outcome::default();
         measured.judge(&options(), &mut outcome);
         outcome.violations.len()
@@ -198,8 +200,8 @@ mod tests {
 
     #[test]
     fn one_side_alone_has_no_ratio() {
-        let mut measured = Measured::default();
-        measured.rate(Side::Etcd, Way::All, 7.0);
+        let mut measured = Measurements::default();
+        measured.rate(Side::Etcd, WriteRoute::All, 7.0);
         assert_eq!(violations(&measured), 0);
         let figures = measured.figures(&options(), None);
         assert!(figures.contains("through all three: etcd 7;"), "{figures}");

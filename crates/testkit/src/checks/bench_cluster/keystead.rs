@@ -12,11 +12,11 @@ use fastrand::Rng;
 use keystead_api::{Wire, kms};
 use serde_json::Value;
 
-use super::load::{Caller, Load};
-use super::{Cluster, Ground, NODES, POLL, START, value};
+use super::load::{LoadClient, LoadRun};
+use super::{Cluster, Fixture, NODES, POLL, START_TIMEOUT, value};
 use crate::client::Target;
 use crate::grpc::SERVICE;
-use crate::kms::Kms;
+use crate::kms::KmsClient;
 use crate::node::{self, ACCOUNT, REGION, free_ports, is_ready, metric};
 use crate::process::Process;
 
@@ -48,24 +48,24 @@ impl Keystead {
     ///
     /// # Errors
     /// The cluster does not form. The error includes the nodes' logs.
-    pub(super) async fn start(binary: &Path, ground: &Ground, keys: usize) -> Result<Self> {
+    pub(super) async fn start(binary: &Path, fixture: &Fixture, keys: usize) -> Result<Self> {
         ensure!(binary.is_file(), "{} is not there; build it first", binary.display());
-        let folder = ground.folder("keystead")?;
+        let folder = fixture.folder("keystead")?;
         let nodes = nodes(&folder)?;
         for node in &nodes {
-            node.configure(ground, &folder, &nodes)?;
+            node.configure(fixture, &folder, &nodes)?;
         }
         node::initialise(binary, &nodes[0].config())?;
         let mut processes = Vec::new();
         for node in &nodes {
-            let mut words: Vec<OsString> = vec![binary.into(), "server".into()];
-            words.extend(["--config".into(), node.config().into()]);
-            let mut process = Process::new(words, &node.folder);
+            let mut argv: Vec<OsString> = vec![binary.into(), "server".into()];
+            argv.extend(["--config".into(), node.config().into()]);
+            let mut process = Process::new(argv, &node.folder);
             process.start()?;
             processes.push(process);
         }
         let targets =
-            nodes.iter().map(|node| ground.target(node.clients)).collect::<Result<_>>()?;
+            nodes.iter().map(|node| fixture.target(node.clients)).collect::<Result<_>>()?;
         let binary = binary.to_owned();
         let mut started = Self { binary, nodes, processes, targets, keys: Vec::new() };
         started.wait().await?;
@@ -74,14 +74,14 @@ impl Keystead {
     }
 
     /// Returns a client that calls Encrypt on `node`.
-    pub(super) fn encrypter(&self, number: usize, node: usize) -> Caller {
+    pub(super) fn encrypter(&self, number: usize, node: usize) -> LoadClient {
         let message = kms::EncryptRequest {
             key_id: Some(self.keys[number % self.keys.len()].clone()),
             plaintext: Some(PLAINTEXT.into()),
             ..Default::default()
         };
         let path = format!("{SERVICE}Encrypt");
-        Caller::new((node, &self.targets[node]), path, move || message.clone())
+        LoadClient::new((node, &self.targets[node]), path, move || message.clone())
     }
 
     /// Returns the median barrier latency of the leader and of a follower, in milliseconds, while
@@ -89,7 +89,7 @@ impl Keystead {
     pub(super) async fn barrier(&self, time: Duration) -> Result<(f64, f64)> {
         let leader = self.leader().await?;
         let follower = (leader + 1) % NODES;
-        Load::run(vec![self.encrypter(0, follower)], time).await?;
+        LoadRun::run(vec![self.encrypter(0, follower)], time).await?;
         let middle = async |node: usize, what: &str| {
             let name = format!("keystead_raft_{what}_seconds{{quantile=\"0.5\"}}");
             metric(self.nodes[node].operations, &name).await.map(|seconds| seconds * 1000.0)
@@ -98,7 +98,7 @@ impl Keystead {
     }
 
     async fn wait(&mut self) -> Result<()> {
-        let deadline = Instant::now() + START;
+        let deadline = Instant::now() + START_TIMEOUT;
         loop {
             for process in &mut self.processes {
                 ensure!(process.is_alive(), "a node ended:\n{}", process.last_lines());
@@ -137,7 +137,7 @@ impl Keystead {
     }
 
     async fn make_keys(&mut self, count: usize) -> Result<()> {
-        let mut client = Kms::new(self.targets[0].clone(), Wire::Proto, START);
+        let mut client = KmsClient::new(self.targets[0].clone(), Wire::Proto, START_TIMEOUT);
         for number in 0..count {
             let request = kms::CreateKeyRequest::default();
             let answer = client.call(&request, &format!("key-{number}")).await?;
@@ -163,7 +163,7 @@ impl Cluster for Keystead {
         found.with_context(|| format!("the leader is called {name}"))
     }
 
-    fn writer(&self, number: usize, node: usize, mut rng: Rng) -> Caller {
+    fn writer(&self, number: usize, node: usize, mut rng: Rng) -> LoadClient {
         let key = self.keys[number % self.keys.len()].clone();
         let mut tags = (0..TAGS).cycle();
         let message = move || {
@@ -171,7 +171,7 @@ impl Cluster for Keystead {
             let tag = kms::Tag { tag_key: Some(name), tag_value: Some(value(&mut rng)) };
             kms::TagResourceRequest { key_id: Some(key.clone()), tags: vec![tag] }
         };
-        Caller::new((node, &self.targets[node]), format!("{SERVICE}TagResource"), message)
+        LoadClient::new((node, &self.targets[node]), format!("{SERVICE}TagResource"), message)
     }
 }
 
@@ -184,7 +184,7 @@ impl Node {
         self.file("keystead.toml")
     }
 
-    fn configure(&self, ground: &Ground, shared: &Path, nodes: &[Self]) -> Result<()> {
+    fn configure(&self, fixture: &Fixture, shared: &Path, nodes: &[Self]) -> Result<()> {
         fs::create_dir(&self.folder)?;
         let seeds: Vec<_> = nodes.iter().map(|node| node.peers.to_string()).collect();
         let text = format!(
@@ -200,11 +200,11 @@ impl Node {
             self.operations,
             self.peers,
             shared.join("join.secret"),
-            ground.file("tls.crt"),
-            ground.file("tls.key"),
+            fixture.file("tls.crt"),
+            fixture.file("tls.key"),
             shared.join("seal.key"),
             self.file("audit.json"),
-            ground.file("clients.crt"),
+            fixture.file("clients.crt"),
         );
         Ok(fs::write(self.config(), text)?)
     }

@@ -12,14 +12,14 @@ use tokio::sync::Barrier;
 use tonic::Code;
 
 use crate::client::Target;
-use crate::grpc::{self, Answer, Client};
+use crate::grpc::{self, Client, GrpcResponse};
 use crate::mutate::proto;
 
 /// The pause after a failed call, so that a dead node is not called in a tight loop.
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// A connection to one node, and the generator of its requests.
-pub(super) struct Caller {
+pub(super) struct LoadClient {
     node: usize,
     client: Client,
     next: Box<dyn FnMut() -> Result<Request<Full<Bytes>>> + Send>,
@@ -27,7 +27,7 @@ pub(super) struct Caller {
 
 /// The results of running clients for a fixed time.
 #[derive(Debug, Default)]
-pub(super) struct Load {
+pub(super) struct LoadRun {
     /// The node and the latency, in microseconds, of each call that succeeded in time.
     replies: Vec<(usize, u32)>,
     seconds: f64,
@@ -44,7 +44,7 @@ pub(super) struct Percentiles {
     pub(super) p99: f64,
 }
 
-impl Caller {
+impl LoadClient {
     /// Creates a client that calls the gRPC method `path` with successive results of `message`.
     pub(super) fn new<M: Message>(
         (node, target): (usize, &Target),
@@ -65,9 +65,9 @@ impl Caller {
         self.client.send(request).await.map(|_| ())
     }
 
-    async fn call_for(mut self, time: Duration) -> Result<Load> {
+    async fn call_for(mut self, time: Duration) -> Result<LoadRun> {
         let end = Instant::now() + time;
-        let mut load = Load { seconds: time.as_secs_f64(), ..Load::default() };
+        let mut load = LoadRun { seconds: time.as_secs_f64(), ..LoadRun::default() };
         while Instant::now() < end {
             let request = (self.next)()?;
             let start = Instant::now();
@@ -90,16 +90,16 @@ impl Caller {
     }
 }
 
-fn is_ok(answer: &Answer) -> bool {
+fn is_ok(answer: &GrpcResponse) -> bool {
     answer.status.as_ref().is_some_and(|status| status.code() == Code::Ok)
 }
 
-impl Load {
+impl LoadRun {
     /// Runs all clients for `time`, starting when the last one has connected.
     ///
     /// # Errors
     /// A client could not connect.
-    pub(super) async fn run(callers: Vec<Caller>, time: Duration) -> Result<Self> {
+    pub(super) async fn run(callers: Vec<LoadClient>, time: Duration) -> Result<Self> {
         let connected = Arc::new(Barrier::new(callers.len()));
         let tasks: Vec<_> = callers
             .into_iter()
@@ -150,7 +150,8 @@ mod tests {
     fn percentiles_are_those_of_the_chosen_nodes() {
         let fast = (1..=1000).map(|took| (0, took));
         let slow = (1..=100).map(|took| (1, 10_000 * took));
-        let load = Load { replies: slow.chain(fast).collect(), seconds: 2.0, ..Load::default() };
+        let load =
+            LoadRun { replies: slow.chain(fast).collect(), seconds: 2.0, ..LoadRun::default() };
         assert_eq!(load.rate(), 550.0);
         let percentiles = load.percentiles(|node| node == 0);
         assert_eq!(percentiles, Percentiles { p50: 0.501, p99: 0.991 });
@@ -169,7 +170,7 @@ mod tests {
             session_token: None,
             tls: None,
         };
-        let callers = (0..3).map(|node| Caller::new((node, &nobody), "/a.B/C".into(), || ()));
-        assert!(Load::run(callers.collect(), Duration::from_secs(60)).await.is_err());
+        let callers = (0..3).map(|node| LoadClient::new((node, &nobody), "/a.B/C".into(), || ()));
+        assert!(LoadRun::run(callers.collect(), Duration::from_secs(60)).await.is_err());
     }
 }

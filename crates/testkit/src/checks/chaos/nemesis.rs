@@ -8,10 +8,10 @@ use anyhow::{Context, Result};
 use fastrand::Rng;
 
 use super::probe::Probe;
-use crate::cluster::{Cluster, Standing};
+use crate::cluster::{Cluster, Leadership};
 
 /// How long the cluster may take, after the faults end, until all nodes serve again.
-const RECOVERY: Duration = Duration::from_secs(30);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The minimum and maximum duration of a fault, in milliseconds. `NOTICED` is longer than the
 /// longest election timeout, 400 ms; `BRIEF` is not.
 const NOTICED: (u64, u64) = (600, 4000);
@@ -24,7 +24,7 @@ const KILLS_PER_MINUTE: u64 = 4;
 
 /// The kinds of fault that a node can suffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Deed {
+pub(super) enum FaultKind {
     Kill,
     /// Kills the node and damages its files before it restarts.
     Damage,
@@ -48,23 +48,23 @@ pub(super) enum Victim {
 
 /// A kind of fault and the node that it hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Fault(Deed, Victim);
+pub(super) struct Fault(FaultKind, Victim);
 
 /// The faults injected between leader kills. A run must complete the first `REQUIRED` of them.
 const FAULTS: [Fault; 13] = [
-    Fault(Deed::Pause, Victim::Follower),
-    Fault(Deed::Isolate, Victim::Leader),
-    Fault(Deed::Isolate, Victim::Follower),
-    Fault(Deed::Pause, Victim::Leader),
-    Fault(Deed::Kill, Victim::Follower),
-    Fault(Deed::Damage, Victim::Follower),
-    Fault(Deed::Damage, Victim::Leader),
-    Fault(Deed::Deafen, Victim::Leader),
-    Fault(Deed::Deafen, Victim::Follower),
-    Fault(Deed::Mute, Victim::Leader),
-    Fault(Deed::Mute, Victim::Follower),
-    Fault(Deed::Unplug, Victim::Leader),
-    Fault(Deed::Unplug, Victim::Follower),
+    Fault(FaultKind::Pause, Victim::Follower),
+    Fault(FaultKind::Isolate, Victim::Leader),
+    Fault(FaultKind::Isolate, Victim::Follower),
+    Fault(FaultKind::Pause, Victim::Leader),
+    Fault(FaultKind::Kill, Victim::Follower),
+    Fault(FaultKind::Damage, Victim::Follower),
+    Fault(FaultKind::Damage, Victim::Leader),
+    Fault(FaultKind::Deafen, Victim::Leader),
+    Fault(FaultKind::Deafen, Victim::Follower),
+    Fault(FaultKind::Mute, Victim::Leader),
+    Fault(FaultKind::Mute, Victim::Follower),
+    Fault(FaultKind::Unplug, Victim::Leader),
+    Fault(FaultKind::Unplug, Victim::Follower),
 ];
 
 const REQUIRED: usize = 3;
@@ -89,7 +89,7 @@ pub(super) struct Nemesis<'a> {
     probe: Probe,
     rng: Rng,
     /// The remaining faults, in reverse order.
-    agenda: Vec<Fault>,
+    pending: Vec<Fault>,
     report: Report,
 }
 
@@ -101,14 +101,14 @@ impl<'a> Nemesis<'a> {
     pub(super) async fn new(cluster: &'a mut Cluster, seed: u64) -> Result<Self> {
         let probe = Probe::new(cluster).await?;
         let rng = Rng::with_seed(seed ^ 0x6e65_6d65_7369_7300);
-        let (mut agenda, report) = (FAULTS.to_vec(), Report::default());
-        agenda.reverse();
-        Ok(Self { cluster, probe, rng, agenda, report })
+        let (mut pending, report) = (FAULTS.to_vec(), Report::default());
+        pending.reverse();
+        Ok(Self { cluster, probe, rng, pending, report })
     }
 
     /// Alternates leader kills with other faults for `time`, or until the cluster fails to recover.
     /// Heals the cluster at the end.
-    pub(super) async fn torment(mut self, time: Duration) -> Report {
+    pub(super) async fn inject_faults(mut self, time: Duration) -> Report {
         let until = Instant::now() + time;
         while Instant::now() < until {
             if let Err(error) = self.round().await {
@@ -136,31 +136,31 @@ impl<'a> Nemesis<'a> {
 
     async fn round(&mut self) -> Result<()> {
         let pause = self.milliseconds(REST);
-        let standing = self.rest(pause).await?;
-        self.kill_leader(standing).await?;
+        let leadership = self.rest(pause).await?;
+        self.kill_leader(leadership).await?;
         let pause = self.milliseconds(REST);
-        let standing = self.rest(pause).await?;
-        if self.agenda.is_empty() {
-            self.agenda = FAULTS.to_vec();
-            self.rng.shuffle(&mut self.agenda);
+        let leadership = self.rest(pause).await?;
+        if self.pending.is_empty() {
+            self.pending = FAULTS.to_vec();
+            self.rng.shuffle(&mut self.pending);
         }
-        match self.agenda.pop() {
-            Some(fault) => self.inflict(fault, standing).await,
+        match self.pending.pop() {
+            Some(fault) => self.inject(fault, leadership).await,
             None => Ok(()),
         }
     }
 
     /// Waits until all nodes serve, then counts the elections during a fault-free `time`.
-    async fn rest(&mut self, time: Duration) -> Result<Standing> {
-        let before = self.cluster.settled(RECOVERY).await?;
+    async fn rest(&mut self, time: Duration) -> Result<Leadership> {
+        let before = self.cluster.wait_for_leader(RECOVERY_TIMEOUT).await?;
         tokio::time::sleep(time).await;
-        let after = self.cluster.settled(RECOVERY).await?;
+        let after = self.cluster.wait_for_leader(RECOVERY_TIMEOUT).await?;
         self.report.elections += after.term.saturating_sub(before.term);
         self.report.calm += time;
         Ok(after)
     }
 
-    async fn kill_leader(&mut self, Standing { leader, .. }: Standing) -> Result<()> {
+    async fn kill_leader(&mut self, Leadership { leader, .. }: Leadership) -> Result<()> {
         self.probe.warm_up().await;
         let since = Instant::now();
         self.cluster.kill(leader)?;
@@ -171,20 +171,20 @@ impl<'a> Nemesis<'a> {
         self.cluster.start(leader)
     }
 
-    async fn inflict(&mut self, fault: Fault, standing: Standing) -> Result<()> {
-        let Fault(deed, victim) = fault;
-        let others: Vec<_> = self.cluster.network().others(standing.leader).collect();
+    async fn inject(&mut self, fault: Fault, leadership: Leadership) -> Result<()> {
+        let Fault(kind, victim) = fault;
+        let others: Vec<_> = self.cluster.network().others(leadership.leader).collect();
         let node = match victim {
-            Victim::Leader => standing.leader,
+            Victim::Leader => leadership.leader,
             Victim::Follower => others[self.rng.usize(..others.len())],
         };
-        match deed {
-            Deed::Kill | Deed::Damage => self.cluster.kill(node)?,
-            Deed::Pause => self.cluster.pause(node)?,
-            Deed::Isolate => self.cut(node, true, true)?,
-            Deed::Deafen => self.cut(node, true, false)?,
-            Deed::Mute => self.cut(node, false, true)?,
-            Deed::Unplug => self.cluster.network().unplug(node)?,
+        match kind {
+            FaultKind::Kill | FaultKind::Damage => self.cluster.kill(node)?,
+            FaultKind::Pause => self.cluster.pause(node)?,
+            FaultKind::Isolate => self.cut(node, true, true)?,
+            FaultKind::Deafen => self.cut(node, true, false)?,
+            FaultKind::Mute => self.cut(node, false, true)?,
+            FaultKind::Unplug => self.cluster.network().unplug(node)?,
         }
         // The first occurrence of each fault always lasts long enough to be noticed.
         let first = !self.report.noticed.contains_key(&fault);
@@ -196,9 +196,9 @@ impl<'a> Nemesis<'a> {
         } else {
             *self.report.noticed.entry(fault).or_default() += 1;
         }
-        if deed == Deed::Damage {
+        if kind == FaultKind::Damage {
             self.cluster.damage(node, &mut self.rng)?;
-            self.cluster.revive(node, RECOVERY).await?;
+            self.cluster.revive(node, RECOVERY_TIMEOUT).await?;
         }
         self.cluster.heal()
     }
@@ -222,7 +222,7 @@ impl<'a> Nemesis<'a> {
 
 impl Report {
     /// Lists the required faults that a run of `minutes` missed. A run with gaps proves little.
-    pub(super) fn gaps(&self, minutes: u64) -> Vec<String> {
+    pub(super) fn coverage_gaps(&self, minutes: u64) -> Vec<String> {
         let required = FAULTS[..REQUIRED].iter().filter(|fault| !self.noticed.contains_key(fault));
         let mut gaps: Vec<_> = required.map(|fault| format!("there was no {fault}")).collect();
         let (kills, least) = (self.outages.len() as u64, minutes * KILLS_PER_MINUTE);
@@ -265,21 +265,21 @@ impl fmt::Display for Report {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self(deed, victim) = self;
-        let deed = match deed {
-            Deed::Kill => "kill",
-            Deed::Damage => "damage to the disk",
-            Deed::Pause => "pause",
-            Deed::Isolate => "isolation",
-            Deed::Deafen => "deafness",
-            Deed::Mute => "muteness",
-            Deed::Unplug => "unplugging",
+        let Self(kind, victim) = self;
+        let kind = match kind {
+            FaultKind::Kill => "kill",
+            FaultKind::Damage => "damage to the disk",
+            FaultKind::Pause => "pause",
+            FaultKind::Isolate => "isolation",
+            FaultKind::Deafen => "deafness",
+            FaultKind::Mute => "muteness",
+            FaultKind::Unplug => "unplugging",
         };
         let victim = match victim {
             Victim::Leader => "the leader",
             Victim::Follower => "a follower",
         };
-        write!(f, "{deed} of {victim}")
+        write!(f, "{kind} of {victim}")
     }
 }
 
@@ -304,7 +304,7 @@ mod tests {
         let outages = vec![Duration::from_millis(700); 19];
         let mut report = Report { outages, ..Report::default() };
         assert_eq!(
-            report.gaps(5),
+            report.coverage_gaps(5),
             [
                 "there was no pause of a follower",
                 "there was no isolation of the leader",
@@ -314,6 +314,6 @@ mod tests {
         );
         report.outages.push(Duration::ZERO);
         report.noticed.extend(FAULTS[..REQUIRED].iter().map(|fault| (*fault, 1)));
-        assert_eq!(report.gaps(5), Vec::<String>::new());
+        assert_eq!(report.coverage_gaps(5), Vec::<String>::new());
     }
 }

@@ -10,12 +10,12 @@ use tokio::time::MissedTickBehavior;
 
 use crate::cluster::{Cluster, NODES};
 use crate::grpc::Client;
-use crate::kms::Kms;
+use crate::kms::KmsClient;
 
 /// The interval at which a mutation is sent to each surviving node.
 const INTERVAL: Duration = Duration::from_millis(10);
 /// The timeout of each mutation. It keeps the number in flight within one connection's limit.
-const PATIENCE: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long an outage may last before the cluster counts as lost.
 const LIMIT: Duration = Duration::from_secs(15);
 
@@ -35,14 +35,15 @@ impl Probe {
         let target = |node| cluster.target(node, Wire::Proto);
         let description = Some("the probe's".to_owned());
         let input = kms::CreateKeyRequest { description, ..Default::default() };
-        let created = Kms::new(target(0), Wire::Proto, LIMIT).call(&input, "the probe").await?;
+        let created =
+            KmsClient::new(target(0), Wire::Proto, LIMIT).call(&input, "the probe").await?;
         let created: kms::CreateKeyResponse = match created.result {
             Ok(created) => created,
             Err(refusal) => bail!("CreateKey was refused: {}", refusal.code),
         };
         let key_id = created.key_metadata.context("no metadata")?.key_id;
         let message = keystead_api::encode(Wire::Proto, &kms::EnableKeyRequest { key_id });
-        let client = |node| Client::new(target(node)).with_patience(PATIENCE);
+        let client = |node| Client::new(target(node)).with_timeout(REQUEST_TIMEOUT);
         Ok(Self { clients: (0..NODES).map(client).collect(), message })
     }
 

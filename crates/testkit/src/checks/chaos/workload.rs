@@ -8,7 +8,7 @@ use fastrand::Rng;
 use keystead_api::Wire;
 use tokio::task::JoinHandle;
 
-use super::caller::{Caller, Manner, Sealed, Seen};
+use super::recording_client::{Ciphertext, ClientLog, ClientSettings, RecordingClient};
 use crate::checks::worker_rng;
 use crate::cluster::{Cluster, NODES};
 
@@ -17,18 +17,18 @@ pub(super) const CLIENTS: usize = 16;
 /// The number of keys in use at a time. New keys replace old ones to keep histories short.
 const KEYS: usize = 32;
 /// The number of ciphertexts kept for decryption, per key.
-const AT_HAND: usize = 8;
+const CIPHERTEXTS_PER_KEY: usize = 8;
 /// Most clients time out quickly and try another node. Some wait longer, so that their requests are
 /// still pending when a paused node resumes.
-const IMPATIENT: Duration = Duration::from_millis(300);
-const PATIENT: Duration = Duration::from_secs(6);
+const SHORT_TIMEOUT: Duration = Duration::from_millis(300);
+const LONG_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long a client retries a mutation whose outcome is unknown.
-const PERSISTENCE: Duration = Duration::from_secs(15);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The running clients.
 pub(super) struct Workload {
     shared: Arc<Shared>,
-    clients: Vec<JoinHandle<Seen>>,
+    clients: Vec<JoinHandle<ClientLog>>,
 }
 
 struct Shared {
@@ -40,7 +40,7 @@ struct Shared {
 
 struct Key {
     id: Arc<str>,
-    sealed: Mutex<Vec<Arc<Sealed>>>,
+    encrypted: Mutex<Vec<Arc<Ciphertext>>>,
 }
 
 impl Workload {
@@ -49,10 +49,10 @@ impl Workload {
         let shared = Arc::new(Shared { stop: false.into(), think, keys: Mutex::default() });
         let client = |number| {
             let wire = if number % 2 == 0 { Wire::AwsJson } else { Wire::Proto };
-            let patience = if number % 8 < 2 { PATIENT } else { IMPATIENT };
-            let manner = Manner { wire, patience, persistence: PERSISTENCE };
+            let request_timeout = if number % 8 < 2 { LONG_TIMEOUT } else { SHORT_TIMEOUT };
+            let settings = ClientSettings { wire, request_timeout, retry_timeout: RETRY_TIMEOUT };
             let rng = worker_rng(seed, number);
-            let caller = Caller::new(cluster, 0..NODES, number, manner, began, rng);
+            let caller = RecordingClient::new(cluster, 0..NODES, number, settings, began, rng);
             let client = Client { number, caller, shared: shared.clone(), made: 0 };
             tokio::spawn(client.work())
         };
@@ -64,9 +64,9 @@ impl Workload {
     ///
     /// # Errors
     /// A client panicked.
-    pub(super) async fn finish(self) -> anyhow::Result<Seen> {
+    pub(super) async fn finish(self) -> anyhow::Result<ClientLog> {
         self.shared.stop.store(true, Ordering::Relaxed);
-        let mut seen = Seen::default();
+        let mut seen = ClientLog::default();
         for client in self.clients {
             seen.add(client.await?);
         }
@@ -76,13 +76,13 @@ impl Workload {
 
 struct Client {
     number: usize,
-    caller: Caller,
+    caller: RecordingClient,
     shared: Arc<Shared>,
     made: usize,
 }
 
 impl Client {
-    async fn work(mut self) -> Seen {
+    async fn work(mut self) -> ClientLog {
         while !self.shared.stop.load(Ordering::Relaxed) {
             match self.shared.choose(self.caller.rng()) {
                 Some(key) => self.step(&key).await,
@@ -117,26 +117,26 @@ impl Client {
         self.made += 1;
         let description = format!("key {} of client {}", self.made, self.number);
         if let Some(id) = self.caller.create(&description).await {
-            let key = Arc::new(Key { id, sealed: Mutex::default() });
+            let key = Arc::new(Key { id, encrypted: Mutex::default() });
             self.encrypt(&key).await;
             self.shared.add(key, self.caller.rng());
         }
     }
 
     async fn encrypt(&mut self, key: &Key) {
-        if let Some(sealed) = self.caller.encrypt(&key.id).await {
-            let mut all = key.sealed.lock().unwrap_or_else(PoisonError::into_inner);
-            put(&mut all, sealed, AT_HAND, self.caller.rng());
+        if let Some(encrypted) = self.caller.encrypt(&key.id).await {
+            let mut all = key.encrypted.lock().unwrap_or_else(PoisonError::into_inner);
+            put(&mut all, encrypted, CIPHERTEXTS_PER_KEY, self.caller.rng());
         }
     }
 
     async fn decrypt(&mut self, key: &Key) {
-        let sealed = {
-            let sealed = key.sealed.lock().unwrap_or_else(PoisonError::into_inner);
-            self.caller.rng().choice(&*sealed).cloned()
+        let encrypted = {
+            let encrypted = key.encrypted.lock().unwrap_or_else(PoisonError::into_inner);
+            self.caller.rng().choice(&*encrypted).cloned()
         };
-        match sealed {
-            Some(sealed) => self.caller.decrypt(&sealed).await,
+        match encrypted {
+            Some(encrypted) => self.caller.decrypt(&encrypted).await,
             None => self.encrypt(key).await,
         }
     }

@@ -6,9 +6,9 @@ use super::calls::Call;
 use crate::checks::Outcome;
 use crate::client::Reply;
 use crate::damage;
-use crate::grpc::Answer;
+use crate::grpc::GrpcResponse;
 
-const SHOWN: usize = 10;
+const MAX_SHOWN: usize = 10;
 
 /// Errors that the service returns before it decodes the body, or to an unauthorised caller.
 const BEFORE_DECODING: &[&str] = &[
@@ -64,7 +64,7 @@ impl Counts {
         &mut self,
         operation: &str,
         call: &Call,
-        answer: &Answer,
+        answer: &GrpcResponse,
         described: impl Fn() -> String,
     ) {
         let code = answer.code();
@@ -112,10 +112,10 @@ impl Counts {
 
     /// Adds a violation for each kind of failure and for each decoder that was not exercised.
     pub(super) fn judge(&self, operations: &[&str], outcome: &mut Outcome) {
-        for (kind, (count, example)) in self.failures.iter().take(SHOWN) {
+        for (kind, (count, example)) in self.failures.iter().take(MAX_SHOWN) {
             outcome.violation(format!("{kind}, {count} times, such as for {example}"));
         }
-        outcome.require(self.failures.len() <= SHOWN, || {
+        outcome.require(self.failures.len() <= MAX_SHOWN, || {
             format!("{} kinds of failures in all", self.failures.len())
         });
         for (wire, mutated) in [("AWS JSON", &self.json), ("gRPC", &self.grpc)] {
@@ -193,7 +193,8 @@ mod tests {
     fn answered(status: Status, known: bool, authentic: bool) -> Vec<String> {
         let request = Request::new(http_body_util::Full::default());
         let call = Call { request, known, authentic };
-        let answer = Answer { http_status: 200, status: Some(status), ..Answer::default() };
+        let answer =
+            GrpcResponse { http_status: 200, status: Some(status), ..GrpcResponse::default() };
         let mut counts = Counts::default();
         counts.grpc("Encrypt", &call, &answer, || "bytes".into());
         let mut outcome = Outcome::default();

@@ -18,12 +18,13 @@ pub(super) const ACTIONS: [&str; 5] =
 pub(super) type Statement<'a> = (&'a str, &'a [&'a str]);
 
 /// Returns a key policy that allows the key's account everything, plus `extra_statements`.
-pub(super) fn policy(whom: &str, of_whom: &[Statement<'_>]) -> String {
-    let statement = |effect: &str, whom: &str, actions: &[&str]| {
-        let principal = json!({ "AWS": whom });
+pub(super) fn policy(principal_arn: &str, extra_statements: &[Statement<'_>]) -> String {
+    let statement = |effect: &str, principal_arn: &str, actions: &[&str]| {
+        let principal = json!({ "AWS": principal_arn });
         json!({ "Effect": effect, "Principal": principal, "Action": actions, "Resource": "*" })
     };
-    let more = of_whom.iter().map(|(effect, actions)| statement(effect, whom, actions));
+    let more =
+        extra_statements.iter().map(|(effect, actions)| statement(effect, principal_arn, actions));
     let statements: Vec<_> =
         std::iter::once(statement("Allow", &root(ACCOUNT), &["kms:*"])).chain(more).collect();
     json!({ "Version": "2012-10-17", "Statement": statements }).to_string()
@@ -36,10 +37,10 @@ pub(super) fn root(account: &str) -> String {
 /// Creates a key with the result of [`policy`] as its policy, and returns its ARN.
 pub(super) async fn create_key(
     owner: &mut Owner,
-    whom: &str,
-    of_whom: &[Statement<'_>],
+    principal_arn: &str,
+    extra_statements: &[Statement<'_>],
 ) -> Result<String> {
-    let policy = Some(policy(whom, of_whom));
+    let policy = Some(policy(principal_arn, extra_statements));
     let input = kms::CreateKeyRequest { policy, ..Default::default() };
     let made = owner.kms::<_, kms::CreateKeyResponse>(&input).await?;
     let metadata = made.output.key_metadata.context("CreateKey told nothing")?;

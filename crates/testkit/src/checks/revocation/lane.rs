@@ -12,30 +12,30 @@ use keystead_api::Wire;
 use tokio::sync::watch;
 
 use super::clock::Clock;
-use super::household::Household;
+use super::iam_fixture::IamFixture;
 use super::owner::{Acknowledged, Owner};
 use super::right::{KINDS, Kind, Right};
-use super::worker::{Seen, Worker};
-use crate::checkers::race::{self, Found, Race, Told};
-use crate::checks::revocation::giving::People;
+use super::worker::{UseLog, Worker};
+use crate::checkers::race::{self, Findings, Race, UseOutcome};
+use crate::checks::revocation::setup::Principals;
 use crate::checks::worker_rng;
 use crate::client::AccessKey;
 use crate::cluster::{Cluster, NODES};
-use crate::kms::Kms;
+use crate::kms::KmsClient;
 
 /// How long a user waits for a response: longer than most elections take.
-const PATIENCE: Duration = Duration::from_millis(1500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long it may take until the first use of a new right succeeds.
 const FIRST_USE: Duration = Duration::from_secs(30);
 /// The longest time from the first use to the revocation, in milliseconds.
-const LEAD: u64 = 60;
+const MAX_REVOCATION_DELAY: u64 = 60;
 
 pub(super) struct Lane {
     clock: Clock,
     rng: Rng,
     number: usize,
     owner: Owner,
-    users: Vec<Kms>,
+    users: Vec<KmsClient>,
     tenant: AccessKey,
     left: Arc<AtomicUsize>,
     results: Results,
@@ -45,7 +45,7 @@ pub(super) struct Lane {
 #[derive(Default)]
 pub(super) struct Results {
     pub(super) races: BTreeMap<Kind, usize>,
-    pub(super) found: Found,
+    pub(super) found: Findings,
     pub(super) unexpected: BTreeMap<String, usize>,
     /// The number of retried revocations and other calls that found their target already gone.
     pub(super) gone: usize,
@@ -67,16 +67,18 @@ impl Lane {
         let wire = if number.is_multiple_of(2) { Wire::AwsJson } else { Wire::Proto };
         let owner = Owner::new(cluster, wire, clock, rng.fork());
         // Users call over AWS JSON: rights belong to access keys, which gRPC does not use.
-        let user = |node| Kms::new(cluster.target(node, Wire::AwsJson), Wire::AwsJson, PATIENCE);
+        let user = |node| {
+            KmsClient::new(cluster.target(node, Wire::AwsJson), Wire::AwsJson, REQUEST_TIMEOUT)
+        };
         let users = (0..NODES).map(user).collect();
         Self { clock, rng, number, owner, users, tenant, left, results: Results::default() }
     }
 
     pub(super) async fn run(mut self) -> Results {
-        match Household::found(&mut self.owner, self.number).await {
-            Ok(household) => {
+        match IamFixture::create(&mut self.owner, self.number).await {
+            Ok(iam_fixture) => {
                 let tenant = self.tenant.clone();
-                self.races(&People { tenant, household }).await;
+                self.races(&Principals { tenant, iam_fixture }).await;
             }
             Err(error) => self.results.failed.push(format!("before the races: {error:#}")),
         }
@@ -84,11 +86,11 @@ impl Lane {
         self.results
     }
 
-    async fn races(&mut self, people: &People) {
+    async fn races(&mut self, principals: &Principals) {
         let take = |left: usize| left.checked_sub(1);
         while let Ok(left) = self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take) {
             let kind = KINDS[left % KINDS.len()];
-            match self.race(kind, people).await {
+            match self.race(kind, principals).await {
                 Ok(found) => {
                     *self.results.races.entry(kind).or_default() += 1;
                     self.results.found.add(found);
@@ -98,21 +100,21 @@ impl Lane {
         }
     }
 
-    async fn race(&mut self, kind: Kind, people: &People) -> Result<Found> {
-        let right = kind.give(&mut self.owner, people).await?;
+    async fn race(&mut self, kind: Kind, principals: &Principals) -> Result<Findings> {
+        let right = kind.give(&mut self.owner, principals).await?;
         for user in &mut self.users {
-            user.act_as(&right.holder);
+            user.set_access_key(&right.holder);
         }
         let first = self.first_use(&right).await?;
-        let sealed = first.sealed;
-        let (told, heard) = watch::channel(false);
+        let ciphertext = first.ciphertext;
+        let (revoked_tx, revoked_rx) = watch::channel(false);
         let workers: Vec<_> = workers(&mut self.users, &mut self.rng, self.clock, &right)
             .map(|mut worker| {
-                worker.sealed.clone_from(&sealed);
-                worker.work(heard.clone())
+                worker.ciphertext.clone_from(&ciphertext);
+                worker.work(revoked_rx.clone())
             })
             .collect();
-        let revoking = revoke(&mut self.owner, &right, &told);
+        let revoking = revoke(&mut self.owner, &right, &revoked_tx);
         let (revoked, seen) = join(revoking, join_all(workers)).await;
         let mut all = first.seen;
         seen.into_iter().for_each(|seen| all.add(seen));
@@ -125,34 +127,34 @@ impl Lane {
     }
 
     /// Calls Encrypt through random nodes until it succeeds, to show that the right exists.
-    async fn first_use(&mut self, right: &Right) -> Result<First> {
+    async fn first_use(&mut self, right: &Right) -> Result<FirstUse> {
         let start = Instant::now();
-        let mut seen = Seen::default();
+        let mut seen = UseLog::default();
         loop {
             let node = self.rng.usize(..NODES);
             let worker = workers(&mut self.users, &mut self.rng, self.clock, right).nth(node);
             let mut worker = worker.context("there is no such node")?;
             worker.encrypt().await;
-            let (sealed, new) = (worker.sealed, worker.seen);
-            let told = new.uses.last().map(|one| one.told);
+            let (ciphertext, new) = (worker.ciphertext, worker.seen);
+            let outcome = new.uses.last().map(|one| one.outcome);
             seen.add(new);
-            if sealed.is_some() {
-                return Ok(First { sealed, seen });
+            if ciphertext.is_some() {
+                return Ok(FirstUse { ciphertext, seen });
             }
-            ensure!(told != Some(Told::Refused), "a right that was given is not there");
+            ensure!(outcome != Some(UseOutcome::Refused), "a right that was given is not there");
             ensure!(start.elapsed() < FIRST_USE, "no use succeeded in {FIRST_USE:?}");
         }
     }
 }
 
-struct First {
-    sealed: Option<bytes::Bytes>,
-    seen: Seen,
+struct FirstUse {
+    ciphertext: Option<bytes::Bytes>,
+    seen: UseLog,
 }
 
 /// Returns one worker per node that uses the right.
 fn workers<'a>(
-    users: &'a mut [Kms],
+    users: &'a mut [KmsClient],
     rng: &'a mut Rng,
     clock: Clock,
     right: &'a Right,
@@ -163,9 +165,9 @@ fn workers<'a>(
         clock,
         rng: rng.fork(),
         key: &right.key,
-        sealed: None,
+        ciphertext: None,
         mutation: right.mutation,
-        seen: Seen::default(),
+        seen: UseLog::default(),
     })
 }
 
@@ -173,12 +175,12 @@ fn workers<'a>(
 async fn revoke(
     owner: &mut Owner,
     right: &Right,
-    told: &watch::Sender<bool>,
+    revoked_tx: &watch::Sender<bool>,
 ) -> Result<Acknowledged<()>> {
-    let lead = Duration::from_millis(owner.rng().u64(..=LEAD));
+    let lead = Duration::from_millis(owner.rng().u64(..=MAX_REVOCATION_DELAY));
     tokio::time::sleep(lead).await;
     let revoked = right.revoke(owner).await;
-    told.send_replace(true);
+    revoked_tx.send_replace(true);
     revoked
 }
 

@@ -14,14 +14,14 @@ use tokio::time::timeout;
 use super::clock::Clock;
 use crate::client::AccessKey;
 use crate::cluster::{Cluster, NODES};
-use crate::kms::{Answer, Kms};
+use crate::kms::{ApiResponse, KmsClient};
 use crate::node::{ACCOUNT, REGION};
-use crate::query::{Query, Service};
+use crate::query::{QueryClient, Service};
 
 /// How long the owner waits for one response.
-const PATIENCE: Duration = Duration::from_millis(1500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long the owner retries one call.
-const PERSISTENCE: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest pause between two attempts of one call, in milliseconds.
 const PAUSE: u64 = 50;
 
@@ -31,9 +31,9 @@ const GONE: [&str; 2] = ["InvalidGrantIdException", "NoSuchEntity"];
 pub(super) struct Owner {
     rng: Rng,
     clock: Clock,
-    kms: Vec<Kms>,
-    iam: Vec<Query>,
-    sts: Vec<Query>,
+    kms: Vec<KmsClient>,
+    iam: Vec<QueryClient>,
+    sts: Vec<QueryClient>,
     admin_sockets: Vec<PathBuf>,
     /// The number of retries that found their target already gone.
     pub(super) gone: usize,
@@ -49,23 +49,25 @@ pub(super) struct Acknowledged<O> {
 }
 
 /// The state of a call across its attempts.
-struct Calling<'a> {
+struct PendingCall<'a> {
     name: &'a str,
     clock: Clock,
     start: Instant,
     invoked: u64,
     invocation: String,
     /// Whether an earlier attempt ended with an unknown outcome.
-    open: bool,
+    uncertain: bool,
     gone: bool,
 }
 
 impl Owner {
     /// Creates the owner: the root of the cluster's account, which calls KMS over `wire`.
     pub(super) fn new(cluster: &Cluster, wire: Wire, clock: Clock, rng: Rng) -> Self {
-        let kms = |node| Kms::new(cluster.target(node, wire), wire, PATIENCE);
+        let kms = |node| KmsClient::new(cluster.target(node, wire), wire, REQUEST_TIMEOUT);
         let query = |service| {
-            let client = |node| Query::new(cluster.target(node, Wire::AwsJson), service, PATIENCE);
+            let client = |node| {
+                QueryClient::new(cluster.target(node, Wire::AwsJson), service, REQUEST_TIMEOUT)
+            };
             (0..NODES).map(client).collect()
         };
         let (iam, sts) = (query(Service::Iam), query(Service::Sts));
@@ -85,12 +87,12 @@ impl Owner {
         &mut self,
         input: &I,
     ) -> Result<Acknowledged<O>> {
-        let mut calling = self.calling(I::NAME);
+        let mut pending = self.begin_call(I::NAME);
         loop {
             let node = self.rng.usize(..NODES);
-            let answer = self.kms[node].call(input, &calling.invocation).await;
-            if let Some(acknowledged) = calling.outcome(answer)? {
-                self.gone += usize::from(calling.gone);
+            let answer = self.kms[node].call(input, &pending.invocation).await;
+            if let Some(acknowledged) = pending.outcome(answer)? {
+                self.gone += usize::from(pending.gone);
                 return Ok(acknowledged);
             }
             self.pause().await;
@@ -106,12 +108,12 @@ impl Owner {
         action: &str,
         parameters: &[(&str, &str)],
     ) -> Result<Acknowledged<String>> {
-        let mut calling = self.calling(action);
+        let mut pending = self.begin_call(action);
         loop {
             let node = self.rng.usize(..NODES);
-            let answer = self.iam[node].call(action, parameters, &calling.invocation).await;
-            if let Some(acknowledged) = calling.outcome(answer)? {
-                self.gone += usize::from(calling.gone);
+            let answer = self.iam[node].call(action, parameters, &pending.invocation).await;
+            if let Some(acknowledged) = pending.outcome(answer)? {
+                self.gone += usize::from(pending.gone);
                 return Ok(acknowledged);
             }
             self.pause().await;
@@ -137,12 +139,12 @@ impl Owner {
         action: &str,
         parameters: &[(&str, &str)],
     ) -> Result<String> {
-        let mut calling = self.calling(action);
+        let mut pending = self.begin_call(action);
         loop {
             let node = self.rng.usize(..NODES);
-            self.sts[node].act_as(access_key);
-            let answer = self.sts[node].call(action, parameters, &calling.invocation).await;
-            if let Some(acknowledged) = calling.outcome(answer)? {
+            self.sts[node].set_access_key(access_key);
+            let answer = self.sts[node].call(action, parameters, &pending.invocation).await;
+            if let Some(acknowledged) = pending.outcome(answer)? {
                 return Ok(acknowledged.output);
             }
             self.pause().await;
@@ -160,27 +162,27 @@ impl Owner {
             of: Some(Of::Role(role.into())),
             reached_too: false,
         };
-        let mut calling = self.calling("revoke-sessions");
+        let mut pending = self.begin_call("revoke-sessions");
         loop {
             let node = self.rng.usize(..NODES);
             let attempt = revoke(&self.admin_sockets[node], &request);
-            let answer = match timeout(PATIENCE, attempt).await {
-                Ok(Ok(())) => Ok(Answer { result: Ok(()), index: None }),
+            let answer = match timeout(REQUEST_TIMEOUT, attempt).await {
+                Ok(Ok(())) => Ok(ApiResponse { result: Ok(()), index: None }),
                 Ok(Err(error)) => Err(error),
                 Err(late) => Err(late.into()),
             };
-            if let Some(acknowledged) = calling.outcome(answer)? {
+            if let Some(acknowledged) = pending.outcome(answer)? {
                 return Ok(acknowledged);
             }
             self.pause().await;
         }
     }
 
-    fn calling<'a>(&mut self, name: &'a str) -> Calling<'a> {
+    fn begin_call<'a>(&mut self, name: &'a str) -> PendingCall<'a> {
         let (clock, start) = (self.clock, Instant::now());
         let invocation = format!("{:032x}", self.rng.u128(..));
         let invoked = clock.now();
-        Calling { name, clock, start, invoked, invocation, open: false, gone: false }
+        PendingCall { name, clock, start, invoked, invocation, uncertain: false, gone: false }
     }
 
     async fn pause(&mut self) {
@@ -190,15 +192,15 @@ impl Owner {
 
 pub(super) async fn revoke(socket: &Path, request: &proto::RevokeSessionsRequest) -> Result<()> {
     let mut admin = AdminClient::connect(socket).await?;
-    AdminClient::told(admin.api().revoke_sessions(request.clone()).await)?;
+    AdminClient::into_message(admin.api().revoke_sessions(request.clone()).await)?;
     Ok(())
 }
 
-impl Calling<'_> {
+impl PendingCall<'_> {
     /// Returns the acknowledgement if this attempt settles the call, or `None` to retry.
     fn outcome<O: Default>(
         &mut self,
-        answer: Result<Answer<O>>,
+        answer: Result<ApiResponse<O>>,
     ) -> Result<Option<Acknowledged<O>>> {
         let name = self.name;
         let acknowledged = |output, index| {
@@ -206,26 +208,26 @@ impl Calling<'_> {
             Ok(Some(Acknowledged { output, invoked, acknowledged, index }))
         };
         let said = match answer {
-            Ok(Answer { result: Ok(output), index }) => {
+            Ok(ApiResponse { result: Ok(output), index }) => {
                 return acknowledged(output, index);
             }
             // An earlier attempt took effect, and this attempt saw the resulting state.
-            Ok(Answer { result: Err(refusal), index })
-                if self.open && GONE.contains(&&*refusal.code) =>
+            Ok(ApiResponse { result: Err(refusal), index })
+                if self.uncertain && GONE.contains(&&*refusal.code) =>
             {
                 self.gone = true;
                 return acknowledged(O::default(), index);
             }
-            Ok(Answer { result: Err(refusal), .. }) if !refusal.passing => {
+            Ok(ApiResponse { result: Err(refusal), .. }) if !refusal.transient => {
                 bail!("{name}: {}", refusal.code)
             }
-            Ok(Answer { result: Err(refusal), .. }) => refusal.code,
+            Ok(ApiResponse { result: Err(refusal), .. }) => refusal.code,
             Err(error) => format!("{error:#}"),
         };
-        if self.start.elapsed() > PERSISTENCE {
-            bail!("{name} did not succeed in {PERSISTENCE:?}: {said}");
+        if self.start.elapsed() > RETRY_TIMEOUT {
+            bail!("{name} did not succeed in {RETRY_TIMEOUT:?}: {said}");
         }
-        self.open = true;
+        self.uncertain = true;
         Ok(None)
     }
 }

@@ -3,8 +3,8 @@
 use anyhow::{Context, Result};
 use serde_json::json;
 
-use super::household::{
-    Household, POLICY, access_key, create_role, create_user, document, told_key,
+use super::iam_fixture::{
+    IamFixture, POLICY, access_key, create_role, create_user, document, parse_access_key,
 };
 use super::owner::Owner;
 use super::right::{Kind, Revocation, Right};
@@ -23,19 +23,19 @@ const FAR_AHEAD: &str = "2099-12-31T00:00:00Z";
 ///
 /// # Errors
 /// The errors of [`Owner::kms`] and [`Owner::iam`].
-pub(super) async fn give(kind: Kind, owner: &mut Owner, household: &Household) -> Result<Right> {
-    let Household { entitled, switched, taker_key, role, entitled_role, .. } = household;
-    let (mut key, mut ending) = (household.key.clone(), Vec::new());
+pub(super) async fn give(kind: Kind, owner: &mut Owner, iam_fixture: &IamFixture) -> Result<Right> {
+    let IamFixture { entitled, toggled_key, assumer_key, role, entitled_role, .. } = iam_fixture;
+    let (mut key, mut ending) = (iam_fixture.key.clone(), Vec::new());
     let of_issuer = |id: &str| vec![("UserName", entitled.clone()), ("AccessKeyId", id.into())];
     let holder = match kind {
         Kind::InactiveIssuer => {
             let status = |status: &str| {
-                let of_key = of_issuer(&switched.id);
+                let of_key = of_issuer(&toggled_key.id);
                 ("UpdateAccessKey", [&of_key[..], &[("Status", status.into())]].concat())
             };
             owner.step(&status("Active")).await?;
             ending.push(status("Inactive"));
-            assume(owner, switched, entitled_role).await?
+            assume(owner, toggled_key, entitled_role).await?
         }
         Kind::DeletedIssuer => {
             let issuer = access_key(owner, entitled).await?;
@@ -43,7 +43,7 @@ pub(super) async fn give(kind: Kind, owner: &mut Owner, household: &Household) -
             session_token(owner, &issuer).await?
         }
         Kind::DeletedUser => {
-            let name = fresh(owner, "mortal");
+            let name = unique_name(owner, "mortal");
             create_user(owner, &name, true).await?;
             let issuer = access_key(owner, &name).await?;
             let of_user = ("UserName", &*name);
@@ -54,25 +54,27 @@ pub(super) async fn give(kind: Kind, owner: &mut Owner, household: &Household) -
             session_token(owner, &issuer).await?
         }
         Kind::DeletedRole => {
-            let name = fresh(owner, "mortal-role");
-            create_role(owner, &name, &household.taker).await?;
+            let name = unique_name(owner, "mortal-role");
+            create_role(owner, &name, &iam_fixture.assumer).await?;
             // The key policy gives the right, so the role has no policy to delete first.
             key = create_key(owner, &role_arn(&name), &[("Allow", &ACTIONS)]).await?;
             ending.push(step("DeleteRole", &[("RoleName", &name)]));
-            assume(owner, taker_key, &name).await?
+            assume(owner, assumer_key, &name).await?
         }
         _ => {
-            owner.step(&written(role, POLICY, &document())).await?;
-            owner.step(&written(role, DENIAL, &denial(LONG_AGO))).await?;
+            owner.step(&put_role_policy(role, POLICY, &document())).await?;
+            owner.step(&put_role_policy(role, DENIAL, &denial(LONG_AGO))).await?;
             match kind {
                 Kind::RolePolicy => {
                     let parameters = [("RoleName", &**role), ("PolicyName", POLICY)];
                     ending.push(step("DeleteRolePolicy", &parameters));
                 }
-                Kind::OlderSessions => ending.push(written(role, DENIAL, &denial(FAR_AHEAD))),
+                Kind::OlderSessions => {
+                    ending.push(put_role_policy(role, DENIAL, &denial(FAR_AHEAD)))
+                }
                 _ => {}
             }
-            assume(owner, taker_key, role).await?
+            assume(owner, assumer_key, role).await?
         }
     };
     let revocation = match kind {
@@ -82,7 +84,7 @@ pub(super) async fn give(kind: Kind, owner: &mut Owner, household: &Household) -
     Ok(Right { key, mutation: Mutation::TagResource, holder, revocation })
 }
 
-fn fresh(owner: &mut Owner, what: &str) -> String {
+fn unique_name(owner: &mut Owner, what: &str) -> String {
     format!("{what}-{:016x}", owner.rng().u64(..))
 }
 
@@ -91,7 +93,7 @@ fn role_arn(name: &str) -> String {
 }
 
 /// Returns the step that puts an inline policy on a role.
-fn written(role: &str, name: &str, document: &str) -> Step {
+fn put_role_policy(role: &str, name: &str, document: &str) -> Step {
     let parameters = [("RoleName", role), ("PolicyName", name), ("PolicyDocument", document)];
     step("PutRolePolicy", &parameters)
 }
@@ -108,10 +110,10 @@ async fn assume(owner: &mut Owner, issuer: &AccessKey, role: &str) -> Result<Acc
     let arn = role_arn(role);
     let parameters = [("RoleArn", &*arn), ("RoleSessionName", "racing")];
     let made = owner.sts(issuer, "AssumeRole", &parameters).await?;
-    told_key(&made).context("AssumeRole told no credentials")
+    parse_access_key(&made).context("AssumeRole told no credentials")
 }
 
 async fn session_token(owner: &mut Owner, issuer: &AccessKey) -> Result<AccessKey> {
     let made = owner.sts(issuer, "GetSessionToken", &[]).await?;
-    told_key(&made).context("GetSessionToken told no credentials")
+    parse_access_key(&made).context("GetSessionToken told no credentials")
 }

@@ -10,13 +10,13 @@ use keystead_api::{ErrorCode, Message, kms};
 use tokio::sync::watch;
 
 use super::clock::Clock;
-use crate::checkers::race::{Told, Use};
+use crate::checkers::race::{Use, UseOutcome};
 use crate::checks::revocation::keys::root;
-use crate::kms::{Answer, Kms};
+use crate::kms::{ApiResponse, KmsClient};
 use crate::node::ACCOUNT;
 
 /// The number of uses, per node, after the revocation is acknowledged.
-const AFTER: usize = 2;
+const USES_AFTER_REVOCATION: usize = 2;
 /// The longest pause between two uses before the revocation, in milliseconds.
 const PAUSE: u64 = 12;
 
@@ -39,19 +39,19 @@ pub(super) enum Mutation {
 /// A user of a key that calls one node.
 pub(super) struct Worker<'a> {
     pub(super) node: usize,
-    pub(super) client: &'a mut Kms,
+    pub(super) client: &'a mut KmsClient,
     pub(super) clock: Clock,
     pub(super) rng: Rng,
     pub(super) key: &'a str,
     /// The latest ciphertext under the key, if there is one.
-    pub(super) sealed: Option<Bytes>,
+    pub(super) ciphertext: Option<Bytes>,
     pub(super) mutation: Mutation,
-    pub(super) seen: Seen,
+    pub(super) seen: UseLog,
 }
 
 /// The uses and errors that a worker recorded.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct UseLog {
     pub(super) uses: Vec<Use>,
     /// Errors that neither a fault nor the revocation explains, with their counts.
     pub(super) unexpected: BTreeMap<String, usize>,
@@ -59,8 +59,8 @@ pub(super) struct Seen {
 
 impl Worker<'_> {
     /// Uses the key until the revocation is acknowledged, then `USES_AFTER_REVOCATION` more times.
-    pub(super) async fn work(mut self, mut revoked: watch::Receiver<bool>) -> Seen {
-        let mut left = AFTER;
+    pub(super) async fn work(mut self, mut revoked: watch::Receiver<bool>) -> UseLog {
+        let mut left = USES_AFTER_REVOCATION;
         while left > 0 {
             let after = *revoked.borrow_and_update();
             self.step().await;
@@ -92,12 +92,13 @@ impl Worker<'_> {
             ..Default::default()
         };
         let output = self.perform::<_, kms::EncryptResponse>("Encrypt", false, &input).await;
-        self.sealed = output.and_then(|output| output.ciphertext_blob).or(self.sealed.take());
+        self.ciphertext =
+            output.and_then(|output| output.ciphertext_blob).or(self.ciphertext.take());
     }
 
     async fn decrypt(&mut self) {
         let input =
-            kms::DecryptRequest { ciphertext_blob: self.sealed.clone(), ..Default::default() };
+            kms::DecryptRequest { ciphertext_blob: self.ciphertext.clone(), ..Default::default() };
         self.perform::<_, kms::DecryptResponse>("Decrypt", false, &input).await;
     }
 
@@ -143,37 +144,39 @@ impl Worker<'_> {
         let invoked = self.clock.now();
         let answer = self.client.call::<I, O>(input, &invocation).await;
         let (node, returned) = (self.node, self.clock.now());
-        let (told, index, output) = self.meaning(operation, answer);
-        self.seen.uses.push(Use { operation, mutation, node, invoked, returned, told, index });
-        if told == Told::Nothing {
+        let (outcome, index, output) = self.classify(operation, answer);
+        self.seen.uses.push(Use { operation, mutation, node, invoked, returned, outcome, index });
+        if outcome == UseOutcome::Unknown {
             // Back off, so that a node that is down is not called in a tight loop.
             tokio::time::sleep(Duration::from_millis(PAUSE)).await;
         }
         output
     }
 
-    fn meaning<O>(
+    fn classify<O>(
         &mut self,
         operation: &str,
-        answer: Result<Answer<O>>,
-    ) -> (Told, Option<u64>, Option<O>) {
-        let Ok(Answer { result, index }) = answer else { return (Told::Nothing, None, None) };
+        answer: Result<ApiResponse<O>>,
+    ) -> (UseOutcome, Option<u64>, Option<O>) {
+        let Ok(ApiResponse { result, index }) = answer else {
+            return (UseOutcome::Unknown, None, None);
+        };
         let refusal = match result {
-            Ok(output) => return (Told::Done, index, Some(output)),
+            Ok(output) => return (UseOutcome::Done, index, Some(output)),
             Err(refusal) => refusal,
         };
         if REFUSALS.iter().any(|code| refusal.is(*code)) {
-            return (Told::Refused, index, None);
+            return (UseOutcome::Refused, index, None);
         }
-        if !refusal.passing {
+        if !refusal.transient {
             let what = format!("{operation}: {}", refusal.code);
             *self.seen.unexpected.entry(what).or_default() += 1;
         }
-        (Told::Nothing, None, None)
+        (UseOutcome::Unknown, None, None)
     }
 }
 
-impl Seen {
+impl UseLog {
     pub(super) fn add(&mut self, other: Self) {
         self.uses.extend(other.uses);
         for (what, times) in other.unexpected {

@@ -53,11 +53,11 @@ pub(super) enum Expected {
 pub(super) struct Call {
     pub(super) operation: &'static str,
     pub(super) input: Value,
-    pub(super) proof: Proof,
+    pub(super) assertion: Assertion,
 }
 
 /// How a call's response shows whether the vector is valid.
-pub(super) enum Proof {
+pub(super) enum Assertion {
     /// The call succeeds if and only if the vector is valid; the named member then has these bytes.
     Success(Option<(&'static str, Vec<u8>)>),
     /// The call succeeds; the named member has these bytes if and only if the vector is valid.
@@ -173,7 +173,7 @@ impl Plan {
                             calls: vec![Call {
                                 operation: "DeriveSharedSecret",
                                 input,
-                                proof: success("SharedSecret", &test.shared_secret),
+                                assertion: success("SharedSecret", &test.shared_secret),
                             }],
                         };
                         let job = self.job(ECDH, curve.spec, KeyUsage::KeyAgreement, &material);
@@ -250,10 +250,10 @@ fn mac_vector(test: &mac::Test, algorithm: &str, len: usize) -> Vector {
     let message = json!({ "MacAlgorithm": algorithm, "Message": STANDARD.encode(&test.msg[..]) });
     let mut said = message.clone();
     said["Mac"] = STANDARD.encode(&test.tag[..]).into();
-    let verify = Call { operation: "VerifyMac", input: said, proof: Proof::Success(None) };
+    let verify = Call { operation: "VerifyMac", input: said, assertion: Assertion::Success(None) };
     let (expected, calls) = if test.tag.len() == len {
-        let proof = Proof::Equality("Mac", test.tag.to_vec());
-        let generate = Call { operation: "GenerateMac", input: message, proof };
+        let assertion = Assertion::Equality("Mac", test.tag.to_vec());
+        let generate = Call { operation: "GenerateMac", input: message, assertion };
         (Expected::Result(test.result), vec![generate, verify])
     } else {
         (Expected::Refusal("part of a MAC"), vec![verify])
@@ -272,10 +272,14 @@ fn oaep_vector(test: &rsa_oaep::Test, spec: KeySpec, algorithm: &str) -> Vector 
             true => Expected::Result(test.result),
             false => Expected::Refusal("with a label"),
         },
-        calls: vec![Call { operation: "Decrypt", input, proof: success("Plaintext", &test.pt) }],
+        calls: vec![Call {
+            operation: "Decrypt",
+            input,
+            assertion: success("Plaintext", &test.pt),
+        }],
     }
 }
 
-fn success(member: &'static str, bytes: &[u8]) -> Proof {
-    Proof::Success(Some((member, bytes.to_vec())))
+fn success(member: &'static str, bytes: &[u8]) -> Assertion {
+    Assertion::Success(Some((member, bytes.to_vec())))
 }

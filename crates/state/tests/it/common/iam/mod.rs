@@ -1,7 +1,7 @@
 //! Builders for IAM commands.
 
+pub mod invalid;
 pub mod model;
-pub mod odd;
 mod random;
 
 use std::collections::BTreeMap;

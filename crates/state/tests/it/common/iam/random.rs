@@ -66,7 +66,7 @@ fn any_entity() -> BoxedStrategy<Option<EntityRef>> {
 }
 
 /// Returns commands that create a few entities of each kind, to run before the random commands.
-pub fn beginning() -> Vec<Operation> {
+pub fn initial_operations() -> Vec<Operation> {
     vec![
         create_user(0, "alice"),
         create_user(1, "bob"),

@@ -44,21 +44,21 @@ impl Model {
                 let size = all.split_whitespace().map(|part| part.chars().count()).sum::<usize>();
                 ensure(size <= limit, Reason::InlinePoliciesTooLong)?;
                 permissions.inline = inline;
-                self.lose(&id);
+                self.remove_rights(&id);
             }
             Operation::DeleteInlinePolicy(op) => {
                 ensure(good_name(&op.name), Reason::Malformed)?;
                 let (id, _, permissions) = self.holder(at, op.entity.as_ref())?;
                 let there = permissions.inline.remove(&op.name).is_some();
                 ensure(there, Reason::InlinePolicyNotFound)?;
-                self.lose(&id);
+                self.remove_rights(&id);
             }
             Operation::AttachPolicy(op) => {
                 let (id, ..) = self.holder(at, op.entity.as_ref())?;
                 let account = op.entity.as_ref().unwrap().account;
                 let policy = self.policy(at, account, &op.policy)?.id.clone();
                 if self.holder(at, op.entity.as_ref())?.2.attached.insert(policy) {
-                    self.lose(&id);
+                    self.remove_rights(&id);
                 }
             }
             Operation::DetachPolicy(op) => {
@@ -67,7 +67,7 @@ impl Model {
                 let policy = self.policy(at, account, &op.policy)?.id.clone();
                 let there = self.holder(at, op.entity.as_ref())?.2.attached.remove(&policy);
                 ensure(there, Reason::PolicyNotAttached)?;
-                self.lose(&id);
+                self.remove_rights(&id);
             }
             _ => return self.act_on_users_and_versions(at, operation),
         }
@@ -76,7 +76,7 @@ impl Model {
 
     fn create_user(&mut self, at: u64, op: &proto::CreateUser) -> Answer<()> {
         ensure(op.user_id.len() == 21 && good_path(&op.path), Reason::Malformed)?;
-        self.free(op.account, &op.name, EntityKind::User)?;
+        self.check_name_free(op.account, &op.name, EntityKind::User)?;
         ensure(!self.users.contains_key(&op.user_id), Reason::UniqueIdExists)?;
         let boundary = match op.boundary.as_str() {
             "" => None,
@@ -90,20 +90,20 @@ impl Model {
         let (created, groups) = (self.clock(), BTreeSet::new());
         let user =
             ModelUser { id, account, path, name, created, tags, permissions, boundary, groups };
-        self.lose(&user.id);
+        self.remove_rights(&user.id);
         self.users.insert(user.id.clone(), user);
         Ok(())
     }
 
     fn create_group(&mut self, op: &proto::CreateGroup) -> Answer<()> {
         ensure(good_path(&op.path), Reason::Malformed)?;
-        self.free(op.account, &op.name, EntityKind::Group)?;
+        self.check_name_free(op.account, &op.name, EntityKind::Group)?;
         ensure(!self.groups.contains_key(&op.group_id), Reason::UniqueIdExists)?;
         let (id, account) = (op.group_id.clone(), op.account);
         let (path, name) = (op.path.clone(), op.name.clone());
         let permissions = ModelPermissions::default();
         let group = ModelGroup { id, account, path, name, created: self.clock(), permissions };
-        self.lose(&group.id);
+        self.remove_rights(&group.id);
         self.groups.insert(group.id.clone(), group);
         Ok(())
     }
@@ -111,7 +111,7 @@ impl Model {
     fn create_policy(&mut self, op: &proto::CreateManagedPolicy) -> Answer<()> {
         let sound = good_path(&op.path) && !op.document.is_empty();
         ensure(sound, Reason::Malformed)?;
-        self.free(op.account, &op.name, EntityKind::ManagedPolicy)?;
+        self.check_name_free(op.account, &op.name, EntityKind::ManagedPolicy)?;
         ensure(!self.policies.contains_key(&op.policy_id), Reason::UniqueIdExists)?;
         let mut tags = Tags::new();
         add_tags(&mut tags, &op.tags)?;
@@ -128,7 +128,7 @@ impl Model {
             latest: 1,
             tags,
         };
-        self.lose(&policy.id);
+        self.remove_rights(&policy.id);
         self.policies.insert(policy.id.clone(), policy);
         Ok(())
     }
@@ -148,7 +148,7 @@ impl Model {
                 let user = self.user(at, op.account, &op.user)?;
                 let id = user.id.clone();
                 if user.groups.insert(group) {
-                    self.lose(&id);
+                    self.remove_rights(&id);
                 }
             }
             Operation::RemoveUserFromGroup(op) => {
@@ -156,7 +156,7 @@ impl Model {
                 let user = self.user(at, op.account, &op.user)?;
                 let id = user.id.clone();
                 if user.groups.remove(&group) {
-                    self.lose(&id);
+                    self.remove_rights(&id);
                 }
             }
             Operation::CreatePolicyVersion(op) => {
@@ -170,7 +170,7 @@ impl Model {
                 let (id, number) = (policy.id.clone(), policy.latest);
                 if op.set_as_default {
                     policy.default = number;
-                    self.lose(&id);
+                    self.remove_rights(&id);
                 }
                 return Ok(version_created(number));
             }
@@ -192,7 +192,7 @@ impl Model {
                     policy.default = op.version;
                     policy.updated = clock;
                     let id = policy.id.clone();
-                    self.lose(&id);
+                    self.remove_rights(&id);
                 }
             }
             _ => return self.act_on_access_keys(at, op),
@@ -233,7 +233,7 @@ impl Model {
                 if !op.suspended {
                     self.suspended.remove(&op.account);
                 } else if self.suspended.insert(op.account) {
-                    self.lose(&op.account.to_string());
+                    self.remove_rights(&op.account.to_string());
                 }
             }
             other => self.act_on_roles(at, other)?,
@@ -259,7 +259,7 @@ impl Model {
         if let Some(new_name) = new_name {
             // An entity may be renamed to its own name, in any case.
             if !same(new_name, name) {
-                self.free(account, new_name, kind)?;
+                self.check_name_free(account, new_name, kind)?;
             }
         }
         let (name, path) = match kind {
@@ -274,7 +274,7 @@ impl Model {
         };
         *name = new_name.unwrap_or(name).to_owned();
         *path = new_path.unwrap_or(path).to_owned();
-        self.lose(&id);
+        self.remove_rights(&id);
         Ok(())
     }
 
@@ -343,7 +343,7 @@ impl Model {
         let mut changed = tags.clone();
         change(&mut changed)?;
         *tags = changed;
-        self.lose(&id);
+        self.remove_rights(&id);
         Ok(())
     }
 
@@ -352,7 +352,7 @@ impl Model {
         if user.boundary != to {
             user.boundary = to;
             let id = user.id.clone();
-            self.lose(&id);
+            self.remove_rights(&id);
         }
         Ok(())
     }

@@ -201,23 +201,23 @@ impl Model {
 
     pub fn step(&mut self, at: u64, author: &Author, operation: &Operation) -> OutcomeResult {
         self.index += 1;
-        if !self.may_ask(at, author) {
+        if !self.is_author_fresh(at, author) {
             return stale();
         }
         self.act(at, operation).unwrap_or_else(|refusal| refusal)
     }
 
     /// Returns whether the author's rights are unchanged since log index `at`.
-    fn may_ask(&self, at: u64, author: &Author) -> bool {
+    fn is_author_fresh(&self, at: u64, author: &Author) -> bool {
         let (account, user, key) = match author {
             Author::System => return true,
             Author::Key(account, key) => (*account, None, Some(*key)),
             Author::User(account, number, key) => (*account, Some(user_id(*number)), *key),
             Author::Session(account, number, issued) => {
-                return self.may_ask_in_session(at, *account, &role_id(*number), *issued);
+                return self.is_session_fresh(at, *account, &role_id(*number), *issued);
             }
         };
-        let mut hangs_on = BTreeSet::new();
+        let mut dependencies = BTreeSet::new();
         let mut accounts = vec![account];
         if let Some(id) = key {
             let Some(key) = self.keys.get(id) else { return false };
@@ -229,33 +229,33 @@ impl Model {
         if let Some(id) = user {
             let Some(user) = self.users.get(&id) else { return false };
             accounts.push(user.account);
-            hangs_on.insert(id);
-            hangs_on.extend(user.permissions.attached.iter().cloned());
-            hangs_on.extend(user.boundary.iter().cloned());
+            dependencies.insert(id);
+            dependencies.extend(user.permissions.attached.iter().cloned());
+            dependencies.extend(user.boundary.iter().cloned());
             for id in &user.groups {
-                hangs_on.insert(id.clone());
-                hangs_on.extend(self.groups[id].permissions.attached.iter().cloned());
+                dependencies.insert(id.clone());
+                dependencies.extend(self.groups[id].permissions.attached.iter().cloned());
             }
         }
-        hangs_on.extend(accounts.iter().map(ToString::to_string));
+        dependencies.extend(accounts.iter().map(ToString::to_string));
         !accounts.iter().any(|account| self.suspended.contains(account))
-            && hangs_on.iter().all(|id| self.lost_at(id) <= at)
+            && dependencies.iter().all(|id| self.lost_at(id) <= at)
     }
 
-    fn may_ask_in_session(&self, at: u64, account: u64, role: &str, issued: u64) -> bool {
+    fn is_session_fresh(&self, at: u64, account: u64, role: &str, issued: u64) -> bool {
         let Some(role) = self.roles.get(role) else { return false };
         let accounts = [account, role.account];
-        let mut hangs_on: BTreeSet<_> = role.permissions.attached.iter().cloned().collect();
-        hangs_on.extend(role.boundary.iter().cloned());
-        hangs_on.insert(role.id.clone());
-        hangs_on.extend(accounts.iter().map(ToString::to_string));
+        let mut dependencies: BTreeSet<_> = role.permissions.attached.iter().cloned().collect();
+        dependencies.extend(role.boundary.iter().cloned());
+        dependencies.insert(role.id.clone());
+        dependencies.extend(accounts.iter().map(ToString::to_string));
         !accounts.iter().any(|account| self.suspended.contains(account))
-            && hangs_on.iter().all(|id| self.lost_at(id) <= at)
+            && dependencies.iter().all(|id| self.lost_at(id) <= at)
             && self.valid_after.get(&role.id).is_none_or(|from| issued >= *from)
     }
 
     fn role(&mut self, at: u64, account: u64, name: &str) -> Answer<&mut ModelRole> {
-        found(account, name)?;
+        check_account_and_name(account, name)?;
         let role = self.roles.values().find(|r| r.account == account && same(&r.name, name));
         let id = role.ok_or(rejected(Reason::RoleNotFound))?.id.clone();
         self.fresh(at, &id)?;
@@ -263,7 +263,7 @@ impl Model {
     }
 
     fn user(&mut self, at: u64, account: u64, name: &str) -> Answer<&mut ModelUser> {
-        found(account, name)?;
+        check_account_and_name(account, name)?;
         let user = self.users.values().find(|u| u.account == account && same(&u.name, name));
         let id = user.ok_or(rejected(Reason::UserNotFound))?.id.clone();
         self.fresh(at, &id)?;
@@ -271,7 +271,7 @@ impl Model {
     }
 
     fn group(&mut self, at: u64, account: u64, name: &str) -> Answer<&mut ModelGroup> {
-        found(account, name)?;
+        check_account_and_name(account, name)?;
         let group = self.groups.values().find(|g| g.account == account && same(&g.name, name));
         let id = group.ok_or(rejected(Reason::GroupNotFound))?.id.clone();
         self.fresh(at, &id)?;
@@ -279,7 +279,7 @@ impl Model {
     }
 
     fn policy(&mut self, at: u64, account: u64, name: &str) -> Answer<&mut ModelPolicy> {
-        found(account, name)?;
+        check_account_and_name(account, name)?;
         let policy = self.policies.values().find(|p| p.account == account && same(&p.name, name));
         let id = policy.ok_or(rejected(Reason::ManagedPolicyNotFound))?.id.clone();
         self.fresh(at, &id)?;
@@ -325,8 +325,8 @@ impl Model {
     }
 
     /// Checks that a name is available for a new entity.
-    fn free(&self, account: u64, name: &str, kind: EntityKind) -> Answer<()> {
-        found(account, name)?;
+    fn check_name_free(&self, account: u64, name: &str, kind: EntityKind) -> Answer<()> {
+        check_account_and_name(account, name)?;
         let taken = |owner: u64, other: &str| owner == account && same(other, name);
         let (taken, reason) = match kind {
             EntityKind::User => {
@@ -350,7 +350,7 @@ impl Model {
         if self.lost_at(id) > at { Err(stale()) } else { Ok(()) }
     }
 
-    fn lose(&mut self, id: &str) {
+    fn remove_rights(&mut self, id: &str) {
         self.lost.insert(id.to_owned(), self.index);
     }
 }
@@ -373,7 +373,7 @@ fn good_path(path: &str) -> bool {
     path.starts_with('/')
 }
 
-fn found(account: u64, name: &str) -> Answer<()> {
+fn check_account_and_name(account: u64, name: &str) -> Answer<()> {
     ensure(good_name(name), Reason::Malformed)?;
     exists(account)
 }

@@ -19,14 +19,14 @@ impl Model {
                     role.description.clone_from(description);
                 }
                 let id = role.id.clone();
-                self.lose(&id);
+                self.remove_rights(&id);
                 Ok(())
             }
             Operation::UpdateAssumeRolePolicy(op) => {
                 let id = self.role(at, op.account, &op.role)?.id.clone();
                 let trust = self.bound_trust(&op.trust_policy)?;
                 self.role(at, op.account, &op.role)?.trust = trust;
-                self.lose(&id);
+                self.remove_rights(&id);
                 Ok(())
             }
             Operation::PutRoleBoundary(op) => {
@@ -42,7 +42,7 @@ impl Model {
 
     fn create_role(&mut self, at: u64, op: &proto::CreateRole) -> Answer<()> {
         ensure(op.role_id.len() == 21 && good_path(&op.path), Reason::Malformed)?;
-        self.free(op.account, &op.name, EntityKind::Role)?;
+        self.check_name_free(op.account, &op.name, EntityKind::Role)?;
         ensure(!self.roles.contains_key(&op.role_id), Reason::UniqueIdExists)?;
         let boundary = match op.boundary.as_str() {
             "" => None,
@@ -64,7 +64,7 @@ impl Model {
             permissions: ModelPermissions::default(),
             boundary,
         };
-        self.lose(&role.id);
+        self.remove_rights(&role.id);
         self.roles.insert(role.id.clone(), role);
         Ok(())
     }
@@ -89,7 +89,7 @@ impl Model {
         if role.boundary != to {
             role.boundary = to;
             let id = role.id.clone();
-            self.lose(&id);
+            self.remove_rights(&id);
         }
         Ok(())
     }
@@ -107,7 +107,7 @@ impl Model {
             _ => return Err(rejected(Reason::Malformed)),
         };
         self.valid_after.insert(id.clone(), from);
-        self.lose(&id);
+        self.remove_rights(&id);
         Ok(())
     }
 }

@@ -1,0 +1,226 @@
+//! Builds the query for the policy evaluator, with all policies and grants that apply. Real
+//! requests and explanations both use this code, so their results cannot differ.
+
+use std::collections::BTreeMap;
+
+use keystead_policy::{Attached, Caller, Grant, Missing, Policies, Query, Rules, Step, Verdict};
+use keystead_state::{GrantConstraints, Key, NamedPolicy, PrincipalPolicies, View};
+use keystead_types::{AccountId, Principal};
+
+use crate::conditions::ConditionContext;
+use crate::resource::{ResolvedTarget, Resource};
+use crate::sessions::SessionPolicy;
+
+use keystead_policy as policy;
+
+/// A caller with its policies and the context of its request.
+pub struct Requester<'a> {
+    pub condition_context: ConditionContext<'a>,
+    caller: Caller,
+    /// For a service: the root of its own account, as which it acts in that account.
+    service_as_root: Option<Caller>,
+    own: PrincipalPolicies,
+    session: Vec<SessionPolicy>,
+}
+
+impl<'a> Requester<'a> {
+    /// Collects the policies of a principal. A deleted principal has none.
+    pub fn new(principal: &'a Principal, condition_context: ConditionContext<'a>) -> Self {
+        let own =
+            condition_context.view.principal_policies(principal.entity_id().unwrap_or_default());
+        let own = own.unwrap_or_default();
+        let session =
+            condition_context.session.map(|session| session.policies(condition_context.view));
+        let condition_context =
+            ConditionContext { principal: Some(principal), ..condition_context };
+        let (caller, session) = (Caller::from(principal), session.unwrap_or_default());
+        let service_as_root = principal.service().map(|_| Caller::root(principal.account()));
+        Self { condition_context, caller, service_as_root, own, session }
+    }
+
+    /// Creates a requester that policies can name but that is not a principal of this Region.
+    pub fn external(caller: Caller, condition_context: ConditionContext<'a>) -> Self {
+        let condition_context = ConditionContext { principal: None, ..condition_context };
+        let own = PrincipalPolicies::default();
+        Self { condition_context, caller, service_as_root: None, own, session: Vec::new() }
+    }
+
+    /// Builds the query for a resource and passes it to `callback`. Returns `None` if the owner of
+    /// the resource is unknown.
+    pub fn evaluate<T>(
+        &self,
+        resource: &Resource<'_>,
+        callback: impl FnOnce(&AuthorisationQuery<'_, '_>) -> T,
+    ) -> Option<T> {
+        let owner = resource.owner?;
+        let identity: Vec<Attached<'_>> =
+            self.own.identity.iter().map(NamedPolicy::attached).collect();
+        let session: Vec<Attached<'_>> = self.session.iter().map(SessionPolicy::attached).collect();
+        let key = resource.key();
+        let grants = key.map(|key| self.grants(key, operation(resource)));
+        let prepared: Vec<_> =
+            grants.iter().flatten().map(|grant| PreparedGrant::new(grant)).collect();
+        let grants: Vec<_> = prepared.iter().map(PreparedGrant::grant).collect();
+        let policies = Policies {
+            key: resource.policy().map(|policy| &policy.document),
+            identity: &identity,
+            boundary: self.own.boundary.as_ref().map(NamedPolicy::attached),
+            session: &session,
+            grants: &grants,
+        };
+        let context = needs_context(&policies).then(|| self.condition_context.context(resource));
+        let query = Query {
+            caller: self.caller(owner),
+            action: resource.action,
+            resource: &resource.name(self.condition_context.region),
+            owner,
+            context: &context.unwrap_or_default(),
+            encryption_context: &resource.facts.encryption_context(),
+            rules: Rules::Current,
+        };
+        let grant_to_retire = match &resource.resolved {
+            ResolvedTarget::Grant { grant, .. } => Some((&**grant, PreparedGrant::new(grant))),
+            _ => None,
+        };
+        Some(callback(&AuthorisationQuery {
+            query,
+            policies,
+            grant_to_retire: grant_to_retire.as_ref(),
+        }))
+    }
+
+    /// Returns the caller as the resource's owner sees it. A service acts as the root of its own
+    /// account, and belongs to no account when it uses the resources of others.
+    fn caller(&self, owner: AccountId) -> &Caller {
+        self.service_as_root
+            .as_ref()
+            .filter(|root| root.account() == Some(owner))
+            .unwrap_or(&self.caller)
+    }
+
+    fn grants(&self, key: &Key, operation: &str) -> Vec<&'a keystead_state::Grant> {
+        let view = self.condition_context.view;
+        match self.condition_context.principal {
+            Some(principal) => grants_to(view, key, principal, operation),
+            None => grants_named(view, key, &[self.caller.name()], operation),
+        }
+    }
+}
+
+/// A query together with the policies and grants that decide it.
+pub struct AuthorisationQuery<'q, 'p> {
+    pub query: Query<'q>,
+    pub policies: Policies<'p>,
+    grant_to_retire: Option<&'p (&'p keystead_state::Grant, PreparedGrant<'p>)>,
+}
+
+impl<'p> AuthorisationQuery<'_, 'p> {
+    pub fn decide(&self) -> Verdict<'p> {
+        if let Some(denied) = self.deny_if_too_complex() {
+            return denied;
+        }
+        let Some((grant, prepared)) = self.grant_to_retire else {
+            return policy::decide(&self.query, &self.policies);
+        };
+        let retiring = grant.retiring.as_ref().map(|retiring| &retiring.named);
+        let issuer = grant.issuing_account;
+        policy::may_retire(&self.query, &self.policies, &prepared.grant(), retiring, issuer)
+    }
+
+    /// Like `decide` for a key, but also returns the effect of each statement and each grant.
+    pub fn explain(&self) -> (Verdict<'p>, Vec<Step<'p>>) {
+        match self.deny_if_too_complex() {
+            Some(denied) => (denied, Vec::new()),
+            None => policy::explain(&self.query, &self.policies),
+        }
+    }
+
+    /// Returns a denial if the evaluation would exceed the step limit.
+    fn deny_if_too_complex(&self) -> Option<Verdict<'p>> {
+        let steps = policy::decision_steps(&self.query, &self.policies);
+        steps.is_none().then_some(Verdict::ImplicitDeny(Missing::Steps))
+    }
+}
+
+/// Returns the name of the grant operation for the resource's action.
+fn operation(resource: &Resource<'_>) -> &'static str {
+    resource.action.strip_prefix("kms:").unwrap_or_default()
+}
+
+/// Returns the grants on a key that allow an operation to a principal or its account.
+pub fn grants_to<'v>(
+    view: &'v View,
+    key: &Key,
+    principal: &Principal,
+    operation: &str,
+) -> Vec<&'v keystead_state::Grant> {
+    if view.grants_on(key.id, None).next().is_none() {
+        return Vec::new();
+    }
+    if let Some(service) = principal.service() {
+        return grants_named(view, key, &[service.as_str()], operation);
+    }
+    let account = Principal::Root(principal.account()).to_string();
+    // A grant names one session of a role, or a federated user, by its ARN.
+    let is_session = matches!(principal, Principal::Session { .. } | Principal::Federated { .. });
+    let session = is_session.then(|| principal.to_string());
+    let own = principal.entity_id().into_iter().chain(session.as_deref());
+    let names: Vec<&str> = own.chain([account.as_str()]).collect();
+    grants_named(view, key, &names, operation)
+}
+
+fn grants_named<'v>(
+    view: &'v View,
+    key: &Key,
+    names: &[&str],
+    operation: &str,
+) -> Vec<&'v keystead_state::Grant> {
+    let grants = names.iter().flat_map(|name| view.grants_to(key.id, name));
+    let suitable =
+        grants.filter(|grant| grant.operations.iter().any(|op| op.as_str() == operation));
+    suitable.map(|grant| &**grant).collect()
+}
+
+/// Returns whether any policy or grant uses condition keys. Most do not.
+fn needs_context(policies: &Policies<'_>) -> bool {
+    let attached = policies.identity.iter().chain(&policies.boundary).chain(policies.session);
+    policies.key.is_some_and(policy::Document::needs_context)
+        || attached.into_iter().any(|attached| attached.document.needs_context())
+        || policies.grants.iter().any(|grant| grant.source_arn.is_some())
+}
+
+/// Owns the data that the evaluator's `Grant` borrows.
+pub struct PreparedGrant<'a> {
+    id: String,
+    grant: &'a keystead_state::Grant,
+    operations: Vec<&'static str>,
+    equals: Option<Vec<(&'a str, &'a str)>>,
+    subset: Option<Vec<(&'a str, &'a str)>>,
+}
+
+impl<'a> PreparedGrant<'a> {
+    pub fn new(grant: &'a keystead_state::Grant) -> Self {
+        let GrantConstraints { equals, subset, .. } = &grant.constraints;
+        let pairs = |map: &'a BTreeMap<String, String>| {
+            map.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect()
+        };
+        Self {
+            id: grant.id.to_string(),
+            grant,
+            operations: grant.operations.iter().map(|op| op.as_str()).collect(),
+            equals: equals.as_ref().map(pairs),
+            subset: subset.as_ref().map(pairs),
+        }
+    }
+
+    pub fn grant(&self) -> Grant<'_> {
+        Grant {
+            id: &self.id,
+            grantee: &self.grant.grantee.named,
+            operations: &self.operations,
+            encryption_context_equals: self.equals.as_deref(),
+            encryption_context_subset: self.subset.as_deref(),
+            source_arn: self.grant.constraints.source_arn.as_deref(),
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! AWS managed keys. An account has one for each service, created on first use. The key policy only
+//! lets the account's principals use the key through that service and read its metadata.
+
+use std::sync::Arc;
+
+use keystead_api::{Error, messages};
+use keystead_region::region::RegionServer;
+use keystead_state::{Key, proto};
+use keystead_types::{AliasArn, AliasName, KeyId, PARTITION};
+
+/// A service that has AWS managed keys, with AWS's wording for it.
+struct Service {
+    /// The alias of its keys without `alias/aws/`.
+    name: &'static str,
+    /// The service's name in `kms:ViaService`, without Region and domain.
+    via: &'static str,
+    /// The service's name in the `Sid` of the key policy.
+    title: &'static str,
+    /// The protected data, as the key description names it.
+    protects: &'static str,
+}
+
+const fn service(name: &'static str, title: &'static str, protects: &'static str) -> Service {
+    Service { name, via: name, title, protects }
+}
+
+/// The services that can have AWS managed keys. To add one, add a line: existing keys keep the
+/// texts they were created with. The texts are AWS's where those are public; the names come from
+/// "kms:ViaService" in the AWS KMS developer guide.
+const SERVICES: &[Service] = &[
+    service("acm", "ACM", "ACM private keys"),
+    service("airflow", "Amazon MWAA", "MWAA data"),
+    service("appflow", "Amazon AppFlow", "AppFlow data"),
+    service("backup", "AWS Backup", "Backup data"),
+    service("codeartifact", "AWS CodeArtifact", "CodeArtifact data"),
+    service("codecommit", "AWS CodeCommit", "CodeCommit repositories"),
+    service("connect", "Amazon Connect", "Connect data"),
+    service("dms", "AWS DMS", "DMS data"),
+    service("dynamodb", "Amazon DynamoDB", "DynamoDB data"),
+    Service { via: "ec2", ..service("ebs", "EBS", "EBS volumes") },
+    service("ecr", "Amazon ECR", "ECR repositories"),
+    service("elasticache", "Amazon ElastiCache", "ElastiCache data"),
+    service("elasticfilesystem", "EFS", "EFS filesystems"),
+    service("es", "Amazon OpenSearch Service", "OpenSearch Service data"),
+    service("fsx", "Amazon FSx", "FSx resources"),
+    service("glue", "AWS Glue", "Glue data"),
+    service("importexport", "AWS Snow Family", "Snow Family data"),
+    service("kafka", "Amazon MSK", "MSK data"),
+    service("kinesis", "Amazon Kinesis", "Kinesis data"),
+    service("kinesisvideo", "Amazon Kinesis Video Streams", "Kinesis Video Streams data"),
+    service("lambda", "AWS Lambda", "Lambda functions"),
+    service("lightsail", "Amazon Lightsail", "Lightsail data"),
+    service("mq", "Amazon MQ", "MQ data"),
+    service("rds", "RDS", "RDS database volumes"),
+    service("redshift", "Amazon Redshift", "Redshift clusters"),
+    service("s3", "Amazon S3", "S3 objects"),
+    service("secretsmanager", "AWS Secrets Manager", "Secrets Manager data"),
+    service("ses", "Amazon SES", "SES data"),
+    service("sns", "Amazon SNS", "SNS data"),
+    service("sqs", "Amazon SQS", "SQS messages"),
+    service("ssm", "AWS Systems Manager", "SSM parameters"),
+    service("timestream", "Amazon Timestream", "Timestream data"),
+    service("workmail", "Amazon WorkMail", "WorkMail data"),
+    service("workspaces", "Amazon WorkSpaces", "WorkSpaces data"),
+    service("xray", "AWS X-Ray", "X-Ray data"),
+];
+
+/// Returns the aliases that every account has, sorted by name. Their keys need not exist yet.
+pub fn predefined_aliases() -> impl Iterator<Item = AliasName> {
+    let names = SERVICES.iter().map(|service| [AliasName::RESERVED_PREFIX, service.name].concat());
+    names.filter_map(|name| name.parse().ok())
+}
+
+/// An AWS managed key that does not exist yet. A request is authorised as if the key existed, and
+/// the key is created only if the request is allowed.
+#[derive(Debug)]
+pub struct PendingManagedKey {
+    /// The future key, without key material and creation time.
+    pub key: Arc<Key>,
+    pub alias: AliasName,
+    pub command: proto::CreateManagedKey,
+}
+
+impl PendingManagedKey {
+    /// Prepares the key for an alias. Returns `None` if the alias belongs to no known service.
+    ///
+    /// # Errors
+    /// The random generator failed.
+    pub fn for_alias(region: &RegionServer, alias: &AliasArn) -> Result<Option<Self>, Error> {
+        let name = alias.name.as_str().strip_prefix(AliasName::RESERVED_PREFIX);
+        let service = SERVICES.iter().find(|service| Some(service.name) == name);
+        let Some(service) = service else { return Ok(None) };
+        let command = proto::CreateManagedKey {
+            key: Some(KeyId::from_random(region.entropy()?, false).into()),
+            account: alias.account.number(),
+            service: service.name.to_owned(),
+            description: format!(
+                "Default key that protects my {} when no other key is defined",
+                service.protects
+            ),
+            policy: policy(service, alias),
+            material: None,
+        };
+        let key = Key::managed(&command).ok_or_else(messages::internal)?;
+        Ok(Some(Self { key: Arc::new(key), alias: alias.name.clone(), command }))
+    }
+}
+
+/// Returns the key policy for a service's key in the account and Region of the alias.
+fn policy(service: &Service, alias: &AliasArn) -> String {
+    let (account, region, Service { name, via, title, .. }) =
+        (alias.account, &alias.region, service);
+    format!(
+        r#"{{
+  "Version" : "2012-10-17",
+  "Id" : "auto-{name}-1",
+  "Statement" : [ {{
+    "Sid" : "Allow access through {title} for all principals in the account that are authorized to use {title}",
+    "Effect" : "Allow",
+    "Principal" : {{
+      "AWS" : "*"
+    }},
+    "Action" : [ "kms:Encrypt", "kms:Decrypt", "kms:ReEncrypt*", "kms:GenerateDataKey*", "kms:CreateGrant", "kms:DescribeKey" ],
+    "Resource" : "*",
+    "Condition" : {{
+      "StringEquals" : {{
+        "kms:CallerAccount" : "{account}",
+        "kms:ViaService" : "{via}.{region}.amazonaws.com"
+      }}
+    }}
+  }}, {{
+    "Sid" : "Allow direct access to key metadata to the account",
+    "Effect" : "Allow",
+    "Principal" : {{
+      "AWS" : "arn:{PARTITION}:iam::{account}:root"
+    }},
+    "Action" : [ "kms:Describe*", "kms:Get*", "kms:List*", "kms:RevokeGrant" ],
+    "Resource" : "*"
+  }} ]
+}}"#
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use keystead_policy::{Document, Kind};
+
+    use super::*;
+
+    #[test]
+    fn services_are_named_once_and_have_policies() {
+        assert!(SERVICES.is_sorted_by(|a, b| a.name < b.name), "in order, each once");
+        for service in SERVICES {
+            let alias = AliasArn {
+                region: "eu-central-1".parse().unwrap(),
+                account: "111122223333".parse().unwrap(),
+                name: format!("{}{}", AliasName::RESERVED_PREFIX, service.name).parse().unwrap(),
+            };
+            Document::parse(Kind::Key, &policy(service, &alias)).unwrap();
+        }
+    }
+}

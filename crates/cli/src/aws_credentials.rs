@@ -1,0 +1,74 @@
+//! Finds the caller's credentials in the places that AWS tools use.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, bail};
+use http::Uri;
+use serde_json::Value;
+use zeroize::Zeroizing;
+
+use crate::exchange::text;
+use crate::profile;
+use crate::web_identity::RoleArguments;
+
+/// An access key and, for a session, its token.
+pub struct Credentials {
+    pub access_key_id: String,
+    pub secret_access_key: Zeroizing<String>,
+    /// The session token; none for the access key of a user or a root.
+    pub session_token: Option<Zeroizing<String>>,
+}
+
+impl Credentials {
+    /// Finds credentials in environment variables, then by a web identity token file, then in a
+    /// profile of the shared credentials file. Roles are assumed at `endpoint`, unless
+    /// `AWS_ENDPOINT_URL_STS` is set.
+    pub async fn find(endpoint: &Uri) -> Result<Self> {
+        if let Some(access_key_id) = variable("AWS_ACCESS_KEY_ID") {
+            let secret = variable("AWS_SECRET_ACCESS_KEY");
+            return Ok(Self {
+                access_key_id,
+                secret_access_key: secret
+                    .context("AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not")?
+                    .into(),
+                session_token: variable("AWS_SESSION_TOKEN").map(Into::into),
+            });
+        }
+        if let Some((role_arn, file)) =
+            variable("AWS_ROLE_ARN").zip(variable("AWS_WEB_IDENTITY_TOKEN_FILE"))
+        {
+            let role = RoleArguments::from_environment(role_arn, endpoint.clone())?;
+            return Self::read(&role.assume_with_file(Path::new(&file)).await?);
+        }
+        let name = variable("AWS_PROFILE").or_else(|| variable("AWS_DEFAULT_PROFILE"));
+        if let Some(found) = profile::read_profile(name.as_deref().unwrap_or("default"))? {
+            return Self::read(&found);
+        }
+        match name {
+            Some(name) => bail!("the shared credentials file has no access key for profile {name}"),
+            None => bail!(
+                "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, \
+                or write the profile [default] to {}",
+                profile::path()?.display()
+            ),
+        }
+    }
+
+    /// Parses credentials in the output format of `credential_process`.
+    fn read(found: &Value) -> Result<Self> {
+        let member =
+            |name: &str| Some(text(found, name).to_owned()).filter(|text| !text.is_empty());
+        Ok(Self {
+            access_key_id: member("AccessKeyId").context("the credentials have no access key")?,
+            secret_access_key: member("SecretAccessKey")
+                .context("the credentials have no secret access key")?
+                .into(),
+            session_token: member("SessionToken").map(Into::into),
+        })
+    }
+}
+
+/// Returns an environment variable, unless it is unset or empty.
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}

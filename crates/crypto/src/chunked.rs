@@ -1,0 +1,204 @@
+//! Chunked encryption of long plaintexts, such as backups.
+//!
+//! ```text
+//! ( last (1) ‖ u32 length ‖ envelope )*
+//! ```
+//!
+//! Each chunk is an envelope with up to 64 KiB under one purpose key. It is bound to the stream's
+//! binding, to its own number and to whether it is the last chunk (STREAM in Hoang and others,
+//! "Online Authenticated-Encryption and its Nonce-Reuse Misuse-Resistance", 2015, section 7).
+//! Decryption fails if chunks are missing, reordered, altered or taken from another stream.
+
+use std::io::{self, Read, Write};
+
+use zeroize::Zeroizing;
+
+use crate::envelope;
+use crate::keyring::{Keyring, Purpose};
+
+/// Bytes of plaintext in each chunk except the last.
+const CHUNK_LEN: usize = 64 * 1024;
+const HEAD_LEN: usize = 5;
+
+/// The keys and the binding that all chunks of a stream share.
+#[derive(Debug, Clone, Copy)]
+pub struct StreamContext<'a> {
+    /// The keyring that holds the purpose key.
+    pub keyring: &'a Keyring,
+    /// Selects the purpose key.
+    pub purpose: Purpose,
+    /// The associated data of the stream. It is not stored, so the reader must supply it.
+    pub binding: &'a [u8],
+}
+
+impl StreamContext<'_> {
+    fn binding(&self, number: u64, last: bool) -> Vec<u8> {
+        [self.binding, &number.to_be_bytes(), &[u8::from(last)]].concat()
+    }
+}
+
+/// Encrypts a stream. The output is unreadable until [`SealingWriter::finish`] is called.
+pub struct SealingWriter<'a, W> {
+    stream: StreamContext<'a>,
+    inner: W,
+    number: u64,
+    chunk: Zeroizing<Vec<u8>>,
+}
+
+impl<'a, W: Write> SealingWriter<'a, W> {
+    /// Creates a writer that writes chunks to `inner`.
+    pub fn new(stream: StreamContext<'a>, inner: W) -> Self {
+        Self { stream, inner, number: 0, chunk: Zeroizing::new(Vec::with_capacity(CHUNK_LEN)) }
+    }
+
+    /// Writes the last chunk and returns the inner writer.
+    ///
+    /// # Errors
+    /// The inner writer or the cryptographic library failed.
+    pub fn finish(mut self) -> io::Result<W> {
+        self.write_chunk(true)?;
+        Ok(self.inner)
+    }
+
+    fn write_chunk(&mut self, last: bool) -> io::Result<()> {
+        let StreamContext { keyring, purpose, .. } = self.stream;
+        let binding = self.stream.binding(self.number, last);
+        let sealed =
+            keyring.seal_value(purpose, &binding, &self.chunk).map_err(io::Error::other)?;
+        let length = u32::try_from(sealed.len()).map_err(io::Error::other)?;
+        self.inner.write_all(&[u8::from(last)])?;
+        self.inner.write_all(&length.to_be_bytes())?;
+        self.inner.write_all(&sealed)?;
+        self.chunk.clear();
+        self.number += 1;
+        Ok(())
+    }
+}
+
+impl<W: Write> Write for SealingWriter<'_, W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        // Only `finish` knows which chunk is last, so a full chunk is written when more data comes.
+        if self.chunk.len() == CHUNK_LEN {
+            self.write_chunk(false)?;
+        }
+        let taken = bytes.len().min(CHUNK_LEN - self.chunk.len());
+        self.chunk.extend_from_slice(&bytes[..taken]);
+        Ok(taken)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.inner.flush()
+    }
+}
+
+/// Decrypts the output of a [`SealingWriter`]. Reading fails if the last chunk is missing or is
+/// followed by more data.
+pub struct OpeningReader<'a, R> {
+    stream: StreamContext<'a>,
+    inner: R,
+    number: u64,
+    chunk: Zeroizing<Vec<u8>>,
+    at: usize,
+    ended: bool,
+}
+
+impl<'a, R: Read> OpeningReader<'a, R> {
+    /// Creates a reader that reads chunks from `inner`.
+    pub fn new(stream: StreamContext<'a>, inner: R) -> Self {
+        Self { stream, inner, number: 0, chunk: Zeroizing::default(), at: 0, ended: false }
+    }
+
+    fn read_chunk(&mut self) -> io::Result<()> {
+        let mut head = [0; HEAD_LEN];
+        self.inner.read_exact(&mut head).map_err(|_| damaged())?;
+        let [last, length @ ..] = head;
+        let length = u32::from_be_bytes(length) as usize;
+        if last > 1 || length > CHUNK_LEN + envelope::OVERHEAD {
+            return Err(damaged());
+        }
+        let mut sealed = vec![0; length];
+        self.inner.read_exact(&mut sealed).map_err(|_| damaged())?;
+        let binding = self.stream.binding(self.number, last == 1);
+        let StreamContext { keyring, purpose, .. } = self.stream;
+        let opened = keyring.open_value(purpose, &binding, &sealed);
+        (self.chunk, self.at) = (opened.map_err(|_| damaged())?, 0);
+        self.number += 1;
+        self.ended = last == 1;
+        if self.ended && self.inner.read(&mut [0])? != 0 {
+            return Err(damaged());
+        }
+        Ok(())
+    }
+}
+
+impl<R: Read> Read for OpeningReader<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.at == self.chunk.len() {
+            if self.ended {
+                return Ok(0);
+            }
+            self.read_chunk()?;
+        }
+        let count = (&self.chunk[self.at..]).read(buffer)?;
+        self.at += count;
+        Ok(count)
+    }
+}
+
+fn damaged() -> io::Error {
+    let text = "it is damaged, cut short, or sealed with another root key";
+    io::Error::new(io::ErrorKind::InvalidData, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::keyring::RootKey;
+
+    fn sealed(keyring: &Keyring, binding: &[u8], plaintext: &[u8]) -> Vec<u8> {
+        let stream = StreamContext { keyring, purpose: Purpose::Backup, binding };
+        let mut writer = SealingWriter::new(stream, Vec::new());
+        writer.write_all(plaintext).unwrap();
+        writer.finish().unwrap()
+    }
+
+    fn opened(keyring: &Keyring, binding: &[u8], sealed: &[u8]) -> io::Result<Vec<u8>> {
+        let stream = StreamContext { keyring, purpose: Purpose::Backup, binding };
+        let mut plaintext = Vec::new();
+        OpeningReader::new(stream, sealed).read_to_end(&mut plaintext)?;
+        Ok(plaintext)
+    }
+
+    #[test]
+    fn whatever_length_comes_back() {
+        let keyring = Keyring::new(&RootKey::generate().unwrap()).unwrap();
+        for length in [0, 1, CHUNK_LEN - 1, CHUNK_LEN, CHUNK_LEN + 1, 3 * CHUNK_LEN] {
+            let plaintext: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
+            let sealed = sealed(&keyring, b"x", &plaintext);
+            assert_eq!(opened(&keyring, b"x", &sealed).unwrap(), plaintext);
+            assert!(opened(&keyring, b"y", &sealed).is_err());
+        }
+    }
+
+    #[test]
+    fn pieces_cannot_be_cut_off_exchanged_or_added() {
+        let keyring = Keyring::new(&RootKey::generate().unwrap()).unwrap();
+        let sealed = sealed(&keyring, b"", &vec![7; 2 * CHUNK_LEN + 5]);
+        let chunk = HEAD_LEN + CHUNK_LEN + envelope::OVERHEAD;
+        let (first, rest) = sealed.split_at(chunk);
+        let (second, last) = rest.split_at(chunk);
+        assert!(opened(&keyring, b"", &[first, second, last].concat()).is_ok());
+        let mut early = [first, second].concat();
+        early[chunk] = 1;
+        for wrong in [
+            [first, second].concat(),
+            [second, first, last].concat(),
+            [first, last].concat(),
+            [first, second, last, last].concat(),
+            [first, second, last, b"x"].concat(),
+            early,
+        ] {
+            assert!(opened(&keyring, b"", &wrong).is_err());
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! GetAccessKeyInfo and DecodeAuthorizationMessage.
+
+use keystead_access::record::Record;
+use keystead_api::query::{Fault, messages};
+use keystead_api::sts;
+use keystead_region::audit::Parameters;
+
+use super::Operation;
+use crate::iam::authorise_by_parameters;
+use crate::query_call::QueryCall;
+
+impl Operation for sts::GetAccessKeyInfoRequest {
+    type Output = sts::GetAccessKeyInfoResponse;
+
+    const OPERATION: &'static str = "GetAccessKeyInfo";
+
+    fn record(&self) -> Parameters {
+        Parameters::of(self)
+    }
+
+    /// Reveals a key's account only to callers in that account.
+    fn answer(&self, call: &QueryCall<'_>, record: &mut Record) -> Result<Self::Output, Fault> {
+        authorise_by_parameters(call, "sts:GetAccessKeyInfo", record)?;
+        let id = self.access_key_id();
+        let credential = id.parse().ok().and_then(|id| call.view.credential(&id));
+        let own = credential.filter(|key| key.account == call.caller.principal.account());
+        let account = own.ok_or_else(|| messages::access_key_not_found(id))?.account;
+        Ok(Self::Output { account: Some(account.to_string()) })
+    }
+}
+
+impl Operation for sts::DecodeAuthorizationMessageRequest {
+    type Output = sts::DecodeAuthorizationMessageResponse;
+
+    const OPERATION: &'static str = "DecodeAuthorizationMessage";
+
+    fn record(&self) -> Parameters {
+        Parameters::none()
+    }
+
+    /// Always fails, because Keystead never issues encoded authorisation messages.
+    fn answer(&self, call: &QueryCall<'_>, record: &mut Record) -> Result<Self::Output, Fault> {
+        authorise_by_parameters(call, "sts:DecodeAuthorizationMessage", record)?;
+        Err(messages::invalid_encoded_message())
+    }
+}

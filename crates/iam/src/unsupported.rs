@@ -1,0 +1,383 @@
+//! Features of AWS IAM and STS that Keystead does not support. Lists are empty, single items are
+//! not found, and creation fails with the feature's name. Tools that only read can thus continue.
+
+use futures::future::BoxFuture;
+use keystead_access::record::Record;
+use keystead_api::query::{Fault, FaultCode, IAM_NAMESPACE, messages};
+use keystead_region::audit::Parameters;
+
+use crate::iam::authorise_by_parameters;
+use crate::query_call::{AttemptResult, Handler, QueryCall, UnsignedCall};
+
+/// An unsupported feature and its actions.
+pub struct Feature {
+    /// The feature's name in error messages.
+    label: &'static str,
+    /// The name of one item in "cannot be found" errors.
+    item_label: &'static str,
+    /// The parameter that names the item. Empty if the item belongs to the account itself.
+    name_parameter: &'static str,
+    /// List actions: the action's name in policies, and the response member that holds the items.
+    lists: &'static [(&'static str, &'static str)],
+    /// Actions on one existing item.
+    item_actions: &'static [&'static str],
+    /// Actions that create an item or that make sense only with the feature.
+    create_actions: &'static [&'static str],
+}
+
+const NO_FEATURE: Feature = Feature {
+    label: "",
+    item_label: "",
+    name_parameter: "",
+    lists: &[],
+    item_actions: &[],
+    create_actions: &[],
+};
+
+/// All IAM actions that are not implemented.
+const IAM_FEATURES: &[Feature] = &[
+    Feature {
+        label: "passwords",
+        item_label: "Login Profile for User",
+        name_parameter: "UserName",
+        item_actions: &["iam:GetLoginProfile", "iam:UpdateLoginProfile", "iam:DeleteLoginProfile"],
+        create_actions: &[
+            "iam:CreateLoginProfile",
+            "iam:ChangePassword",
+            "iam:UpdateAccountPasswordPolicy",
+        ],
+        ..NO_FEATURE
+    },
+    Feature {
+        label: "passwords",
+        item_label: "Password Policy",
+        item_actions: &["iam:GetAccountPasswordPolicy", "iam:DeleteAccountPasswordPolicy"],
+        ..NO_FEATURE
+    },
+    Feature {
+        label: "devices for a second factor",
+        item_label: "MFA Device",
+        name_parameter: "SerialNumber",
+        lists: &[
+            ("iam:ListMFADevices", "MFADevices"),
+            ("iam:ListVirtualMFADevices", "VirtualMFADevices"),
+        ],
+        item_actions: &[
+            "iam:DeactivateMFADevice",
+            "iam:DeleteVirtualMFADevice",
+            "iam:GetMFADevice",
+            "iam:ListMFADeviceTags",
+            "iam:ResyncMFADevice",
+            "iam:TagMFADevice",
+            "iam:UntagMFADevice",
+        ],
+        create_actions: &["iam:CreateVirtualMFADevice", "iam:EnableMFADevice"],
+    },
+    Feature {
+        label: "SSH keys",
+        item_label: "Public Key",
+        name_parameter: "SSHPublicKeyId",
+        lists: &[("iam:ListSSHPublicKeys", "SSHPublicKeys")],
+        item_actions: &["iam:DeleteSSHPublicKey", "iam:GetSSHPublicKey", "iam:UpdateSSHPublicKey"],
+        create_actions: &["iam:UploadSSHPublicKey"],
+    },
+    Feature {
+        label: "signing certificates",
+        item_label: "Certificate",
+        name_parameter: "CertificateId",
+        lists: &[("iam:ListSigningCertificates", "Certificates")],
+        item_actions: &["iam:DeleteSigningCertificate", "iam:UpdateSigningCertificate"],
+        create_actions: &["iam:UploadSigningCertificate"],
+    },
+    Feature {
+        label: "service-specific credentials",
+        item_label: "Service Specific Credential",
+        name_parameter: "ServiceSpecificCredentialId",
+        lists: &[("iam:ListServiceSpecificCredentials", "ServiceSpecificCredentials")],
+        item_actions: &[
+            "iam:DeleteServiceSpecificCredential",
+            "iam:ResetServiceSpecificCredential",
+            "iam:UpdateServiceSpecificCredential",
+        ],
+        create_actions: &["iam:CreateServiceSpecificCredential"],
+    },
+    Feature {
+        label: "server certificates",
+        item_label: "Server Certificate",
+        name_parameter: "ServerCertificateName",
+        lists: &[("iam:ListServerCertificates", "ServerCertificateMetadataList")],
+        item_actions: &[
+            "iam:DeleteServerCertificate",
+            "iam:GetServerCertificate",
+            "iam:ListServerCertificateTags",
+            "iam:TagServerCertificate",
+            "iam:UntagServerCertificate",
+            "iam:UpdateServerCertificate",
+        ],
+        create_actions: &["iam:UploadServerCertificate"],
+    },
+    Feature {
+        label: "instance profiles",
+        item_label: "Instance Profile",
+        name_parameter: "InstanceProfileName",
+        lists: &[
+            ("iam:ListInstanceProfiles", "InstanceProfiles"),
+            ("iam:ListInstanceProfilesForRole", "InstanceProfiles"),
+        ],
+        item_actions: &[
+            "iam:AddRoleToInstanceProfile",
+            "iam:DeleteInstanceProfile",
+            "iam:GetInstanceProfile",
+            "iam:ListInstanceProfileTags",
+            "iam:RemoveRoleFromInstanceProfile",
+            "iam:TagInstanceProfile",
+            "iam:UntagInstanceProfile",
+        ],
+        create_actions: &["iam:CreateInstanceProfile"],
+    },
+    Feature {
+        label: "SAML providers",
+        item_label: "SAML Provider",
+        name_parameter: "SAMLProviderArn",
+        lists: &[("iam:ListSAMLProviders", "SAMLProviderList")],
+        item_actions: &[
+            "iam:DeleteSAMLProvider",
+            "iam:GetSAMLProvider",
+            "iam:ListSAMLProviderTags",
+            "iam:TagSAMLProvider",
+            "iam:UntagSAMLProvider",
+            "iam:UpdateSAMLProvider",
+        ],
+        create_actions: &["iam:CreateSAMLProvider"],
+    },
+    Feature {
+        label: "names of accounts",
+        item_label: "Account Alias",
+        name_parameter: "AccountAlias",
+        lists: &[("iam:ListAccountAliases", "AccountAliases")],
+        item_actions: &["iam:DeleteAccountAlias"],
+        create_actions: &["iam:CreateAccountAlias"],
+    },
+    Feature {
+        label: "service-linked roles",
+        item_label: "Role",
+        name_parameter: "RoleName",
+        item_actions: &["iam:DeleteServiceLinkedRole"],
+        create_actions: &["iam:CreateServiceLinkedRole"],
+        ..NO_FEATURE
+    },
+    Feature {
+        label: "service-linked roles",
+        item_label: "Deletion Task",
+        name_parameter: "DeletionTaskId",
+        item_actions: &["iam:GetServiceLinkedRoleDeletionStatus"],
+        ..NO_FEATURE
+    },
+    Feature {
+        label: "delegation requests",
+        item_label: "Delegation Request",
+        name_parameter: "DelegationRequestId",
+        lists: &[("iam:ListDelegationRequests", "DelegationRequests")],
+        item_actions: &[
+            "iam:AcceptDelegationRequest",
+            "iam:AssociateDelegationRequest",
+            "iam:GetDelegationRequest",
+            "iam:RejectDelegationRequest",
+            "iam:SendDelegationToken",
+            "iam:UpdateDelegationRequest",
+        ],
+        create_actions: &["iam:CreateDelegationRequest"],
+    },
+    Feature {
+        label: "reports on credentials and on the use of services",
+        item_label: "Report",
+        name_parameter: "JobId",
+        item_actions: &[
+            "iam:GetCredentialReport",
+            "iam:GetOrganizationsAccessReport",
+            "iam:GetServiceLastAccessedDetails",
+            "iam:GetServiceLastAccessedDetailsWithEntities",
+        ],
+        create_actions: &[
+            "iam:GenerateCredentialReport",
+            "iam:GenerateOrganizationsAccessReport",
+            "iam:GenerateServiceLastAccessedDetails",
+            "iam:ListPoliciesGrantingServiceAccess",
+        ],
+        ..NO_FEATURE
+    },
+    Feature {
+        label: "organisations",
+        lists: &[("iam:ListOrganizationsFeatures", "EnabledFeatures")],
+        create_actions: &[
+            "iam:DisableOrganizationsRootCredentialsManagement",
+            "iam:DisableOrganizationsRootSessions",
+            "iam:EnableOrganizationsRootCredentialsManagement",
+            "iam:EnableOrganizationsRootSessions",
+        ],
+        ..NO_FEATURE
+    },
+    Feature {
+        label: "role templates",
+        item_label: "Role Template",
+        name_parameter: "TemplateArn",
+        item_actions: &["iam:GetRoleTemplateVersion"],
+        create_actions: &["iam:AcquireRole"],
+        ..NO_FEATURE
+    },
+    Feature {
+        label: "tokens that identify its principals to other services",
+        create_actions: &[
+            "iam:DisableOutboundWebIdentityFederation",
+            "iam:EnableOutboundWebIdentityFederation",
+            "iam:GetOutboundWebIdentityFederationInfo",
+        ],
+        ..NO_FEATURE
+    },
+    Feature {
+        label: "such settings of accounts",
+        create_actions: &[
+            "iam:GetAccountProperties",
+            "iam:GetHumanReadableSummary",
+            "iam:PutAccountProperties",
+            "iam:SetSecurityTokenServicePreferences",
+        ],
+        ..NO_FEATURE
+    },
+];
+
+/// All STS actions that are not implemented.
+const STS_FEATURES: &[Feature] = &[
+    Feature {
+        label: "organisations",
+        create_actions: &["sts:AssumeRoot", "sts:GetDelegatedAccessToken"],
+        ..NO_FEATURE
+    },
+    Feature {
+        label: "tokens that identify its principals to other services",
+        create_actions: &["sts:GetWebIdentityToken"],
+        ..NO_FEATURE
+    },
+];
+
+/// The response to an unsupported action.
+enum Answer {
+    /// An empty list in the named response member.
+    Empty(&'static str),
+    Missing,
+    Unsupported,
+}
+
+impl Feature {
+    fn answer(&self, action: &str) -> Option<(&'static str, Answer)> {
+        let list = self.lists.iter().find(|(listed, _)| name(listed) == action);
+        let named = |all: &'static [&'static str]| all.iter().find(|one| name(one) == action);
+        let list = list.map(|(name, member)| (*name, Answer::Empty(member)));
+        let used = || named(self.item_actions).map(|name| (*name, Answer::Missing));
+        let made = || named(self.create_actions).map(|name| (*name, Answer::Unsupported));
+        list.or_else(used).or_else(made)
+    }
+}
+
+/// Returns all unsupported actions, as policies name them.
+pub fn actions() -> impl Iterator<Item = &'static str> {
+    IAM_FEATURES.iter().chain(STS_FEATURES).flat_map(|feature| {
+        let lists = feature.lists.iter().map(|(action, _)| *action);
+        lists
+            .chain(feature.item_actions.iter().copied())
+            .chain(feature.create_actions.iter().copied())
+    })
+}
+
+/// Removes the service prefix from an action's name.
+fn name(action: &'static str) -> &'static str {
+    action.split_once(':').map_or(action, |(_, name)| name)
+}
+
+/// Returns the name and the handler of an unsupported IAM action.
+pub fn iam_handler(action: &str) -> Option<(&'static str, Handler)> {
+    find(IAM_FEATURES, action).map(|(_, action, _)| (name(action), handle as Handler))
+}
+
+/// Returns the name and the handler of an unsupported STS action.
+pub fn sts_handler(action: &str) -> Option<(&'static str, Handler)> {
+    find(STS_FEATURES, action).map(|(_, action, _)| (name(action), refuse as Handler))
+}
+
+fn find(
+    features: &'static [Feature],
+    action: &str,
+) -> Option<(&'static Feature, &'static str, Answer)> {
+    features.iter().find_map(|feature| {
+        let (action, answer) = feature.answer(action)?;
+        Some((feature, action, answer))
+    })
+}
+
+fn handle<'a>(call: &'a QueryCall<'a>, record: &'a mut Record) -> BoxFuture<'a, AttemptResult> {
+    Box::pin(async move {
+        let action = call.form.get("Action").unwrap_or_default();
+        let (feature, action, answer) =
+            find(IAM_FEATURES, action).ok_or_else(|| messages::invalid_action(action))?;
+        // The parameters are not audited, because they may contain a password.
+        record.parameters(Parameters::new());
+        authorise_by_parameters(call, action, record)?;
+        match answer {
+            Answer::Empty(member) => {
+                Ok(call.format.empty_list(name(action), IAM_NAMESPACE, call.id, member))
+            }
+            Answer::Missing => Err(feature.missing(call).into()),
+            Answer::Unsupported => Err(messages::unsupported(feature.label).into()),
+        }
+    })
+}
+
+fn refuse<'a>(call: &'a QueryCall<'a>, _: &'a mut Record) -> BoxFuture<'a, AttemptResult> {
+    Box::pin(async move {
+        let action = call.form.get("Action").unwrap_or_default();
+        let found = find(STS_FEATURES, action).ok_or_else(|| messages::invalid_action(action))?;
+        Err(messages::unsupported(found.0.label).into())
+    })
+}
+
+/// Rejects AssumeRoleWithSAML, whose requests are unsigned, as unsupported.
+pub fn assume_role_with_saml<'a>(
+    _: &'a UnsignedCall<'a>,
+    _: &'a mut Record,
+) -> BoxFuture<'a, AttemptResult> {
+    Box::pin(async { Err(messages::unsupported("SAML providers").into()) })
+}
+
+impl Feature {
+    fn missing(&self, call: &QueryCall<'_>) -> Fault {
+        let account = call.caller.principal.account().to_string();
+        let name = call.form.get(self.name_parameter).unwrap_or(&account);
+        Fault::new(FaultCode::NoSuchEntity, format!("{} {name} cannot be found.", self.item_label))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn no_action_is_there_twice() {
+        for (features, served) in [
+            (IAM_FEATURES, keystead_api::iam_operations()),
+            (STS_FEATURES, keystead_api::sts_operations()),
+        ] {
+            let served = served.iter().map(|operation| operation.name);
+            let absent = features.iter().flat_map(|feature| {
+                let lists = feature.lists.iter().map(|(action, _)| *action);
+                lists
+                    .chain(feature.item_actions.iter().copied())
+                    .chain(feature.create_actions.iter().copied())
+            });
+            let all: Vec<_> = served.chain(absent.map(name)).collect();
+            let once: BTreeSet<_> = all.iter().collect();
+            assert_eq!(all.len(), once.len());
+        }
+    }
+}

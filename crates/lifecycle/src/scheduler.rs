@@ -1,0 +1,215 @@
+//! The background work of a node: scheduled changes, and reports of key usage.
+
+use std::time::{Duration, Instant};
+
+use futures::future::BoxFuture;
+use keystead_api::Error;
+use keystead_region::audit::AuditTrail;
+use keystead_region::region::RegionServer;
+use keystead_state::limits::KEY_USES_AHEAD_MS;
+use keystead_state::proto::{self, command};
+use keystead_state::{CLUSTER_VERSION, IdentityUse, KeyUse, View, required_version};
+use keystead_types::KeyId;
+
+use crate::cluster::advance_authority;
+use crate::rewrap::{self, RewrapScan};
+use crate::rotation;
+
+/// The most keys that one command deletes.
+const DELETE_BATCH: usize = 100;
+/// The most keys whose expired material one command deletes.
+const EXPIRE_BATCH: usize = 100;
+/// How often to check for due work. An idle cluster advances its clock every `IDLE_TICK`.
+const DUE_INTERVAL: Duration = Duration::from_secs(1);
+const IDLE_TICK: Duration = Duration::from_secs(60);
+/// The timeout for the last usage report when a node stops.
+const FINAL_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Runs scheduled work forever: deletes keys whose waiting period has ended and imported material
+/// that has expired, rotates keys, and advances an idle clock.
+pub async fn run_due_work(server: &RegionServer, audit: &AuditTrail) {
+    let mut interval = tokio::time::interval(DUE_INTERVAL);
+    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut last_tick = Instant::now();
+    let mut search = RewrapScan::default();
+    loop {
+        interval.tick().await;
+        if !server.view().is_initialised() || !server.node().leads() {
+            continue;
+        }
+        raise_version(server).await;
+        advance_authority(server).await;
+        let view = server.view();
+        let mut work = due_work(server, &view, &mut search).await;
+        if work.is_empty() && last_tick.elapsed() >= IDLE_TICK {
+            work.push(command::Operation::Tick(proto::Tick {}));
+        }
+        for operation in work {
+            last_tick = Instant::now();
+            match server.propose_system(operation).await {
+                Ok(applied) => rotation::record_rotations(server, audit, &applied.outcome),
+                Err(error) => {
+                    tracing::warn!(%error, region = %server.name(), "scheduled work failed");
+                }
+            }
+        }
+    }
+}
+
+/// Returns the commands for the work that is due. Each command covers a bounded batch.
+async fn due_work(
+    server: &RegionServer,
+    view: &View,
+    search: &mut RewrapScan,
+) -> Vec<command::Operation> {
+    // Do not use this node's own clock, which may be wrong.
+    let now = server.node().time();
+    let mut work = Vec::new();
+    let keys = refs(view.keys_expired(now).take(EXPIRE_BATCH));
+    if !keys.is_empty() {
+        work.push(command::Operation::ExpireMaterials(proto::ExpireMaterials { keys }));
+    }
+    let keys = refs(view.deletions_due(now).take(DELETE_BATCH));
+    if !keys.is_empty() {
+        work.push(command::Operation::DeleteDueKeys(proto::DeleteDueKeys { keys }));
+    }
+    if view.uses_known_since().is_none() {
+        // The node that initialised the Region stopped before it started usage recording.
+        work.push(command::Operation::RecordKeyUses(proto::RecordKeyUses::default()));
+    }
+    match rewrap::due_domain_key(server, view, now) {
+        Ok(rotation) => work.extend(rotation),
+        Err(error) => {
+            tracing::warn!(%error, region = %server.name(), "cannot create a new domain key")
+        }
+    }
+    match rewrap::due_rewraps(server, view, search) {
+        Ok(rewraps) => work.extend(rewraps),
+        Err(error) => {
+            tracing::error!(%error, region = %server.name(), "cannot rewrap the key material");
+        }
+    }
+    match rotation::due_rotations(server, view, now).await {
+        Ok(rotations) => work.extend(rotations),
+        Err(error) => {
+            tracing::warn!(
+                %error, region = %server.name(),
+                "cannot create key material for automatic rotation"
+            );
+        }
+    }
+    work.retain(|operation| required_version(operation) <= view.cluster_version());
+    work
+}
+
+/// Raises the cluster version as soon as every member supports a higher one. From then on, a
+/// release that does not support it cannot be a member.
+async fn raise_version(server: &RegionServer) {
+    let view = server.view();
+    if view.cluster_version() >= CLUSTER_VERSION {
+        return;
+    }
+    let Some(version) = server.node().common_cluster_version().await else { return };
+    let version = version.min(CLUSTER_VERSION);
+    if version <= view.cluster_version() {
+        return;
+    }
+    let raise = command::Operation::RaiseVersion(proto::RaiseVersion { version });
+    match server.propose_system(raise).await {
+        Ok(_) => {
+            tracing::info!(region = %server.name(), version, "raised the cluster version")
+        }
+        Err(error) => {
+            tracing::warn!(%error, region = %server.name(), "failed to raise the cluster version");
+        }
+    }
+}
+
+/// Reports forever when keys were last used. Sends at most one command per interval, with the uses
+/// for which the state is out of date by an interval or more.
+pub async fn run_use_reports(server: &RegionServer) {
+    let mut interval = tokio::time::interval(server.use_interval);
+    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let least = u64::try_from(server.use_interval.as_millis()).unwrap_or(u64::MAX);
+    loop {
+        interval.tick().await;
+        if let Err(error) = report_uses(server, least).await {
+            tracing::warn!(%error, region = %server.name(), "failed to report key usage");
+        }
+    }
+}
+
+/// Reports all remaining key usage. A node calls this last before it stops.
+pub fn report_last_uses(server: &RegionServer) -> BoxFuture<'_, ()> {
+    Box::pin(async move {
+        let reporting = async {
+            while report_uses(server, 0).await? {}
+            Ok::<(), Error>(())
+        };
+        match tokio::time::timeout(FINAL_REPORT_TIMEOUT, reporting).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => {
+                let region = server.name();
+                tracing::warn!(%error, %region, "failed to report key usage before the shutdown")
+            }
+            Err(_) => {
+                let region = server.name();
+                tracing::warn!(%region, "key usage was not reported before the shutdown")
+            }
+        }
+    })
+}
+
+/// Proposes one usage report. Returns `false` if there was nothing to report.
+async fn report_uses(server: &RegionServer, least_ms: u64) -> Result<bool, Error> {
+    let view = server.view();
+    if !view.is_initialised() {
+        return Ok(false);
+    }
+    let key_uses = server.uses.unreported(&view, least_ms);
+    let mut seen = server.identity_uses.unreported(&view, least_ms);
+    let identities = seen.iter().map(IdentityUse::record).collect();
+    let uses = key_uses.iter().map(KeyUse::record).collect();
+    let mut command = proto::RecordKeyUses { uses, ahead_ms: KEY_USES_AHEAD_MS, identities };
+    let version = required_version(&command::Operation::RecordKeyUses(command.clone()));
+    if version > view.cluster_version() {
+        // Older members would not understand identity usage. It is reported after the upgrade.
+        seen.clear();
+        command.identities.clear();
+    }
+    if key_uses.is_empty() && seen.is_empty() {
+        return Ok(false);
+    }
+    server.propose_system(command::Operation::RecordKeyUses(command)).await?;
+    server.uses.forget(&key_uses);
+    server.identity_uses.forget(&seen);
+    Ok(true)
+}
+
+fn refs(keys: impl Iterator<Item = KeyId>) -> Vec<proto::KeyRef> {
+    keys.map(proto::KeyRef::from).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use keystead_api::messages;
+    use keystead_crypto::seal::Seal;
+    use keystead_state::Command;
+
+    use super::*;
+    use crate::boot::{DataLocation, Setup};
+
+    #[tokio::test]
+    async fn what_a_member_would_not_understand_is_never_proposed() {
+        let (name, seals) = ("eu-central-1".parse().unwrap(), [Seal::in_memory().unwrap()]);
+        let setup = Setup::alone(&name, &DataLocation::Memory, &seals);
+        let region = setup.open_or_initialise().await.unwrap();
+        let tick = |version| {
+            let operation = Some(command::Operation::Tick(proto::Tick {}));
+            region.propose(Command { version, operation, ..Command::default() })
+        };
+        assert!(tick(region.view().cluster_version()).await.is_ok());
+        let refused = tick(region.view().cluster_version() + 1).await.err();
+        assert_eq!(refused, Some(messages::members_too_old()));
+    }
+}

@@ -1,0 +1,93 @@
+//! Keeps all automatic seals of a running node open: the next root key may be under any of them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use keystead_crypto::seal::{Kind, SealedRoot};
+use keystead_region::metrics;
+use keystead_region::region::RegionServer;
+use tokio::time::{Instant, sleep};
+
+use super::AutomaticSeals;
+
+/// How often the seals are checked.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// The first delay before a seal that failed to open is retried.
+const INTERVAL: Duration = Duration::from_secs(60);
+/// The longest delay between retries. The key provider may belong to another node, and it logs
+/// every request.
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(960);
+/// How often a new member checks whether it has received the state.
+const POLL: Duration = Duration::from_secs(1);
+
+/// Keeps open every seal that this node can open automatically, including seals that are added
+/// later or whose key provider was down. Runs forever.
+pub fn run_seals(server: Arc<RegionServer>, automatic: AutomaticSeals) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        while !server.view().is_initialised() {
+            sleep(POLL).await;
+        }
+        let (mut missed, mut wait, mut due) = (Vec::new(), INTERVAL, Instant::now());
+        let mut usable = None;
+        loop {
+            watch_seals(&server, &automatic, &mut usable).await;
+            let closed = closed_seals(&server);
+            let changed = closed != missed;
+            if !closed.is_empty() && (changed || due <= Instant::now()) {
+                wait = if changed { INTERVAL } else { MAX_RETRY_DELAY.min(wait * 2) };
+                due = Instant::now() + wait;
+                try_open_seals(&server, automatic.clone(), closed, changed).await;
+                missed = closed_seals(&server);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    })
+}
+
+/// Reports how many seals this node could restart with, and logs an error when none is left. A seal
+/// file may disappear long before the node restarts.
+async fn watch_seals(server: &RegionServer, automatic: &AutomaticSeals, last: &mut Option<usize>) {
+    let roots = server.view().sealed_roots().to_vec();
+    let kept = |root: &&SealedRoot| {
+        let kind = Kind::of(&root.seal_id);
+        kind.is_some_and(|kind| automatic.has_provider_for(kind))
+            && server.keyring().has_open_seal(root)
+    };
+    let kept = roots.iter().filter(kept).count();
+    let automatic = automatic.clone();
+    let files = tokio::task::spawn_blocking(move || automatic.count_usable_files(&roots)).await;
+    let now = kept + files.unwrap_or_default();
+    metrics::automatic_seals(now);
+    if now == 0 && last.is_some_and(|last| last > 0) {
+        tracing::error!(
+            "no automatic seal can be used any more: after a restart this node would be sealed; \
+             restore its seal file, or add a seal"
+        );
+    }
+    *last = Some(now);
+}
+
+/// Returns the automatic seals that this node has not opened.
+fn closed_seals(server: &RegionServer) -> Vec<SealedRoot> {
+    let mut roots = server.view().sealed_roots().to_vec();
+    roots.retain(|root| !Kind::of(&root.seal_id).is_some_and(Kind::is_manual));
+    roots.retain(|root| !server.keyring().has_open_seal(root));
+    roots
+}
+
+async fn try_open_seals(
+    server: &RegionServer,
+    automatic: AutomaticSeals,
+    closed: Vec<SealedRoot>,
+    log_failures: bool,
+) {
+    let opening = tokio::task::spawn_blocking(move || automatic.open(&closed));
+    let (seals, failures) = opening.await.unwrap_or_default();
+    server.keyring().add_open_seals(seals);
+    if log_failures && !failures.is_empty() {
+        let failures: Vec<_> = failures.iter().map(ToString::to_string).collect();
+        let failures = failures.join("; ");
+        tracing::warn!(%failures, "some seals of the cluster cannot be used by this node now");
+    }
+}

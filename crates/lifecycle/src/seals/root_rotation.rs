@@ -1,0 +1,186 @@
+//! Rotates the root key while the Region runs, and rewraps everything under the old one. The old
+//! seals and an old copy of the data then reveal nothing that is written afterwards.
+//!
+//! ```text
+//! prepare ─► new root key, new shares ─► the operator hands them out ─► commit
+//!                                                      every member is told ─► RotateRoot in the log
+//! ```
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError};
+use std::time::{Duration, Instant};
+
+use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
+use keystead_crypto::random;
+use keystead_crypto::seal::shares::{self, Share, ShareScheme};
+use keystead_crypto::seal::{Kind, Seal, SealError, SealedRoot, passphrase};
+use keystead_region::error::RegionError;
+use keystead_region::next_root::NextRootKey;
+use keystead_region::region::RegionServer;
+use keystead_state::View;
+use keystead_state::proto::{self, command};
+use keystead_types::{NodeId, lower_hex};
+use zeroize::Zeroizing;
+
+use super::{AutomaticSeals, SealChangeError};
+
+/// How long to wait for the newest state.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The manual seals for the next root key.
+pub struct ManualSeals {
+    /// The threshold and the total number of shares; `None` keeps the current numbers.
+    pub shares: Option<(u8, u8)>,
+    pub passphrase: Option<Zeroizing<String>>,
+}
+
+/// Generates the next root key and returns it with its new shares. Call [`rotate_root`] on this
+/// node to activate it, once the share holders have received their shares.
+///
+/// # Errors
+/// [`SealChangeError`].
+pub async fn prepare_root(
+    server: &RegionServer,
+    manual: ManualSeals,
+    automatic: AutomaticSeals,
+) -> Result<(Arc<NextRootKey>, Vec<Share>), SealChangeError> {
+    let view = latest_view(server).await?;
+    let cluster = view.cluster_id().ok_or(RegionError::NotInitialised)?;
+    let roots = view.sealed_roots().to_vec();
+    let replaced = roots.iter().map(|root| root.seal_id.clone()).collect();
+    // Deriving a key from a passphrase and calling a token are slow.
+    let made = tokio::task::spawn_blocking(move || next_seals(&roots, manual, &automatic));
+    let NextSeals { seals, shares, elsewhere, open_errors } = made.await??;
+    let (members, root) = (members(server), Arc::new(server.keyring().next_root()?));
+    let sealed = seals.iter().map(|seal| seal.wrap(&root, cluster));
+    let mut sealed = sealed.collect::<Result<Vec<_>, _>>()?;
+    if !elsewhere.is_empty() {
+        let (of_members, _) = server.node().send_next_root(&root, &sealed).await;
+        for id in elsewhere {
+            let known = of_members.iter().find(|known| known.seal_id == id);
+            let Some(known) = known.cloned() else {
+                return Err(SealChangeError::OpenedNowhere { id, open_errors });
+            };
+            sealed.push(known);
+        }
+    }
+    let id = lower_hex(&random::bytes::<8>()?);
+    let next = Arc::new(NextRootKey { id, sealed, root, replaced, members });
+    *server.next_root.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&next));
+    Ok((next, shares))
+}
+
+/// Activates the root key that was prepared on this node. Returns the members that did not receive
+/// it. Such a member continues if one of its open seals unwraps the key, and is sealed otherwise.
+///
+/// # Errors
+/// [`SealChangeError`].
+pub async fn rotate_root(server: &RegionServer, id: &str) -> Result<Vec<NodeId>, SealChangeError> {
+    let next = server.next_root.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let next = next.filter(|next| next.id == id).ok_or(SealChangeError::PreparedRootLost)?;
+    let view = latest_view(server).await?;
+    // A member that was removed in the meantime may have received the key.
+    if next.members != members(server) {
+        return Err(SealChangeError::MembersChanged);
+    }
+    let domain_keys = rewrap_domain_keys(&view, &next.root)?;
+    let (_, unreached) = server.node().send_next_root(&next.root, &next.sealed).await;
+    if !server.node().is_majority_without(&unreached) {
+        return Err(SealChangeError::TooFewReached);
+    }
+    server.keyring().expect_root(Arc::clone(&next.root), next.sealed.clone());
+    let rotate = proto::RotateRoot {
+        sealed_roots: next.sealed.iter().cloned().map(Into::into).collect(),
+        replaced: next.replaced.clone(),
+        domain_keys,
+    };
+    match server.apply_system(command::Operation::RotateRoot(rotate)).await {
+        Ok(()) => {
+            server.next_root.lock().unwrap_or_else(PoisonError::into_inner).take();
+            Ok(unreached)
+        }
+        Err(RegionError::Unacknowledged(error)) => Err(SealChangeError::OutcomeUnknown(error)),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Waits until the View and the membership include everything acknowledged before this call. A
+/// member that was removed through another node must not receive the next root key.
+async fn latest_view(server: &RegionServer) -> Result<Arc<View>, SealChangeError> {
+    Ok(server.node().strict_barrier((Instant::now() + BARRIER_TIMEOUT).into()).await?)
+}
+
+fn members(server: &RegionServer) -> BTreeMap<NodeId, String> {
+    let members = server.node().status().members.into_iter();
+    members.map(|known| (known.id, known.member.name)).collect()
+}
+
+/// Rewraps the domain keys with another root key, and adds a new current domain key.
+fn rewrap_domain_keys(
+    view: &View,
+    root: &RootKey,
+) -> Result<Vec<proto::DomainKeyRecord>, SealChangeError> {
+    let unreadable = |_| SealChangeError::DomainKey;
+    let keyring = Keyring::new(root)?;
+    for key in view.domain_keys() {
+        keyring.add_domain_key(key.epoch, &key.wrapped).map_err(unreadable)?;
+    }
+    let newest = keyring.current_epoch().ok_or(RegionError::NotInitialised)?;
+    let epoch = newest.checked_add(1).ok_or(RegionError::NotInitialised)?;
+    let next = keyring.wrap_domain_key(&DomainKey::generate(epoch)?)?;
+    keyring.add_domain_key(epoch, &next).map_err(unreadable)?;
+    let wrapped = keyring.wrapped_domain_keys()?.into_iter();
+    let record = |(epoch, wrapped)| proto::DomainKeyRecord { epoch, wrapped, ..Default::default() };
+    Ok(wrapped.map(record).collect())
+}
+
+/// The seals of the next root key.
+struct NextSeals {
+    seals: Vec<Seal>,
+    /// The shares of the new seal of shares, if there is one.
+    shares: Vec<Share>,
+    /// The ids of remaining seals that this node cannot open.
+    elsewhere: Vec<String>,
+    /// Why this node failed to open its configured seals.
+    open_errors: Vec<SealError>,
+}
+
+/// Chooses the seals of the next root key: automatic seals stay, and manual seals are replaced.
+fn next_seals(
+    roots: &[SealedRoot],
+    manual: ManualSeals,
+    automatic: &AutomaticSeals,
+) -> Result<NextSeals, SealChangeError> {
+    let ManualSeals { shares: requested, passphrase: text } = manual;
+    let (mut seals, open_errors) = automatic.open(roots);
+    seals.retain(|seal| roots.iter().any(|root| seal.matches(root)));
+    let (mut division, mut elsewhere) = (requested, Vec::new());
+    for root in roots.iter().filter(|root| !seals.iter().any(|seal| seal.matches(root))) {
+        let id = &root.seal_id;
+        let remedy = match Kind::of(id) {
+            Some(Kind::Shares) if division.is_none() => {
+                let before = ShareScheme::read(root)?;
+                division = Some((before.needed, before.count));
+                continue;
+            }
+            Some(Kind::Shares) if requested.is_some() => continue,
+            Some(Kind::Shares) => "use --shares M/N to replace all shares by one new set",
+            Some(Kind::Passphrase) if text.is_some() => continue,
+            Some(Kind::Passphrase) => "use --passphrase to set a new passphrase",
+            _ => {
+                elsewhere.push(id.clone());
+                continue;
+            }
+        };
+        return Err(SealChangeError::NeedsManualSeal { id: id.clone(), remedy });
+    }
+    if let Some(text) = text {
+        seals.push(passphrase::create(&text)?);
+    }
+    let Some((needed, count)) = division else {
+        return Ok(NextSeals { seals, shares: Vec::new(), elsewhere, open_errors });
+    };
+    let (seal, shares) = shares::create(needed, count)?;
+    seals.push(seal);
+    Ok(NextSeals { seals, shares, elsewhere, open_errors })
+}

@@ -1,0 +1,178 @@
+//! Read timeouts for the first bytes of a connection and for request headers.
+//!
+//! hyper's timeouts start only when the HTTP version is known, so a client that sends nothing, or
+//! half an HTTP/2 preface, would never time out. Also, hyper's HTTP/1.1 timeout includes the time
+//! before a request's first byte, so it has to be as long as the idle timeout.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use http::Version;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Instant, Sleep};
+
+/// The length of the HTTP/2 preface. No HTTP/1.1 request for this server is shorter.
+const PREFACE: usize = 24;
+
+/// The start of the HTTP/2 preface. No HTTP/1.1 request starts with these bytes.
+const HTTP2: &[u8] = b"PRI";
+
+/// The maximum size of one read. hyper doubles a connection's buffer whenever a read fills it.
+const MAX_READ: usize = 8 * 1024;
+
+/// Counts the started and the answered requests of a connection.
+#[derive(Default)]
+pub(super) struct Progress {
+    begun: AtomicU64,
+    answered: AtomicU64,
+    is_http2: AtomicBool,
+}
+
+/// A guard that counts a request as answered when it is dropped.
+pub(super) struct ActiveRequest(Arc<Progress>);
+
+impl Progress {
+    /// Records that the headers of a request have arrived.
+    pub(super) fn begin(self: Arc<Self>, version: Version) -> ActiveRequest {
+        self.is_http2.store(version == Version::HTTP_2, Ordering::Relaxed);
+        self.begun.fetch_add(1, Ordering::Relaxed);
+        ActiveRequest(self)
+    }
+
+    pub(super) fn is_http2(&self) -> bool {
+        self.is_http2.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn begun(&self) -> u64 {
+        self.begun.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn is_answering(&self) -> bool {
+        self.begun() != self.answered.load(Ordering::Relaxed)
+    }
+}
+
+impl Drop for ActiveRequest {
+    fn drop(&mut self) {
+        self.0.answered.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// A stream whose reads fail if its first bytes, or the rest of a request's headers, arrive too
+/// late.
+pub(super) struct ReadTimeout<S> {
+    stream: S,
+    /// The first bytes of the connection, up to `PREFACE`.
+    opening: Vec<u8>,
+    /// The deadline for the first bytes, and later for request headers.
+    deadline: Option<Pin<Box<Sleep>>>,
+    /// When the first byte of the current headers arrived, and the number of earlier requests.
+    headers: Option<(Instant, u64)>,
+    header_timeout: Duration,
+    progress: Arc<Progress>,
+}
+
+impl<S> ReadTimeout<S> {
+    pub(super) fn new(
+        stream: S,
+        opening: Duration,
+        header_timeout: Duration,
+        progress: Arc<Progress>,
+    ) -> Self {
+        let deadline = Some(Box::pin(tokio::time::sleep(opening)));
+        Self { stream, opening: Vec::new(), deadline, headers: None, header_timeout, progress }
+    }
+
+    /// Updates the timeouts after a read.
+    fn record_read(&mut self, bytes: &[u8]) {
+        let missing = PREFACE - self.opening.len();
+        if missing > 0 {
+            self.opening.extend(bytes.iter().take(missing));
+            if self.opening.len() == PREFACE {
+                self.deadline = None;
+            }
+        }
+        if self.headers.is_none() && !bytes.is_empty() && !self.progress.is_answering() {
+            self.headers = Some((Instant::now(), self.progress.begun()));
+        }
+    }
+
+    /// Returns `Ready` if the current deadline has passed.
+    fn poll_deadline(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if self.opening.len() == PREFACE {
+            let (progress, header_timeout) = (&self.progress, self.header_timeout);
+            let still = |(_, before): &(Instant, u64)| *before == progress.begun();
+            self.headers = self.headers.filter(still);
+            let Some((since, _)) = self.headers.filter(|_| !self.opening.starts_with(HTTP2)) else {
+                self.deadline = None;
+                return Poll::Pending;
+            };
+            let sleep = || Box::pin(tokio::time::sleep_until(since + header_timeout));
+            self.deadline.get_or_insert_with(sleep);
+        }
+        match &mut self.deadline {
+            Some(deadline) => deadline.as_mut().poll(context),
+            None => Poll::Pending,
+        }
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for ReadTimeout<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let before = buffer.filled().len();
+        let stream = Pin::new(&mut self.stream);
+        let read = if buffer.remaining() <= MAX_READ {
+            stream.poll_read(context, buffer)
+        } else {
+            let mut part = ReadBuf::new(buffer.initialize_unfilled_to(MAX_READ));
+            let read = stream.poll_read(context, &mut part);
+            let length = part.filled().len();
+            buffer.advance(length);
+            read
+        };
+        if read.is_pending() {
+            ready!(self.poll_deadline(context));
+            return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+        }
+        self.record_read(&buffer.filled()[before..]);
+        read
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for ReadTimeout<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}

@@ -1,0 +1,130 @@
+//! Finds statements whose meaning differs from [`Rules::Version8`], on which authors may rely.
+
+use keystead_types::AccountId;
+
+use crate::caller::NamedPrincipal;
+use crate::context::Context;
+use crate::document::{Document, Effect, Statement};
+use crate::rules::{OWN_ACCOUNT_ONLY, Rules};
+
+/// A statement's zero-based index and its `Sid`.
+pub type StatementId<'a> = (usize, Option<&'a str>);
+
+impl Document {
+    /// Returns the statements whose meaning may have changed for a principal with this context,
+    /// because they use a variable that has no value.
+    pub fn statements_with_changed_meaning<'a>(&'a self, known: &Context) -> Vec<StatementId<'a>> {
+        let statements = self.statements.iter().enumerate();
+        let differing = statements.filter(|(_, statement)| statement.has_changed_meaning(known));
+        differing.map(|(place, statement)| (place, statement.sid.as_deref())).collect()
+    }
+
+    /// Returns the statements that allow other accounts an action that is reserved for the key's
+    /// owner, each with the principals of other accounts that it names.
+    pub fn ineffective_cross_account_statements(
+        &self,
+        owner: AccountId,
+    ) -> Vec<(StatementId<'_>, Vec<&NamedPrincipal>)> {
+        let statements = self.statements.iter().enumerate();
+        let allowing = statements.filter(|(_, statement)| {
+            statement.effect == Effect::Allow && statement.has_owner_only_action()
+        });
+        let named = allowing.map(|(place, statement)| {
+            let all = statement.principals.iter().flat_map(|principals| &principals.named);
+            let foreign = all.filter(|named| named.account().is_some_and(|own| own != owner));
+            ((place, statement.sid.as_deref()), foreign.collect())
+        });
+        named.filter(|(_, foreign): &(_, Vec<_>)| !foreign.is_empty()).collect()
+    }
+}
+
+impl Statement {
+    fn has_changed_meaning(&self, known: &Context) -> bool {
+        let unresolved = self.resources.as_ref().is_some_and(|resources| {
+            resources.negated && resources.patterns.iter().any(|pattern| !pattern.resolvable(known))
+        });
+        unresolved || self.conditions.iter().any(|condition| condition.has_changed_meaning(known))
+    }
+
+    /// Whether the statement covers an action that other accounts cannot be allowed.
+    fn has_owner_only_action(&self) -> bool {
+        let context = Context::new();
+        self.actions.as_ref().is_some_and(|actions| {
+            OWN_ACCOUNT_ONLY
+                .iter()
+                .any(|action| actions.applies_to(action, &context, Rules::Current))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kind::Kind;
+
+    #[test]
+    fn statements_with_a_variable_without_a_value_are_found() {
+        let mut known = Context::new();
+        known.add("aws:username", "alice");
+        for (rest, found) in [
+            (r#""Resource": "*""#, false),
+            (r#""NotResource": "arn:aws:kms:*:*:key/${aws:username}""#, false),
+            (r#""NotResource": "arn:aws:kms:*:*:key/${aws:PrincipalTag/key}""#, true),
+            (r#""NotResource": "arn:aws:kms:*:*:key/${aws:PrincipalTag/key, 'x'}""#, false),
+            (r#""Resource": "arn:aws:kms:*:*:key/${aws:PrincipalTag/key}""#, false),
+        ] {
+            let text = format!(
+                r#"{{"Version": "2012-10-17", "Statement": {{"Sid": "S", "Effect": "Deny",
+                "Action": "*", {rest}}}}}"#
+            );
+            let document = Document::parse(Kind::Identity, &text).unwrap();
+            assert_eq!(
+                document.statements_with_changed_meaning(&known) == [(0, Some("S"))],
+                found,
+                "{rest}"
+            );
+        }
+        for (operator, value, found) in [
+            ("StringEquals", "${aws:PrincipalTag/team}", false),
+            ("StringNotEquals", "${aws:PrincipalTag/team}", true),
+            ("StringNotEquals", "${aws:username}", false),
+            ("ArnNotLike", "arn:aws:iam::*:user/${aws:PrincipalTag/team}", true),
+            ("StringLikeIfExists", "${aws:PrincipalTag/team}", true),
+            ("StringLikeIfExists", "x", false),
+        ] {
+            let text = format!(
+                r#"{{"Version": "2012-10-17", "Statement": {{"Effect": "Deny", "Action": "*",
+                "Resource": "*", "Condition": {{"{operator}": {{"aws:SourceArn": "{value}"}}}}}}}}"#
+            );
+            let document = Document::parse(Kind::Identity, &text).unwrap();
+            assert_eq!(
+                !document.statements_with_changed_meaning(&known).is_empty(),
+                found,
+                "{operator} {value}"
+            );
+        }
+    }
+
+    #[test]
+    fn what_other_accounts_cannot_be_allowed_is_found() {
+        let owner = "111122223333".parse().unwrap();
+        for (principal, action, found) in [
+            ("444455556666", "kms:*", 1),
+            ("444455556666", "kms:Put*", 1),
+            ("444455556666", "kms:Decrypt", 0),
+            ("111122223333", "kms:*", 0),
+            ("arn:aws:iam::444455556666:role/app", "kms:DisableKey", 1),
+        ] {
+            let text = format!(
+                r#"{{"Version": "2012-10-17", "Statement": {{"Effect": "Allow", "Resource": "*",
+                "Principal": {{"AWS": ["{principal}", "111122223333"]}}, "Action": "{action}"}}}}"#
+            );
+            let document = Document::parse(Kind::Key, &text).unwrap();
+            assert_eq!(
+                document.ineffective_cross_account_statements(owner).len(),
+                found,
+                "{principal} {action}"
+            );
+        }
+    }
+}

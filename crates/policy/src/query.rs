@@ -1,0 +1,186 @@
+//! The inputs and the results of a decision: queries, policies, grants and verdicts.
+
+use keystead_types::AccountId;
+
+use crate::caller::{Caller, NamedPrincipal};
+use crate::context::Context;
+use crate::document::{Document, Effect};
+use crate::rules::Rules;
+
+/// An authorisation query: may this caller perform this action on this resource?
+#[derive(Debug, Clone, Copy)]
+pub struct Query<'a> {
+    /// The principal that makes the request.
+    pub caller: &'a Caller,
+    /// The IAM action, such as `kms:Encrypt`.
+    pub action: &'a str,
+    /// The ARN of the resource, or `*` for an action without a resource.
+    pub resource: &'a str,
+    /// The account that owns the resource, or the caller's account if there is no resource.
+    pub owner: AccountId,
+    /// The values for conditions and variables.
+    pub context: &'a Context,
+    /// The request's encryption context, for the constraints of grants.
+    pub encryption_context: &'a [(&'a str, &'a str)],
+    /// The rules by which policies are evaluated.
+    pub rules: Rules,
+}
+
+/// A policy with the name that explanations show for it.
+#[derive(Debug, Clone, Copy)]
+pub struct Attached<'a> {
+    /// The display name, such as the policy's ARN or name.
+    pub name: &'a str,
+    /// The policy.
+    pub document: &'a Document,
+}
+
+/// All policies and grants that may allow or deny a request.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Policies<'a> {
+    /// The resource's policy: a key policy, or a role's trust policy. `None` if the resource has no
+    /// policy or does not exist.
+    pub key: Option<&'a Document>,
+    /// The caller's identity policies: inline, attached, and those of its groups.
+    pub identity: &'a [Attached<'a>],
+    /// The caller's permissions boundary.
+    pub boundary: Option<Attached<'a>>,
+    /// The caller's session policies. An allow in any of them suffices.
+    pub session: &'a [Attached<'a>],
+    /// The key's grants, or at least those that may apply.
+    pub grants: &'a [Grant<'a>],
+}
+
+/// The part that a policy plays in a decision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// The key's policy.
+    Key,
+    /// The role's trust policy.
+    Trust,
+    /// A policy of the caller.
+    Identity,
+    /// The caller's permissions boundary.
+    Boundary,
+    /// A policy of the caller's session.
+    Session,
+}
+
+/// A statement of a policy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StatementRef<'a> {
+    /// The kind of policy that contains the statement.
+    pub source: Source,
+    /// The name of the policy; empty for the resource's own.
+    pub document: &'a str,
+    /// The zero-based position of the statement.
+    pub index: usize,
+    /// The statement's `Sid`.
+    pub sid: Option<&'a str>,
+}
+
+/// The statement, grant or identity that allows or denies a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum By<'a> {
+    /// A statement of a policy.
+    Statement(StatementRef<'a>),
+    /// A grant, by id.
+    Grant(&'a str),
+    /// The caller is the account's root.
+    Root,
+}
+
+/// The result of a decision, with its cause.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verdict<'a> {
+    /// Allowed.
+    Allow {
+        /// The allow on the resource's side, or on the caller's if the resource has no policy.
+        by: By<'a>,
+        /// The allow on the caller's side, if that was needed too.
+        and: Option<By<'a>>,
+    },
+    /// Denied by a statement. A deny in the caller's own policies is reported first.
+    ExplicitDeny(StatementRef<'a>),
+    /// Denied because nothing allows the request.
+    ImplicitDeny(Missing),
+}
+
+/// The permission that an implicitly denied request lacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Missing {
+    /// Membership of the account that owns the resource.
+    Account,
+    /// The resource's own policy, or a grant.
+    Key,
+    /// The trust policy of a role.
+    Trust,
+    /// An identity policy.
+    Identity,
+    /// The permissions boundary.
+    Boundary,
+    /// A session policy.
+    Session,
+    /// A smaller request or simpler policies: see [`decision_steps`](crate::decision_steps).
+    Steps,
+}
+
+/// Why a statement or grant does not apply.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mismatch<'a> {
+    /// The statement has no actions or no resources.
+    Inert,
+    /// The principal does not match.
+    Principal,
+    /// The action does not match.
+    Action,
+    /// The resource does not match.
+    Resource,
+    /// This condition does not hold.
+    Condition {
+        /// The operator as written.
+        operator: &'a str,
+        /// The key as written.
+        key: &'a str,
+    },
+    /// A grant's constraint on the encryption context is not met.
+    EncryptionContext,
+    /// A grant's source ARN does not match.
+    SourceArn,
+}
+
+/// One statement or grant in an explanation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Step<'a> {
+    /// The statement or grant.
+    pub by: By<'a>,
+    /// Its effect if it applies.
+    pub effect: Effect,
+    /// Why the statement or grant did not apply; `None` if it did.
+    pub miss: Option<Mismatch<'a>>,
+}
+
+impl Verdict<'_> {
+    /// Whether the request is allowed.
+    pub fn is_allow(&self) -> bool {
+        matches!(self, Self::Allow { .. })
+    }
+}
+
+/// A grant on the queried key. The caller checks that it exists and is already usable. This crate
+/// decides whether it covers the request.
+#[derive(Debug, Clone, Copy)]
+pub struct Grant<'a> {
+    /// The grant id, for explanations.
+    pub id: &'a str,
+    /// The principal that may use the grant.
+    pub grantee: &'a NamedPrincipal,
+    /// The allowed operations, such as `Decrypt`.
+    pub operations: &'a [&'a str],
+    /// The encryption context must equal these pairs.
+    pub encryption_context_equals: Option<&'a [(&'a str, &'a str)]>,
+    /// The encryption context must contain these pairs.
+    pub encryption_context_subset: Option<&'a [(&'a str, &'a str)]>,
+    /// The request must be made for this resource.
+    pub source_arn: Option<&'a str>,
+}

@@ -1,0 +1,149 @@
+//! The watermark: the last vote and log id that this node acknowledged, stored beside the log.
+//!
+//! RocksDB tolerates a truncated log, because the machine may have stopped during a write. It
+//! cannot distinguish that from a disk that lost synced data. So the watermark is stored outside
+//! RocksDB, and a node whose log or vote is behind the watermark does not start.
+//!
+//! The watermark is not synced. It survives a process crash, but a power failure may leave an older
+//! one. The other members then detect the loss (`crate::rollback_detection`).
+
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use prost::Message;
+
+use crate::seams::Store;
+use crate::types::{LogId, Vote};
+use crate::wire::{LogIdForm, VoteForm, Wire};
+
+/// The last vote and log id that a node has acknowledged as durable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) struct Watermark {
+    pub(super) vote: Option<Vote>,
+    pub(super) last: Option<LogId>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(super) struct WatermarkForm {
+    #[prost(message, optional, tag = "1")]
+    vote: Option<VoteForm>,
+    #[prost(message, optional, tag = "2")]
+    last: Option<LogIdForm>,
+}
+
+impl Wire for Watermark {
+    type Form = WatermarkForm;
+
+    fn to_form(&self) -> WatermarkForm {
+        let (vote, last) = (self.vote.as_ref(), self.last.as_ref());
+        WatermarkForm { vote: vote.map(Wire::to_form), last: last.map(Wire::to_form) }
+    }
+
+    fn from_form(form: WatermarkForm) -> Option<Self> {
+        let WatermarkForm { vote, last } = form;
+        Some(Self { vote: vote.and_then(Vote::from_form), last: last.and_then(LogId::from_form) })
+    }
+}
+
+/// Keeps the stored watermark up to date.
+pub(super) struct WatermarkStore {
+    store: Arc<dyn Store>,
+    state: Mutex<WatermarkState>,
+}
+
+struct WatermarkState {
+    watermark: Watermark,
+    /// Counts the truncations of the log.
+    truncations: u64,
+}
+
+/// The end of the log at some moment.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LogEnd {
+    last: Option<LogId>,
+    truncations: u64,
+}
+
+impl WatermarkStore {
+    /// Compares the stored watermark with the vote and log id `found` on the disk.
+    ///
+    /// # Errors
+    /// The disk is behind the watermark: it lost synced data.
+    pub(super) fn open(store: Arc<dyn Store>, found: Watermark) -> io::Result<Self> {
+        if let Some(bytes) = store.read_watermark()? {
+            found.check(&Watermark::decode(bytes, "note of what was promised")?)?;
+        }
+        let state = WatermarkState { watermark: found, truncations: 0 };
+        Ok(Self { store, state: Mutex::new(state) })
+    }
+
+    /// Returns the current end of the log, which becomes the watermark once it is synced.
+    pub(super) fn end(&self, last: Option<LogId>) -> LogEnd {
+        LogEnd { last, truncations: self.lock().truncations }
+    }
+
+    /// Advances the watermark to synced writes that are about to be acknowledged.
+    pub(super) fn record(
+        &self,
+        ends: impl Iterator<Item = LogEnd>,
+        vote: Option<Vote>,
+    ) -> io::Result<()> {
+        let mut state = self.lock();
+        let mut watermark = state.watermark;
+        // Ignore log ends from before the last truncation.
+        let truncations = state.truncations;
+        if let Some(end) = ends.filter(|end| end.truncations == truncations).last() {
+            watermark.last = end.last;
+        }
+        watermark.vote = vote.or(watermark.vote);
+        state.set(&*self.store, watermark, false)
+    }
+
+    /// Lowers the watermark before the log is truncated after `last`.
+    pub(super) fn truncate(&self, last: Option<LogId>) -> io::Result<()> {
+        let mut state = self.lock();
+        state.truncations += 1;
+        let watermark = Watermark { last: state.watermark.last.min(last), ..state.watermark };
+        // Sync, or the truncation could reach the disk before the lowered watermark.
+        state.set(&*self.store, watermark, true)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, WatermarkState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl WatermarkState {
+    fn set(&mut self, store: &dyn Store, watermark: Watermark, durably: bool) -> io::Result<()> {
+        if watermark != self.watermark {
+            store.write_watermark(&watermark.encode(), durably)?;
+            self.watermark = watermark;
+        }
+        Ok(())
+    }
+}
+
+impl Watermark {
+    fn check(&self, watermark: &Self) -> io::Result<()> {
+        let voted = |of: &Self| of.vote.map(|vote| (vote.leader_id.term, vote.leader_id.node_id));
+        let term = |of: &Self| voted(of).map_or(0, |(term, _)| term);
+        let index = |of: &Self| of.last.map_or(0, |last| last.index);
+        let what = if self.last < watermark.last {
+            format!(
+                "the log up to entry {}, but has it only up to {}",
+                index(watermark),
+                index(self)
+            )
+        } else if voted(self) < voted(watermark) {
+            format!("a vote in term {}, but has only one of term {}", term(watermark), term(self))
+        } else {
+            return Ok(());
+        };
+        let text = format!(
+            "the disk of this node lost data: it had acknowledged {what}. If other members of the \
+             cluster serve, empty the data directory to let the node join again; otherwise \
+             `keystead cluster recover` continues with what is left"
+        );
+        Err(io::Error::new(io::ErrorKind::InvalidData, text))
+    }
+}

@@ -1,0 +1,263 @@
+//! Stores snapshots in a directory, or in memory for nodes without persistent storage.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use super::{check_bytes, summary};
+use crate::failpoint::{self, crash_point};
+use crate::snapshot_data::{IncomingSnapshot, SnapshotData};
+use crate::types::{LogId, Snapshot, SnapshotMeta};
+
+const SUFFIX: &str = "snapshot";
+const DRAFT: &str = "draft.tmp";
+
+/// Keeps the current snapshot of a node.
+#[derive(Debug)]
+pub struct SnapshotStore {
+    folder: Option<PathBuf>,
+    current: Mutex<Option<StoredSnapshot>>,
+    // Allows one draft at a time, because building and installing use the same file name.
+    drafting: Mutex<()>,
+}
+
+#[derive(Debug, Clone)]
+struct StoredSnapshot {
+    snapshot: Snapshot<SnapshotData>,
+    digest: [u8; 32],
+}
+
+impl SnapshotStore {
+    /// Opens a store in this directory, which is created if necessary. Removes the files that an
+    /// interrupted write left behind.
+    ///
+    /// # Errors
+    /// The directory could not be read or written.
+    pub fn in_folder(folder: &Path) -> io::Result<Self> {
+        fs::create_dir_all(folder)?;
+        let mut newest: Option<(PathBuf, StoredSnapshot)> = None;
+        let mut superseded = Vec::new();
+        for entry in fs::read_dir(folder)? {
+            let path = entry?.path();
+            if path.file_name().is_some_and(|name| name == DRAFT) {
+                superseded.push(path);
+            } else if path.extension().is_some_and(|suffix| suffix == SUFFIX) {
+                let Some(kept) = open_file(&path) else { continue };
+                let newer = newest.as_ref().is_none_or(|(_, other)| kept.last() > other.last());
+                let older = if newer { newest.replace((path, kept)) } else { Some((path, kept)) };
+                superseded.extend(older.map(|(path, _)| path));
+            }
+        }
+        for path in superseded {
+            fs::remove_file(path)?;
+        }
+        let current = Mutex::new(newest.map(|(_, kept)| kept));
+        Ok(Self { folder: Some(folder.to_owned()), current, drafting: Mutex::new(()) })
+    }
+
+    /// Creates a store that keeps snapshots in memory.
+    pub fn in_memory() -> Self {
+        Self { folder: None, current: Mutex::new(None), drafting: Mutex::new(()) }
+    }
+
+    /// Returns the store as it would be after a power failure.
+    #[cfg(any(test, feature = "testkit"))]
+    pub fn after_crash(&self) -> Self {
+        let current = Mutex::new(self.lock().clone());
+        Self { folder: self.folder.clone(), current, drafting: Mutex::new(()) }
+    }
+
+    /// The log index that the current snapshot covers and the digest of its plain records, which
+    /// is the same on every replica.
+    pub fn current_digest(&self) -> Option<(u64, [u8; 32])> {
+        let current = self.lock();
+        let kept = current.as_ref()?;
+        Some((kept.last()?.index, kept.digest))
+    }
+
+    pub(crate) fn current(&self) -> Option<Snapshot<SnapshotData>> {
+        self.lock().as_ref().map(|kept| kept.snapshot.clone())
+    }
+
+    /// Discards a snapshot that does not reach `index`, where the log begins. Such a snapshot
+    /// belongs to an earlier node that used this directory.
+    pub(crate) fn forget_before(&self, index: u64) -> io::Result<()> {
+        let mut current = self.lock();
+        if current.as_ref().is_none_or(|kept| kept.last().is_some_and(|last| last.index >= index)) {
+            return Ok(());
+        }
+        *current = None;
+        drop(current);
+        self.remove_superseded(None)
+    }
+
+    pub(crate) fn blocks(&self) -> bool {
+        self.folder.is_some()
+    }
+
+    /// Stores a received snapshot. Nothing is copied if it already is the current one.
+    pub(crate) fn keep(&self, meta: SnapshotMeta, data: &SnapshotData) -> io::Result<()> {
+        if self.current().is_some_and(|current| current.snapshot.is(data)) {
+            return Ok(());
+        }
+        let mut draft = self.draft()?;
+        io::copy(&mut data.reader(), &mut draft)?;
+        self.finish(draft, meta).map(|_| ())
+    }
+
+    /// Creates a buffer for receiving a snapshot. Its file is unnamed, so an incomplete transfer
+    /// leaves nothing behind.
+    pub(crate) fn incoming(&self) -> io::Result<IncomingSnapshot> {
+        let Some(folder) = &self.folder else { return Ok(IncomingSnapshot::Memory(Vec::new())) };
+        let number = INCOMING.fetch_add(1, Ordering::Relaxed);
+        let path = folder.join(format!("incoming-{}-{number}.tmp", std::process::id()));
+        let file = File::options().read(true).write(true).create_new(true).open(&path)?;
+        fs::remove_file(&path)?;
+        Ok(IncomingSnapshot::File(file))
+    }
+
+    /// Starts writing a snapshot. Only one draft exists at a time.
+    pub(super) fn draft(&self) -> io::Result<Draft<'_>> {
+        let turn = self.drafting.lock().unwrap_or_else(PoisonError::into_inner);
+        let target = match &self.folder {
+            Some(folder) => {
+                let path = folder.join(DRAFT);
+                let options = File::options()
+                    .read(true)
+                    .write(true)
+                    .create(true)
+                    .truncate(true)
+                    .open(&path)?;
+                Target::File(BufWriter::new(options), path)
+            }
+            None => Target::Memory(Vec::new()),
+        };
+        Ok(Draft { target, _turn: turn })
+    }
+
+    /// Makes a finished draft the current snapshot, durably, unless there is a newer one.
+    pub(super) fn finish(
+        &self,
+        draft: Draft<'_>,
+        meta: SnapshotMeta,
+    ) -> io::Result<Snapshot<SnapshotData>> {
+        let data = match draft.target {
+            Target::Memory(bytes) => SnapshotData::from_bytes(bytes),
+            Target::File(file, path) => {
+                let file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
+                crash_point(failpoint::SNAPSHOT_AFTER_WRITE);
+                file.sync_all()?;
+                crash_point(failpoint::SNAPSHOT_AFTER_SYNC);
+                self.put_in_place(&path, &meta)?;
+                SnapshotData::from_file(file)?
+            }
+        };
+        let (_, digest) = summary(&data)?;
+        let kept = StoredSnapshot { snapshot: Snapshot { meta, snapshot: data }, digest };
+        let snapshot = kept.snapshot.clone();
+        let mut current = self.lock();
+        if current.as_ref().is_none_or(|current| current.last() <= kept.last()) {
+            *current = Some(kept);
+        }
+        let newest = current.as_ref().and_then(StoredSnapshot::last);
+        drop(current);
+        self.remove_superseded(newest)?;
+        Ok(snapshot)
+    }
+
+    /// A rename is atomic, and durable once the folder is synced.
+    fn put_in_place(&self, draft: &Path, meta: &SnapshotMeta) -> io::Result<()> {
+        let Some(folder) = &self.folder else { return Ok(()) };
+        fs::rename(draft, folder.join(file_name(meta.last_log_id)))?;
+        crash_point(failpoint::SNAPSHOT_AFTER_RENAME);
+        File::open(folder)?.sync_all()?;
+        crash_point(failpoint::SNAPSHOT_AFTER_FOLDER_SYNC);
+        Ok(())
+    }
+
+    /// Removes all snapshots but `newest`. Readers that have a removed file open can finish.
+    fn remove_superseded(&self, newest: Option<LogId>) -> io::Result<()> {
+        let Some(folder) = &self.folder else { return Ok(()) };
+        let keep = file_name(newest);
+        for entry in fs::read_dir(folder)? {
+            let path = entry?.path();
+            let is_snapshot = path.extension().is_some_and(|suffix| suffix == SUFFIX);
+            if is_snapshot && path.file_name().is_some_and(|name| *name != *keep) {
+                fs::remove_file(path)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<StoredSnapshot>> {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl StoredSnapshot {
+    fn last(&self) -> Option<LogId> {
+        self.snapshot.meta.last_log_id
+    }
+}
+
+/// Opens a snapshot file, or returns `None` if it is unreadable. The state does not depend on the
+/// file, so damage does not prevent a start: a new snapshot is built when needed.
+fn open_file(path: &Path) -> Option<StoredSnapshot> {
+    let read = || {
+        let data = SnapshotData::from_file(File::open(path)?)?;
+        check_bytes(&data)?;
+        let (header, digest) = summary(&data)?;
+        Ok::<_, io::Error>(StoredSnapshot {
+            snapshot: Snapshot { meta: header.meta, snapshot: data },
+            digest,
+        })
+    };
+    match read() {
+        Ok(kept) => Some(kept),
+        Err(error) => {
+            tracing::warn!(path = %path.display(), %error, "a snapshot cannot be read");
+            None
+        }
+    }
+}
+
+fn file_name(last: Option<LogId>) -> String {
+    match last {
+        None => format!("empty.{SUFFIX}"),
+        Some(LogId { leader_id, index }) => {
+            format!("{index:020}-{:020}-{:016x}.{SUFFIX}", leader_id.term, leader_id.node_id)
+        }
+    }
+}
+
+/// A counter that makes the file names of incoming snapshots unique.
+static INCOMING: AtomicU64 = AtomicU64::new(0);
+
+/// A snapshot being written.
+pub(super) struct Draft<'a> {
+    target: Target,
+    _turn: MutexGuard<'a, ()>,
+}
+
+enum Target {
+    File(BufWriter<File>, PathBuf),
+    Memory(Vec<u8>),
+}
+
+impl Write for Draft<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match &mut self.target {
+            Target::File(file, _) => file.write(bytes),
+            Target::Memory(buffer) => buffer.write(bytes),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        match &mut self.target {
+            Target::File(file, _) => file.flush(),
+            Target::Memory(_) => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Multiplexes small requests to a peer over one stream. Responses arrive in any order.
+//!
+//! A separate gRPC call would cost more than most of these requests do.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
+use futures::{StreamExt, TryFutureExt};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+use tonic::{Response, Status, Streaming};
+
+use super::proto::answer::Told;
+use super::proto::question::Asked;
+use super::proto::{Answer, Question};
+use crate::seams::NoAnswer;
+
+/// Once this many requests are pending, the cancelled ones are removed.
+const PRUNE_THRESHOLD: usize = 1024;
+
+/// Sends requests to one peer. The first request opens the stream, and the next request reopens it
+/// after a failure.
+#[derive(Default)]
+pub(super) struct Multiplexer {
+    stream: Arc<Mutex<Option<OpenStream>>>,
+}
+
+struct OpenStream {
+    outgoing: UnboundedSender<Question>,
+    last: u64,
+    waiting: HashMap<u64, oneshot::Sender<Told>>,
+}
+
+impl Multiplexer {
+    /// Sends a request and waits at most `limit` for the response. `open` starts the gRPC call for
+    /// the stream of requests that it receives.
+    pub(super) async fn ask<C>(
+        &self,
+        asked: Asked,
+        limit: Duration,
+        open: impl FnOnce(UnboundedReceiver<Question>) -> Result<C, NoAnswer>,
+    ) -> Result<Told, NoAnswer>
+    where
+        C: Future<Output = Result<Response<Streaming<Answer>>, Status>> + Send + 'static,
+    {
+        let answered = self.put(asked, open)?;
+        match timeout(limit, answered).await {
+            Ok(Ok(Told::Refused(why))) => Err(NoAnswer(why)),
+            Ok(Ok(told)) => Ok(told),
+            Ok(Err(_)) => Err(NoAnswer("the stream of questions ended".into())),
+            Err(_) => Err(NoAnswer(format!("no answer within {limit:?}"))),
+        }
+    }
+
+    fn put<C>(
+        &self,
+        asked: Asked,
+        open: impl FnOnce(UnboundedReceiver<Question>) -> Result<C, NoAnswer>,
+    ) -> Result<oneshot::Receiver<Told>, NoAnswer>
+    where
+        C: Future<Output = Result<Response<Streaming<Answer>>, Status>> + Send + 'static,
+    {
+        let mut stream = lock(&self.stream);
+        let open = match &mut *stream {
+            Some(open) => open,
+            none => {
+                let (outgoing, questions) = unbounded();
+                let call = open(questions)?;
+                tokio::spawn(receive(call, Arc::clone(&self.stream)));
+                none.insert(OpenStream { outgoing, last: 0, waiting: HashMap::new() })
+            }
+        };
+        let (answer, answered) = oneshot::channel();
+        open.last += 1;
+        if open.waiting.len() >= PRUNE_THRESHOLD {
+            open.waiting.retain(|_, answer| !answer.is_closed());
+        }
+        open.waiting.insert(open.last, answer);
+        // If the stream has ended, all waiters are dropped and see an error.
+        let _ = open.outgoing.unbounded_send(Question { id: open.last, asked: Some(asked) });
+        Ok(answered)
+    }
+}
+
+impl Drop for Multiplexer {
+    /// Closes the request stream, which also ends the response stream.
+    fn drop(&mut self) {
+        lock(&self.stream).take();
+    }
+}
+
+/// Delivers responses until the stream ends, and then fails all pending requests.
+async fn receive(
+    call: impl Future<Output = Result<Response<Streaming<Answer>>, Status>>,
+    stream: Arc<Mutex<Option<OpenStream>>>,
+) {
+    let answers = call.map_ok(Response::into_inner).try_flatten_stream();
+    let mut answers = std::pin::pin!(answers);
+    let ended = loop {
+        match answers.next().await {
+            Some(Ok(Answer { id, told: Some(told) })) => {
+                let waiting = lock(&stream).as_mut().and_then(|open| open.waiting.remove(&id));
+                if let Some(answer) = waiting {
+                    // The caller may have stopped waiting.
+                    let _ = answer.send(told);
+                }
+            }
+            Some(Ok(Answer { told: None, .. })) => {}
+            Some(Err(status)) => break Some(status),
+            None => break None,
+        }
+    };
+    tracing::debug!(?ended, "a stream of questions ended");
+    lock(&stream).take();
+}
+
+fn lock(stream: &Mutex<Option<OpenStream>>) -> MutexGuard<'_, Option<OpenStream>> {
+    stream.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,56 @@
+//! The nodes that were removed from the cluster. Their requests are rejected, although their
+//! certificates stay valid for a while.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use keystead_types::NodeId;
+use prost::Message;
+
+use crate::seams::{Batch, Column, Store};
+use crate::types::StoredMembership;
+
+/// The key of the list in the column `raft_meta`.
+const KEY: [u8; 1] = [0x08];
+
+/// The ids of the members whose removal this node has seen. An id is never reused.
+#[derive(Debug)]
+pub(crate) struct RemovedMembers(Mutex<BTreeSet<u64>>);
+
+#[derive(Clone, PartialEq, Eq, Message)]
+struct Form {
+    #[prost(fixed64, repeated, tag = "1")]
+    ids: Vec<u64>,
+}
+
+impl RemovedMembers {
+    pub(crate) fn load(store: &dyn Store) -> io::Result<Self> {
+        let found = store.get(Column::RaftMeta, &KEY)?.unwrap_or_default();
+        let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
+        let ids = Form::decode(&found[..]).map_err(invalid)?.ids;
+        Ok(Self(Mutex::new(ids.into_iter().collect())))
+    }
+
+    pub(crate) fn contains(&self, node: NodeId) -> bool {
+        self.lock().contains(&node.0)
+    }
+
+    /// Records the members that are in `old` but not in `new`. This takes effect at once, and
+    /// survives a restart once the batch is written.
+    pub(crate) fn record(&self, batch: &mut Batch, old: &StoredMembership, new: &StoredMembership) {
+        let left = |id: &u64| new.membership().get_node(id).is_none();
+        let left: Vec<u64> = old.membership().nodes().map(|(id, _)| *id).filter(left).collect();
+        if left.is_empty() {
+            return;
+        }
+        let mut known = self.lock();
+        known.extend(left);
+        let ids = known.iter().copied().collect();
+        batch.put(Column::RaftMeta, KEY, Form { ids }.encode_to_vec());
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<u64>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

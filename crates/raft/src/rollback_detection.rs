@@ -1,0 +1,205 @@
+//! Detects that a node's disk was rolled back, by a machine snapshot or a restored volume.
+//!
+//! Raft relies on every node remembering what it acknowledged. So the members record this for each
+//! other, and a starting node takes no part until enough of them confirm that it lost nothing:
+//!
+//! ```text
+//! leader, each second: up to where each member has acknowledged ─► all members, on their disks
+//! node at start: nothing is appended, nobody gets a vote ─► asks the others
+//!                a majority, itself included, or the leader ─► it takes part
+//!                one knows that it had more                 ─► it stops for good
+//! ```
+//!
+//! A rollback is detected if a responding member knows of the missing entries. Every member that
+//! was connected to a leader a second or two later does. The most recent entries are known to the
+//! leader, and are in a former leader's log. So a starting node also denies its vote to candidates
+//! whose log is shorter than a reported one, for as long as the member with that log may take to be
+//! elected. And it votes in no term that another member has seen, because it may have voted there.
+//!
+//! A node itself detects a disk that lost its last entries while the process was down
+//! (`crate::log::ack_watermark`), unless the power failed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::time::Duration;
+
+use futures::future;
+use keystead_types::NodeId;
+use openraft::async_runtime::WatchReceiver;
+use tokio::time::sleep;
+
+use crate::member::Member;
+use crate::node_core::Core;
+use crate::requests::AckReport;
+use crate::seams::{Link, NoAnswer};
+use crate::types::{LogId, StoredMembership, Vote, VoteRequest};
+
+/// How often the leader broadcasts the acknowledged indexes.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// How long a member may take to answer, and how long to wait before all are asked again.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// How long a member with a longer log may take to be elected.
+const LONGER_LOG_PRIORITY: Duration = Duration::from_secs(3);
+
+impl Core {
+    /// Reports up to which index another node has acknowledged the log, as far as this node knows.
+    pub(crate) async fn ack_report(&self, of: NodeId) -> Result<AckReport, NoAnswer> {
+        let term = self.term().await?;
+        let live = if self.leads() { self.acknowledged_by(of) } else { 0 };
+        let acknowledged = live.max(self.acknowledged.index_of(of));
+        let membership = self.effective_membership().await?;
+        Ok(AckReport { acknowledged, term, last: self.log.last(), membership })
+    }
+
+    /// On the leader, returns the highest committed index that any given member has on its disk.
+    fn acknowledged_by(&self, id: NodeId) -> u64 {
+        let watch = self.raft.metrics();
+        let metrics = watch.borrow_watched();
+        let progress = metrics.replication.as_ref().and_then(|all| all.get(&id.0)?.as_ref());
+        let flushed = progress.map_or(0, |log_id| log_id.index);
+        flushed.min(self.published.applied().unwrap_or_default())
+    }
+
+    /// Reads the membership from Raft's state, because the metrics may lag behind the disk.
+    async fn effective_membership(&self) -> Result<StoredMembership, NoAnswer> {
+        let found = self
+            .raft
+            .with_raft_state(|state| StoredMembership::clone(state.membership_state.effective()));
+        found.await.map_err(|error| NoAnswer(error.to_string()))
+    }
+
+    /// The term of the last vote.
+    async fn term(&self) -> Result<u64, NoAnswer> {
+        let term = self.raft.with_raft_state(|state| state.vote_ref().leader_id.term).await;
+        term.map_err(|error| NoAnswer(error.to_string()))
+    }
+
+    /// Records the acknowledged indexes that a leader sent. This either detects a rollback or
+    /// clears this node, even if all members that it knows of are gone.
+    pub(crate) async fn record_acks(
+        &self,
+        acknowledged: &BTreeMap<u64, u64>,
+        term: u64,
+    ) -> Result<(), NoAnswer> {
+        self.acknowledged.record(acknowledged).map_err(|error| NoAnswer(error.to_string()))?;
+        let own = acknowledged.get(&self.node_id.0).copied().unwrap_or_default();
+        self.check_rollback(own)?;
+        if !self.rollback_guard.is_cleared() {
+            self.start_participating(term, None).await?;
+        }
+        Ok(())
+    }
+
+    /// Stops this node if it had acknowledged more entries than it has.
+    pub(crate) fn check_rollback(&self, acknowledged: u64) -> Result<(), NoAnswer> {
+        let own = self
+            .log
+            .last()
+            .map_or(0, |log_id| log_id.index)
+            .max(self.published.applied().unwrap_or_default());
+        if acknowledged <= own {
+            return Ok(());
+        }
+        let text = format!(
+            "it had acknowledged the log up to entry {acknowledged}, but has it only up to {own}; \
+            empty the data directory to let the node join again"
+        );
+        let error = io::Error::other(text.clone());
+        self.health.fail("the disk of this node was rolled back", error);
+        Err(NoAnswer(text))
+    }
+
+    /// Lets this node take part in consensus. Its own next term is also later than `term`. It
+    /// stands for election once no member with a longer log has priority.
+    async fn start_participating(&self, term: u64, longest: Option<LogId>) -> Result<(), NoAnswer> {
+        let seen = VoteRequest::new(Vote::new(term, 0), self.log.last());
+        self.raft.vote(seen).await.map_err(|error| NoAnswer(error.to_string()))?;
+        let until = self.clock.monotonic() + LONGER_LOG_PRIORITY;
+        self.rollback_guard.clear(term, longest.map(|longest| (longest, until)));
+        while self.rollback_guard.awaits_longer_log(self.log.last(), self.clock.monotonic()) {
+            sleep(RETRY_DELAY).await;
+        }
+        self.raft.runtime_config().elect(true);
+        Ok(())
+    }
+
+    /// While this node leads, regularly sends all members the index that each has acknowledged.
+    pub(crate) async fn broadcast_acks(&self) {
+        loop {
+            sleep(INTERVAL).await;
+            if !self.leads() || self.is_stopping() {
+                continue;
+            }
+            // A partitioned leader does not know what the others have acknowledged since.
+            if self.read_index(self.clock.monotonic() + INTERVAL).await.is_err() {
+                continue;
+            }
+            let membership = self.membership();
+            let members =
+                || membership.membership().nodes().map(|(id, member)| (NodeId(*id), member));
+            let table = members().map(|(id, _)| (id.0, self.acknowledged_by(id)));
+            let table: BTreeMap<u64, u64> = table.collect();
+            if let Err(error) = self.acknowledged.record(&table) {
+                tracing::warn!(%error, "cannot save the log positions acknowledged by the members");
+            }
+            // Include the indexes that earlier leaders recorded.
+            let known = self.acknowledged.indexes_of(table.into_keys());
+            let Ok(term) = self.term().await else { continue };
+            let others = members().filter(|(id, _)| *id != self.node_id).map(|(id, member)| {
+                let (peer, known) = (self.peers.get(id, member, Link::Request), known.clone());
+                async move { peer.record_acks(known, term, REQUEST_TIMEOUT).await }
+            });
+            // A member that misses this broadcast receives the next one.
+            future::join_all(others).await;
+        }
+    }
+
+    /// Asks the other members until this node is known not to be rolled back.
+    pub(crate) async fn wait_until_cleared(&self) {
+        let mut membership = StoredMembership::default();
+        while !self.rollback_guard.is_cleared()
+            && !self.is_stopping()
+            && self.health.failure().is_none()
+        {
+            if let Err(error) = self.collect_ack_reports(&mut membership).await {
+                tracing::debug!(%error, "this node takes no part yet");
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// `membership` is the newest one reported so far, since this node's own may be outdated.
+    async fn collect_ack_reports(&self, membership: &mut StoredMembership) -> Result<(), NoAnswer> {
+        let own = self.effective_membership().await?;
+        if own.log_id() >= membership.log_id() {
+            *membership = own;
+        }
+        let others = membership.nodes().filter(|(id, _)| **id != self.node_id.0);
+        let asked = others.map(|(id, member)| self.request_ack_report(NodeId(*id), member));
+        let reports: BTreeMap<u64, AckReport> =
+            future::join_all(asked).await.into_iter().flatten().collect();
+        self.check_rollback(
+            reports.values().map(|known| known.acknowledged).max().unwrap_or_default(),
+        )?;
+        let newest =
+            reports.values().map(|known| &known.membership).max_by_key(|known| *known.log_id());
+        if let Some(newest) = newest.filter(|newest| newest.log_id() > membership.log_id()) {
+            membership.clone_from(newest);
+        }
+        let confirms = |id: &u64| *id == self.node_id.0 || reports.contains_key(id);
+        let is_majority =
+            |set: &BTreeSet<u64>| 2 * set.iter().filter(|id| confirms(id)).count() > set.len();
+        if !membership.get_joint_config().iter().all(is_majority) {
+            return Err(NoAnswer("too few members have answered".to_owned()));
+        }
+        let longest = reports.values().filter_map(|known| known.last).max();
+        let term = reports.values().map(|known| known.term).max().unwrap_or_default();
+        self.start_participating(term, longest).await
+    }
+
+    async fn request_ack_report(&self, id: NodeId, member: &Member) -> Option<(u64, AckReport)> {
+        let peer = self.peers.get(id, member, Link::Request);
+        Some((id.0, peer.ack_report(REQUEST_TIMEOUT).await.ok()?))
+    }
+}

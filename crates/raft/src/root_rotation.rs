@@ -1,0 +1,90 @@
+//! Root key rotation: sends the next root key to all members before it is used.
+//!
+//! The key goes from member to member and never into the log, which anyone with the previous root
+//! key can read. It travels in a sealed message that only the receiving member can decrypt, so even
+//! a recording of the connection with its TLS keys does not reveal it.
+
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+
+use futures::future;
+use keystead_crypto::CryptoError;
+use keystead_crypto::keyring::RootKey;
+use keystead_crypto::region::{Receiver, seal_message};
+use keystead_crypto::seal::SealedRoot;
+use keystead_types::NodeId;
+
+use crate::node_core::Core;
+use crate::peer::join::root_message_binding;
+use crate::requests::NextRoot;
+use crate::seams::{Link, NoAnswer};
+
+/// How long a member may take for each step.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Core {
+    /// Generates keys for one sealed message to this node, and returns the public keys.
+    pub(crate) fn new_receiver_keys(&self) -> Result<Vec<u8>, NoAnswer> {
+        let receiver = Receiver::generate().map_err(|error| NoAnswer(error.to_string()))?;
+        let public = receiver.public().to_vec();
+        *self.receiver.lock().unwrap_or_else(PoisonError::into_inner) = Some(receiver);
+        Ok(public)
+    }
+
+    /// Holds the next root key until it is used. Returns it wrapped by the remaining open seals.
+    pub(crate) fn expect_root(&self, next: NextRoot) -> Result<Vec<SealedRoot>, NoAnswer> {
+        let receiver = self.receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let receiver = receiver.ok_or_else(|| NoAnswer("no letter is expected".to_owned()))?;
+        let opened = receiver.open(&self.addressed_to(self.node_id), &next.letter);
+        let root = opened.and_then(|bytes| RootKey::decode(&bytes));
+        let root = root.map_err(|error| NoAnswer(error.to_string()))?;
+        let sealed = self.wrap_with_open_seals(&root);
+        self.codec.keyring().expect_root(Arc::new(root), next.sealed);
+        sealed.map_err(|error| NoAnswer(error.to_string()))
+    }
+
+    fn wrap_with_open_seals(&self, root: &RootKey) -> Result<Vec<SealedRoot>, CryptoError> {
+        let (keyring, view) = (self.codec.keyring(), self.published.view());
+        keyring.wrap_with_open_seals(root, self.codec.cluster_id(), view.sealed_roots())
+    }
+
+    /// Sends the next root key to every other member. Returns the key wrapped by the remaining
+    /// seals that are open on any member, including this one, and the members that did not receive
+    /// it.
+    pub(crate) async fn send_next_root(
+        &self,
+        root: &RootKey,
+        sealed: &[SealedRoot],
+    ) -> (Vec<SealedRoot>, Vec<NodeId>) {
+        let membership = self.membership();
+        let others = membership.membership().nodes().filter(|(id, _)| **id != self.node_id.0);
+        let told = others.map(|(id, member)| async move {
+            let id = NodeId(*id);
+            let peer = self.peers.get(id, member, Link::Request);
+            let telling = async {
+                let keys = peer.new_receiver_keys(REQUEST_TIMEOUT).await?;
+                let letter = seal_message(&keys, &self.addressed_to(id), &root.encode())
+                    .map_err(|error| NoAnswer(error.to_string()))?;
+                peer.expect_root(NextRoot { letter, sealed: sealed.to_vec() }, REQUEST_TIMEOUT)
+                    .await
+            };
+            telling.await.map_err(|error| {
+                tracing::warn!(node = %id, %error, "cannot send the next root key to a member");
+                id
+            })
+        });
+        let own = self.wrap_with_open_seals(root);
+        let (mut sealed, mut untold) = (own.unwrap_or_default(), Vec::new());
+        for told in future::join_all(told).await {
+            match told {
+                Ok(under) => sealed.extend(under),
+                Err(id) => untold.push(id),
+            }
+        }
+        (sealed, untold)
+    }
+
+    fn addressed_to(&self, member: NodeId) -> Vec<u8> {
+        root_message_binding(self.codec.cluster_id(), member)
+    }
+}

@@ -1,0 +1,57 @@
+//! A file of a few bytes, overwritten in place.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use keystead_crypto::digest::sha256;
+
+/// The file is shorter than a sector, which a disk writes atomically.
+const MAX_BYTES: usize = 500;
+const CHECK_BYTES: usize = 8;
+
+/// The file holds the length of the contents, a prefix of their SHA-256, and the contents.
+#[derive(Debug)]
+pub(super) struct MarkerFile {
+    file: File,
+}
+
+impl MarkerFile {
+    /// Opens or creates the file.
+    pub(super) fn open(path: &Path) -> io::Result<Self> {
+        let file =
+            File::options().read(true).write(true).create(true).truncate(false).open(path)?;
+        Ok(Self { file })
+    }
+
+    /// Returns the contents, or `None` if the file is new or damaged.
+    pub(super) fn read(&self) -> io::Result<Option<Vec<u8>>> {
+        let mut bytes = [0; 2 + CHECK_BYTES + MAX_BYTES];
+        let read = self.file.read_at(&mut bytes, 0)?;
+        let marker = bytes[..read].split_first_chunk::<2>().and_then(|(length, rest)| {
+            let (check, rest) = rest.split_first_chunk::<CHECK_BYTES>()?;
+            let marker = rest.get(..usize::from(u16::from_be_bytes(*length)))?;
+            (*check == check_of(marker)).then(|| marker.to_vec())
+        });
+        if marker.is_none() && read > 0 {
+            tracing::warn!("ignored a damaged record of acknowledged log positions");
+        }
+        Ok(marker)
+    }
+
+    /// Overwrites the contents, and syncs them if `durably` is set.
+    pub(super) fn write(&self, marker: &[u8], durably: bool) -> io::Result<()> {
+        let length = u16::try_from(marker.len()).ok().filter(|_| marker.len() <= MAX_BYTES);
+        let length = length.ok_or_else(|| io::Error::other("the note is too long"))?;
+        let bytes = [&length.to_be_bytes()[..], &check_of(marker), marker].concat();
+        self.file.write_all_at(&bytes, 0)?;
+        if durably { self.file.sync_data() } else { Ok(()) }
+    }
+}
+
+fn check_of(marker: &[u8]) -> [u8; CHECK_BYTES] {
+    let mut check = [0; CHECK_BYTES];
+    check.copy_from_slice(&sha256(marker)[..CHECK_BYTES]);
+    check
+}

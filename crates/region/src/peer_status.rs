@@ -1,0 +1,124 @@
+//! Tracks which peer Regions have responded to this process.
+
+use crate::clock;
+use keystead_state::{Key, View};
+use keystead_types::{Region, UnixMillis};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The last known status of a peer Region.
+#[derive(Debug, Clone, Default)]
+pub struct PeerStatus {
+    /// The time of the last valid response.
+    pub last_response: Option<UnixMillis>,
+    /// The error of the last exchange, if that exchange failed.
+    pub failure: Option<String>,
+    /// The time since which the peer has been unreachable.
+    pub unreachable_since: Option<UnixMillis>,
+    /// The log index at the first valid response. An older View lacks the effects of that response.
+    first_response_index: Option<u64>,
+}
+
+/// How long after startup requests for multi-Region keys wait for the peers to respond.
+const STARTUP_WAIT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How long the keys of a rolled-back Region wait for updates from its peers.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The status of all peer Regions, as this process has observed it.
+pub struct PeerTracker {
+    started: Instant,
+    status: Mutex<BTreeMap<Region, PeerStatus>>,
+    /// When this process learned that its Region was rolled back.
+    rolled_back_since: OnceLock<Instant>,
+}
+
+impl Default for PeerTracker {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl PeerTracker {
+    pub fn new() -> Self {
+        Self {
+            started: Instant::now(),
+            status: Mutex::default(),
+            rolled_back_since: OnceLock::new(),
+        }
+    }
+
+    /// Records a valid response from a peer; `view` must include the effects of that response. If
+    /// the peer was unreachable, returns since when.
+    pub fn record_success(&self, region: &Region, view: &View) -> Option<UnixMillis> {
+        let mut status = self.lock();
+        let status = status.entry(region.clone()).or_default();
+        status.last_response = Some(clock::now());
+        status.failure = None;
+        status.first_response_index.get_or_insert(view.applied());
+        status.unreachable_since.take()
+    }
+
+    /// Records a failed exchange with a peer. Returns `true` if the peer has just become
+    /// unreachable.
+    pub fn record_failure(&self, region: &Region, failure: &str) -> bool {
+        let mut status = self.lock();
+        let status = status.entry(region.clone()).or_default();
+        status.failure = Some(failure.to_owned());
+        let is_new = status.unreachable_since.is_none();
+        status.unreachable_since.get_or_insert_with(clock::now);
+        is_new
+    }
+
+    /// Returns how long a peer has been unreachable, in milliseconds.
+    pub fn unreachable_for_ms(&self, region: &Region) -> u64 {
+        self.of(region).unreachable_since.map_or(0, |since| clock::now().0.saturating_sub(since.0))
+    }
+
+    /// Returns the last known status of a peer.
+    pub fn of(&self, region: &Region) -> PeerStatus {
+        self.lock().get(region).cloned().unwrap_or_default()
+    }
+
+    /// After startup, waits until the Regions of the related keys have responded, or until
+    /// `STARTUP_WAIT` has passed. Returns whether the caller needs a newer View.
+    pub async fn wait_for_peers(&self, view: &View, key: &Key) -> bool {
+        let mut waited = false;
+        while self.started.elapsed() < STARTUP_WAIT
+            && self.first_response_index(view, key).is_none()
+        {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            waited = true;
+        }
+        waited || self.first_response_index(view, key).is_some_and(|index| view.applied() < index)
+    }
+
+    /// Returns whether `view` includes a response to this process from every peer that has a
+    /// related key and that this Region has ever met. Until then, this Region may have been rolled
+    /// back, and another Region may have the primary key. Lost Regions are not waited for.
+    pub fn peers_have_responded(&self, view: &View, key: &Key) -> bool {
+        self.first_response_index(view, key).is_some_and(|index| view.applied() >= index)
+    }
+
+    /// Returns the log index by which all awaited peers of `key` had responded, if they all have.
+    fn first_response_index(&self, view: &View, key: &Key) -> Option<u64> {
+        let Some(relatives) = key.multi_region.as_deref() else { return Some(0) };
+        let mut met = view.region_peers().map(|peer| &peer.region).filter(|region| {
+            let there = relatives.replica(region).is_some_and(|replica| replica.holds.is_some());
+            (there || relatives.primary == **region) && view.has_exchanged_messages(region)
+        });
+        met.try_fold(0, |latest, region| Some(self.of(region).first_response_index?.max(latest)))
+    }
+
+    /// Returns whether a key of a rolled-back Region still waits for its related keys. The wait
+    /// lasts at most 30 seconds, because their Regions may be unreachable.
+    pub fn is_catching_up(&self, view: &View, key: &Key) -> bool {
+        view.is_behind(key)
+            && self.rolled_back_since.get_or_init(Instant::now).elapsed() < CATCH_UP_TIMEOUT
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Region, PeerStatus>> {
+        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

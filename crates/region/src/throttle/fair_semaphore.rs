@@ -1,0 +1,187 @@
+//! A semaphore that serves accounts in round-robin order. However many requests one account queues,
+//! another account waits only for work that has already started.
+
+use std::collections::{HashMap, VecDeque};
+use std::hash::Hash;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::oneshot;
+
+/// A fixed number of permits, and a queue of waiters for each account.
+#[derive(Debug)]
+pub struct FairSemaphore<K: Copy + Eq + Hash> {
+    permits: usize,
+    max_waiting: usize,
+    queue: Mutex<Queue<K>>,
+}
+
+/// A permit, which is released when it is dropped.
+#[derive(Debug)]
+pub struct Permit<K: Copy + Eq + Hash>(Option<Arc<FairSemaphore<K>>>);
+
+#[derive(Debug)]
+struct Queue<K: Copy + Eq + Hash> {
+    /// The number of free permits. It is zero while any request waits.
+    free: usize,
+    waiting: usize,
+    /// Accounts with waiting requests, in round-robin order.
+    order: VecDeque<K>,
+    waiters: HashMap<K, VecDeque<oneshot::Sender<Permit<K>>>>,
+}
+
+impl<K: Copy + Eq + Hash> FairSemaphore<K> {
+    /// Creates a semaphore with `permits` permits and room for `max_waiting` waiters.
+    pub fn new(permits: usize, max_waiting: usize) -> Arc<Self> {
+        let (order, waiters) = (VecDeque::new(), HashMap::new());
+        let queue = Queue { free: permits, waiting: 0, order, waiters };
+        Arc::new(Self { permits, max_waiting, queue: Mutex::new(queue) })
+    }
+
+    /// Waits for a permit. Returns `None` if the account already has as many waiters as the queue
+    /// has room left: one account alone can fill half of the queue, and two a third each.
+    pub async fn take(self: &Arc<Self>, account: K) -> Option<Permit<K>> {
+        let coming = {
+            let mut queue = self.queue();
+            if queue.free > 0 {
+                queue.free -= 1;
+                return Some(Permit(Some(self.clone())));
+            }
+            queue.join(account, self.max_waiting)?
+        };
+        coming.await.ok()
+    }
+
+    /// Returns the number of permits in use.
+    pub fn taken(&self) -> usize {
+        self.permits - self.queue().free
+    }
+
+    fn queue(&self) -> MutexGuard<'_, Queue<K>> {
+        // No panic can leave the queue inconsistent.
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<K: Copy + Eq + Hash> Queue<K> {
+    fn join(&mut self, account: K, most: usize) -> Option<oneshot::Receiver<Permit<K>>> {
+        if self.of(account) >= most.saturating_sub(self.waiting) {
+            self.remove_cancelled();
+        }
+        if self.of(account) >= most.saturating_sub(self.waiting) {
+            return None;
+        }
+        let (sender, receiver) = oneshot::channel();
+        let waiters = self.waiters.entry(account).or_default();
+        if waiters.is_empty() {
+            self.order.push_back(account);
+        }
+        waiters.push_back(sender);
+        self.waiting += 1;
+        Some(receiver)
+    }
+
+    /// Returns the number of waiters of an account.
+    fn of(&self, account: K) -> usize {
+        self.waiters.get(&account).map_or(0, VecDeque::len)
+    }
+
+    fn remove_cancelled(&mut self) {
+        self.waiters.retain(|_, waiters| {
+            waiters.retain(|sender| !sender.is_closed());
+            !waiters.is_empty()
+        });
+        self.order.retain(|account| self.waiters.contains_key(account));
+        self.waiting = self.waiters.values().map(VecDeque::len).sum();
+    }
+
+    /// Removes and returns the next waiter. If there is none, marks the permit as free.
+    fn next(&mut self) -> Option<oneshot::Sender<Permit<K>>> {
+        let account = self.order.pop_front();
+        let next = account.and_then(|account| {
+            let waiters = self.waiters.get_mut(&account)?;
+            let next = waiters.pop_front();
+            if waiters.is_empty() {
+                self.waiters.remove(&account);
+            } else {
+                self.order.push_back(account);
+            }
+            next
+        });
+        if next.is_some() {
+            self.waiting -= 1;
+        } else {
+            self.free += 1;
+        }
+        next
+    }
+}
+
+impl<K: Copy + Eq + Hash> Drop for Permit<K> {
+    fn drop(&mut self) {
+        let Some(semaphore) = self.0.take() else { return };
+        loop {
+            let next = semaphore.queue().next();
+            let Some(next) = next else { return };
+            match next.send(Self(Some(semaphore.clone()))) {
+                Ok(()) => return,
+                // This waiter was cancelled, so try the next one.
+                Err(mut permit) => permit.0 = None,
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use keystead_types::AccountId;
+
+    use super::*;
+
+    fn account(number: u64) -> AccountId {
+        AccountId::from_number(number).unwrap()
+    }
+
+    #[tokio::test]
+    async fn accounts_take_turns() {
+        let semaphore = FairSemaphore::new(1, 100);
+        let first = semaphore.take(account(1)).await.unwrap();
+        let (order, mut told) = tokio::sync::mpsc::unbounded_channel();
+        for number in [1, 1, 1, 2, 3, 1, 2] {
+            let (semaphore, order) = (semaphore.clone(), order.clone());
+            tokio::spawn(async move {
+                let permit = semaphore.take(account(number)).await;
+                order.send(number).unwrap();
+                drop(permit);
+            });
+            tokio::task::yield_now().await;
+        }
+        drop((first, order));
+        let mut served = Vec::new();
+        while let Some(number) = told.recv().await {
+            served.push(number);
+        }
+        assert_eq!(served, [1, 2, 3, 1, 2, 1, 1]);
+        assert_eq!(semaphore.queue().free, 1);
+    }
+
+    #[tokio::test]
+    async fn no_account_takes_all_the_room_and_those_who_left_take_none() {
+        let semaphore = FairSemaphore::new(1, 100);
+        let permit = semaphore.take(account(1)).await;
+        let mut waiting = Vec::new();
+        for _ in 0..200 {
+            let mut taking = Box::pin(semaphore.take(account(1)).fuse());
+            if futures::poll!(&mut taking).is_pending() {
+                waiting.push(taking);
+            }
+        }
+        assert_eq!(waiting.len(), 50);
+        assert!(semaphore.take(account(2)).now_or_never().is_none(), "there is room for another");
+        waiting.clear();
+        let again = Box::pin(semaphore.take(account(1)));
+        assert!(again.now_or_never().is_none(), "there is room again");
+        drop(permit);
+        assert!(semaphore.take(account(3)).now_or_never().flatten().is_some());
+    }
+}

@@ -1,0 +1,143 @@
+//! Finds policies that this release evaluates differently from the first release. Principals that
+//! relied on the old behaviour may lose access.
+
+use std::collections::BTreeMap;
+
+use keystead_access::conditions::{ConditionContext, RequestSource, Simulation};
+use keystead_policy::{Context, Document, NamedPrincipal};
+use keystead_state::{Key, NamedPolicy, View};
+use keystead_types::{KeyArn, Principal, Region};
+
+use super::to_proto;
+
+/// A policy statement whose meaning has changed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CorrectedStatement {
+    /// The ARN of a key, or the name of a policy as it appears in explanations.
+    pub policy: String,
+    /// The number of the statement, counted from 1.
+    pub statement: u32,
+    /// The `Sid` of the statement.
+    pub sid: Option<String>,
+    /// A description of the change.
+    pub change: &'static str,
+    /// The ARNs of the affected principals.
+    pub principals: Vec<String>,
+}
+
+const NO_VALUE: &str = "a variable has no value: the statement may apply now";
+
+const OTHER_ACCOUNT: &str = "other accounts can only use keys, and not manage them";
+
+/// Returns all statements in a Region's policies whose meaning has changed.
+pub fn corrected_statements(view: &View) -> Vec<CorrectedStatement> {
+    let Some(region) = view.region() else { return Vec::new() };
+    let everybody: Vec<_> = all_principals(view)
+        .map(|principal| {
+            (principal.to_string(), principal_context(view, region, &principal), principal)
+        })
+        .collect();
+    let (mut found, mut all) = (Found::default(), Vec::new());
+    for (name, known, principal) in &everybody {
+        let own =
+            view.principal_policies(principal.entity_id().unwrap_or_default()).unwrap_or_default();
+        for policy in own.identity.iter().chain(&own.boundary) {
+            let NamedPolicy { name: of, policy } = policy;
+            found.add(of, &policy.document, known, name);
+        }
+    }
+    for key in view.all_keys(None) {
+        let arn = KeyArn { region: region.clone(), account: key.account, id: key.id }.to_string();
+        all.extend(cross_account_statements(view, key, &arn));
+        // Most policies have no affected statement, so skip the check for each principal.
+        if key.policy.document.statements_with_changed_meaning(&Context::new()).is_empty() {
+            continue;
+        }
+        for (name, known, _) in &everybody {
+            found.add(&arn, &key.policy.document, known, name);
+        }
+    }
+    let change = NO_VALUE;
+    all.extend(found.statements.into_iter().map(|((policy, statement, sid), affected)| {
+        let Affected { named: mut principals, others } = affected;
+        principals.extend((others > 0).then(|| format!("and {others} more")));
+        CorrectedStatement { policy, statement, sid, change, principals }
+    }));
+    all
+}
+
+/// Bounds the output, as every key policy is checked for every principal. After this many names in
+/// total, a statement lists only its first principal and counts the others.
+const MAX_NAMES: usize = 100_000;
+
+/// The affected principals of each statement, by policy, statement number and `Sid`.
+#[derive(Default)]
+struct Found {
+    statements: BTreeMap<(String, u32, Option<String>), Affected>,
+    names: usize,
+}
+
+#[derive(Default)]
+struct Affected {
+    named: Vec<String>,
+    others: usize,
+}
+
+impl Found {
+    fn add(&mut self, policy: &str, document: &Document, known: &Context, principal: &str) {
+        for (place, sid) in document.statements_with_changed_meaning(known) {
+            let statement = (policy.to_owned(), to_proto::number(place), sid.map(str::to_owned));
+            let affected = self.statements.entry(statement).or_default();
+            if self.names < MAX_NAMES || affected.named.is_empty() {
+                affected.named.push(principal.to_owned());
+                self.names += 1;
+            } else {
+                affected.others += 1;
+            }
+        }
+    }
+}
+
+fn cross_account_statements(view: &View, key: &Key, arn: &str) -> Vec<CorrectedStatement> {
+    let statements =
+        key.policy.document.ineffective_cross_account_statements(key.account).into_iter();
+    let told = statements.map(|((place, sid), principals)| CorrectedStatement {
+        policy: arn.to_owned(),
+        statement: to_proto::number(place),
+        sid: sid.map(str::to_owned),
+        change: OTHER_ACCOUNT,
+        principals: principals.into_iter().map(|named| principal_name(view, named)).collect(),
+    });
+    told.collect()
+}
+
+fn principal_name(view: &View, named: &NamedPrincipal) -> String {
+    match named {
+        NamedPrincipal::Account(account) => Principal::Root(*account).to_string(),
+        NamedPrincipal::Arn(arn) => arn.clone(),
+        NamedPrincipal::UniqueId(id) => {
+            view.principal_arn(id).map_or_else(|| id.clone(), |arn| arn.to_string())
+        }
+        other => format!("{other:?}"),
+    }
+}
+
+/// Returns the root users, users and roles of all accounts. A plain session represents each role.
+fn all_principals(view: &View) -> impl Iterator<Item = Principal> {
+    let roles = view.accounts().flat_map(|account| {
+        view.roles_of(account.id, None).map(|role| Principal::Session {
+            account: role.account,
+            role: role.arn().friendly_name().into(),
+            id: role.id.to_string().into(),
+            session: "session".into(),
+        })
+    });
+    super::roles::principals(view).chain(roles)
+}
+
+/// Returns the condition keys that describe a principal, independent of any request.
+fn principal_context(view: &View, region: &Region, principal: &Principal) -> Context {
+    let supposed = Simulation::default();
+    let (principal, source) = (Some(principal), RequestSource::Simulation(&supposed));
+    ConditionContext { view, region, principal, session: None, source }.caller_context()
+}

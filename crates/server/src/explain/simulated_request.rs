@@ -1,0 +1,134 @@
+//! Parses the request that an operator wants to simulate: its action, key and condition keys.
+
+use std::collections::BTreeMap;
+
+use keystead_access::conditions::Simulation;
+use keystead_access::resolve::{Resolver, Target};
+use keystead_access::resource::{RequestedName, ResolvedTarget, Resource};
+use keystead_admin_api::proto;
+use keystead_api::Error;
+use keystead_kms::actions::{self, Action};
+use keystead_policy::condition_key;
+use keystead_region::clock;
+use keystead_types::{AccountId, KeyArn};
+
+use super::{ExplainError, Explainer};
+
+/// The prefix of condition keys that refer to the encryption context.
+const ENCRYPTION_CONTEXT: &str = "kms:EncryptionContext:";
+
+/// Limits on the values and bytes of a context, because `who_can` copies it for every principal.
+const MAX_VALUES: usize = 1000;
+const MAX_CONTEXT_BYTES: usize = 64 * 1024;
+
+/// A simulated request for an action on a key.
+pub(super) struct SimulatedRequest<'a> {
+    pub(super) action: &'static Action,
+    pub(super) key: &'a str,
+    /// The account of the key, for key names that include no account.
+    pub(super) account: Option<AccountId>,
+    pub(super) supposed: Simulation,
+    encryption_context: BTreeMap<String, String>,
+}
+
+impl<'a> SimulatedRequest<'a> {
+    /// Parses and validates the operator's query.
+    ///
+    /// # Errors
+    /// The action, account or condition key is invalid, or a condition key has too many values.
+    pub(super) fn read(asked: &'a proto::Supposition) -> Result<Self, ExplainError> {
+        let action = actions::action(&asked.action).ok_or_else(|| {
+            let text = format!(
+                "{:?} is no action that a request for a key needs; kms:Encrypt is one.",
+                asked.action
+            );
+            ExplainError::Invalid(text)
+        })?;
+        let account = match asked.account.as_str() {
+            "" => None,
+            id => Some(id.parse().map_err(|_| invalid(format!("{id:?} is no account id.")))?),
+        };
+        let bytes: usize = asked.context.iter().map(|pair| pair.key.len() + pair.value.len()).sum();
+        if asked.context.len() > MAX_VALUES || bytes > MAX_CONTEXT_BYTES {
+            return Err(invalid(format!(
+                "The context may have at most {MAX_VALUES} values and {MAX_CONTEXT_BYTES} bytes."
+            )));
+        }
+        let mut encryption_context = BTreeMap::new();
+        let mut given = Vec::<(String, Vec<String>)>::new();
+        for proto::ConditionValue { key, value } in &asked.context {
+            if let Some(pair) = after(key, ENCRYPTION_CONTEXT) {
+                if encryption_context.insert(pair.to_owned(), value.clone()).is_some() {
+                    return Err(invalid(format!("{key} has one value only.")));
+                }
+                continue;
+            }
+            match given.iter_mut().find(|(known, _)| known.eq_ignore_ascii_case(key)) {
+                Some((_, values)) => values.push(value.clone()),
+                None => given.push((key.clone(), vec![value.clone()])),
+            }
+        }
+        given.iter().try_for_each(|(key, values)| check(key, values))?;
+        let supposed = Simulation { time: clock::now(), given };
+        Ok(Self { action, key: &asked.key, account, supposed, encryption_context })
+    }
+
+    /// Resolves the key, and attaches the facts that a real request would supply.
+    ///
+    /// # Errors
+    /// There is no such key.
+    pub(super) fn resource(
+        &self,
+        explainer: &Explainer<'_>,
+        account: AccountId,
+    ) -> Result<Resource<'_>, ExplainError> {
+        let Explainer { view, region } = *explainer;
+        let target = Target::any_name(self.key, self.action.name)
+            .with_facts(self.action.facts.clone())
+            .context(&self.encryption_context);
+        let now = self.supposed.time.max(view.clock());
+        let via_service = false;
+        let resolver = Resolver { view, region, account, via_service, now };
+        let resolved = resolver.resolve(target);
+        let mut resource = resolved.map_err(|error| invalid(text(&error)))?;
+        if let ResolvedTarget::NotFound(error) = &resource.resolved {
+            return Err(ExplainError::Absent(text(error)));
+        }
+        if !self.action.takes_alias
+            && let ResolvedTarget::Key(key) = &resource.resolved
+        {
+            let (region, account, id) = (region.name().clone(), key.account, key.id);
+            resource.requested = RequestedName::Arn(KeyArn { region, account, id }.into());
+        }
+        (self.action.add_shared_facts)(std::slice::from_mut(&mut resource));
+        Ok(resource)
+    }
+}
+
+fn invalid(text: String) -> ExplainError {
+    ExplainError::Invalid(text)
+}
+
+/// Returns the error message that a real request would get.
+fn text(error: &Error) -> String {
+    error.message().unwrap_or(error.code().as_str()).to_owned()
+}
+
+fn after<'t>(text: &'t str, start: &str) -> Option<&'t str> {
+    let (found, rest) = text.split_at_checked(start.len())?;
+    (found.eq_ignore_ascii_case(start) && !rest.is_empty()).then_some(rest)
+}
+
+/// Rejects extra values, and unknown `kms:` and `aws:` keys: a misspelt key would have no effect.
+fn check(key: &str, values: &[String]) -> Result<(), ExplainError> {
+    let service = key.split_once(':').map_or("", |(service, _)| service);
+    let ours = ["kms", "aws"].iter().any(|known| service.eq_ignore_ascii_case(known));
+    match condition_key(key) {
+        Some(known) if known.multi_valued || values.len() < 2 => Ok(()),
+        Some(_) => Err(invalid(format!("{key} has one value only."))),
+        None if ours || service.is_empty() => {
+            Err(invalid(format!("{key:?} is no condition key; aws:SourceIp is one.")))
+        }
+        None => Ok(()),
+    }
+}

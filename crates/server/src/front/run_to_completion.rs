@@ -1,0 +1,56 @@
+//! Runs requests to completion even if the caller cancels or disconnects, so that no change is made
+//! without its audit record.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use tokio_util::task::TaskTracker;
+
+/// A future that, if dropped before it completes, continues in a task of the `detached` tracker.
+pub(super) struct RunToCompletion<F>
+where
+    F: Future<Output: Send> + Send + 'static,
+{
+    /// `None` after the future has completed or panicked.
+    running: Option<Pin<Box<F>>>,
+    detached: TaskTracker,
+}
+
+impl<F> RunToCompletion<F>
+where
+    F: Future<Output: Send> + Send + 'static,
+{
+    pub(super) fn new(request: F, detached: &TaskTracker) -> Self {
+        Self { running: Some(Box::pin(request)), detached: detached.clone() }
+    }
+}
+
+impl<F> Future for RunToCompletion<F>
+where
+    F: Future<Output: Send> + Send + 'static,
+{
+    type Output = F::Output;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
+        let mut running = self.running.take().expect("invariant: it is not polled after its end");
+        let polled = running.as_mut().poll(context);
+        if polled.is_pending() {
+            self.running = Some(running);
+        }
+        polled
+    }
+}
+
+impl<F> Drop for RunToCompletion<F>
+where
+    F: Future<Output: Send> + Send + 'static,
+{
+    fn drop(&mut self) {
+        // If there is no runtime, the process is about to exit.
+        if let (Some(running), Ok(runtime)) =
+            (self.running.take(), tokio::runtime::Handle::try_current())
+        {
+            self.detached.spawn_on(running, &runtime);
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! The responses of a sealed node, which make SDKs retry on this node or another one.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use http::Request;
+use hyper::body::Incoming;
+use keystead_api::messages;
+use keystead_crypto::random;
+use keystead_net::listener::{Listener, ResponseFuture};
+use keystead_types::RequestId;
+use rustls::ServerConnection;
+
+use super::{grpc, is_form, is_grpc, json, query};
+use crate::front::Service;
+
+/// Rejects every request with the "sealed" error.
+pub(super) struct SealedService;
+
+impl Service for SealedService {
+    type ConnectionInfo = ();
+
+    fn connection_info(&self, _peer: IpAddr, _session: Option<&ServerConnection>) {}
+
+    fn answer(self: Arc<Self>, request: Request<Incoming>, (): ()) -> ResponseFuture {
+        Box::pin(async move {
+            let (headers, error) = (request.headers(), messages::sealed());
+            let id = random::bytes().ok().map(RequestId::from_random);
+            if is_grpc(headers) {
+                grpc::status(&error, id).into_http()
+            } else if is_form(headers) && !headers.contains_key("x-amz-target") {
+                query::unavailable(headers, error, id)
+            } else {
+                json::error(&error, id)
+            }
+        })
+    }
+}
+
+/// Waits for `event`. If that takes more than a second, rejects all requests with the "sealed"
+/// error until the event occurs.
+pub async fn serve_sealed_until<T: Send>(
+    listener: Listener,
+    event: impl Future<Output = T> + Send,
+) -> (Listener, T) {
+    listener.serve_until(Arc::new(SealedService), event).await
+}

@@ -1,0 +1,217 @@
+//! The final check of a chaos run: queries every node for every key and every ciphertext.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use fastrand::Rng;
+use keystead_api::Wire;
+use tokio::task::JoinHandle;
+
+use super::recording_client::{Ciphertext, ClientLog, ClientSettings, RecordingClient};
+use crate::cluster::{Cluster, NODES};
+use crate::history::{KeyState, Kind, Observed, Operation};
+
+/// The number of concurrent clients per node.
+const PARALLEL: usize = 8;
+
+const SETTINGS: ClientSettings = ClientSettings {
+    wire: Wire::Proto,
+    request_timeout: Duration::from_secs(10),
+    retry_timeout: Duration::from_secs(30),
+};
+
+/// The results of the final check.
+#[derive(Default)]
+pub(super) struct FinalCheck {
+    pub(super) seen: ClientLog,
+    /// Each node's description of each key, read before the final check changed anything.
+    pub(super) last: Vec<Operation>,
+    pub(super) keys: usize,
+    /// The number of successful decryptions, summed over all nodes.
+    pub(super) decrypted: usize,
+    pub(super) violations: Vec<String>,
+}
+
+/// Runs the final check and creates its clients.
+pub(super) struct FinalChecker<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) began: Instant,
+    /// The number of the next client.
+    pub(super) next: usize,
+}
+
+type Keys = BTreeSet<Arc<str>>;
+
+impl FinalChecker<'_> {
+    /// Lists and describes all keys on all nodes, enables them, and decrypts all ciphertexts on all
+    /// nodes.
+    ///
+    /// # Errors
+    /// A client panicked.
+    pub(super) async fn run(mut self, before: &ClientLog) -> Result<FinalCheck> {
+        let mut final_check = FinalCheck::default();
+        let made = before.history.iter().filter(|operation| operation.kind == Kind::Create);
+        let made = made.filter(|operation| operation.observed == Observed::Done);
+        let acknowledged: Keys = made.map(|operation| operation.key.clone()).collect();
+
+        let all = self.list(&acknowledged, &mut final_check).await;
+        self.describe(&all, &acknowledged, &mut final_check).await?;
+        let disabled = |last: &&Operation| last.observed == Observed::State(KeyState::Disabled);
+        let disabled = final_check.last.iter().filter(disabled);
+        let disabled: Keys = disabled.map(|last| last.key.clone()).collect();
+        self.enable(disabled, &mut final_check).await?;
+        self.decrypt_all(&before.encrypted, &mut final_check).await?;
+        final_check.keys = all.len();
+        Ok(final_check)
+    }
+
+    /// Returns all listed keys. The nodes' lists must be equal and include every acknowledged key.
+    async fn list(&mut self, acknowledged: &Keys, final_check: &mut FinalCheck) -> Keys {
+        let mut lists = Vec::<Keys>::new();
+        for node in 0..NODES {
+            let mut caller = self.caller([node]);
+            let listed = caller.list().await;
+            final_check.seen.add(caller.seen);
+            let Some(listed) = listed else {
+                final_check.violations.push(format!("node {node} does not list its keys"));
+                continue;
+            };
+            let listed = listed.into_iter().collect();
+            for lost in acknowledged.difference(&listed) {
+                final_check.violations.push(format!("node {node} does not list {lost}"));
+            }
+            lists.push(listed);
+        }
+        if lists.iter().any(|list| *list != lists[0]) {
+            final_check.violations.push("the nodes list different keys".into());
+        }
+        lists.into_iter().flatten().collect()
+    }
+
+    /// Describes each key on each node and checks that no two keys share a description. Reads of a
+    /// key whose creation was not acknowledged are left out of the history.
+    async fn describe(
+        &mut self,
+        keys: &Keys,
+        acknowledged: &Keys,
+        final_check: &mut FinalCheck,
+    ) -> Result<()> {
+        let keys: Vec<_> = keys.iter().cloned().collect();
+        let mut tasks = Vec::new();
+        for (node, part) in parts(&keys) {
+            let mut caller = self.caller([node]);
+            tasks.push(tokio::spawn(async move {
+                let mut descriptions = Vec::new();
+                for key in part {
+                    let description = caller.must_describe(&key).await;
+                    descriptions.extend(description.map(|description| (description, key)));
+                }
+                (caller.seen, descriptions)
+            }));
+        }
+        let mut made = BTreeMap::<String, Keys>::new();
+        for (mut seen, descriptions) in join(tasks).await? {
+            seen.history.retain(|operation| acknowledged.contains(&operation.key));
+            final_check.last.extend(seen.history.iter().cloned());
+            final_check.seen.add(seen);
+            for (description, key) in descriptions {
+                made.entry(description).or_default().insert(key);
+            }
+        }
+        for (description, keys) in made.iter().filter(|(_, keys)| keys.len() > 1) {
+            let text = format!("{description:?} was made {} times: {keys:?}", keys.len());
+            final_check.violations.push(text);
+        }
+        Ok(())
+    }
+
+    async fn enable(&mut self, keys: Keys, final_check: &mut FinalCheck) -> Result<()> {
+        let keys: Vec<_> = keys.into_iter().collect();
+        let mut tasks = Vec::new();
+        for part in keys.chunks(keys.len().div_ceil(PARALLEL).max(1)) {
+            let (mut caller, part) = (self.caller(0..NODES), part.to_vec());
+            tasks.push(tokio::spawn(async move {
+                let mut failed = Vec::new();
+                for key in part {
+                    if !caller.enable(&key).await {
+                        failed.push(format!("{key} cannot be enabled in the end"));
+                    }
+                }
+                (caller.seen, failed)
+            }));
+        }
+        for (seen, failed) in join(tasks).await? {
+            final_check.seen.add(seen);
+            final_check.violations.extend(failed);
+        }
+        Ok(())
+    }
+
+    async fn decrypt_all(
+        &mut self,
+        encrypted: &[Arc<Ciphertext>],
+        final_check: &mut FinalCheck,
+    ) -> Result<()> {
+        let mut tasks = Vec::new();
+        for (node, part) in parts(encrypted) {
+            let mut caller = self.caller([node]);
+            tasks.push(tokio::spawn(async move {
+                let (mut decrypted, mut failed) = (0, Vec::new());
+                for encrypted in part {
+                    if caller.must_decrypt(&encrypted).await {
+                        decrypted += 1;
+                    } else {
+                        let key = &encrypted.key;
+                        failed.push(format!("node {node} does not open a ciphertext of {key}"));
+                    }
+                }
+                (caller.seen, (decrypted, failed))
+            }));
+        }
+        for (seen, (decrypted, failed)) in join(tasks).await? {
+            final_check.seen.add(seen);
+            final_check.decrypted += decrypted;
+            final_check.violations.extend(failed);
+        }
+        Ok(())
+    }
+
+    fn caller(&mut self, nodes: impl IntoIterator<Item = usize>) -> RecordingClient {
+        let number = self.next;
+        self.next += 1;
+        let rng = Rng::with_seed(number as u64);
+        RecordingClient::new(self.cluster, nodes, number, SETTINGS, self.began, rng)
+    }
+}
+
+/// Splits `items` into one chunk per client, and repeats the chunks for each node.
+fn parts<T: Clone>(items: &[T]) -> impl Iterator<Item = (usize, Vec<T>)> {
+    let size = items.len().div_ceil(PARALLEL).max(1);
+    (0..NODES).flat_map(move |node| items.chunks(size).map(move |part| (node, part.to_vec())))
+}
+
+async fn join<T>(tasks: Vec<JoinHandle<T>>) -> Result<Vec<T>> {
+    let mut results = Vec::new();
+    for task in tasks {
+        results.push(task.await?);
+    }
+    Ok(results)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_node_gets_every_item() {
+        for count in [0, 1, 7, 8, 9, 100] {
+            let items: Vec<_> = (0..count).collect();
+            for node in 0..NODES {
+                let got = parts(&items).filter(|(of, _)| *of == node).flat_map(|(_, part)| part);
+                assert_eq!(got.collect::<Vec<_>>(), items);
+            }
+        }
+    }
+}

@@ -1,0 +1,311 @@
+//! A client that records its operations and their responses in a history.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use fastrand::Rng;
+use keystead_api::{ErrorCode, Message, Wire, kms};
+
+use crate::cluster::Cluster;
+use crate::history::{KeyState, Kind, Observed, Operation};
+use crate::kms::{ApiResponse, KmsClient, ServiceError};
+
+/// The longest pause between two attempts of one call, in milliseconds.
+const PAUSE: u64 = 100;
+
+/// A client that sends each attempt to a random one of its nodes.
+pub(super) struct RecordingClient {
+    number: usize,
+    rng: Rng,
+    began: Instant,
+    nodes: Vec<(usize, KmsClient)>,
+    retry_timeout: Duration,
+    pub(super) seen: ClientLog,
+}
+
+/// The wire format and the timeouts of a client.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ClientSettings {
+    pub(super) wire: Wire,
+    /// How long the client waits for one response.
+    pub(super) request_timeout: Duration,
+    /// How long the client retries a call whose outcome it must know.
+    pub(super) retry_timeout: Duration,
+}
+
+/// The records of one or more clients.
+#[derive(Default)]
+pub(super) struct ClientLog {
+    pub(super) history: Vec<Operation>,
+    /// Every ciphertext that was acknowledged.
+    pub(super) encrypted: Vec<Arc<Ciphertext>>,
+    /// Errors that neither a fault nor a key state explains, with their counts.
+    pub(super) unexpected: BTreeMap<String, usize>,
+}
+
+/// A ciphertext and its expected plaintext.
+pub(super) struct Ciphertext {
+    pub(super) key: Arc<str>,
+    pub(super) blob: Bytes,
+    pub(super) plaintext: Bytes,
+}
+
+impl ClientLog {
+    pub(super) fn add(&mut self, other: Self) {
+        self.history.extend(other.history);
+        self.encrypted.extend(other.encrypted);
+        for (what, times) in other.unexpected {
+            *self.unexpected.entry(what).or_default() += times;
+        }
+    }
+}
+
+impl RecordingClient {
+    /// Creates client `number` for `nodes`. All clients measure time from `began`.
+    pub(super) fn new(
+        cluster: &Cluster,
+        nodes: impl IntoIterator<Item = usize>,
+        number: usize,
+        settings: ClientSettings,
+        began: Instant,
+        rng: Rng,
+    ) -> Self {
+        let ClientSettings { wire, request_timeout, retry_timeout } = settings;
+        let client =
+            |node| (node, KmsClient::new(cluster.target(node, wire), wire, request_timeout));
+        let nodes = nodes.into_iter().map(client).collect();
+        Self { number, rng, began, nodes, retry_timeout, seen: ClientLog::default() }
+    }
+
+    pub(super) fn rng(&mut self) -> &mut Rng {
+        &mut self.rng
+    }
+
+    /// Creates a key and returns its id.
+    pub(super) async fn create(&mut self, description: &str) -> Option<Arc<str>> {
+        let input = kms::CreateKeyRequest {
+            description: Some(description.to_owned()),
+            ..Default::default()
+        };
+        let (mut operation, output) = self
+            .call_with_retries::<_, kms::CreateKeyResponse>(
+                Kind::Create,
+                &description.into(),
+                &input,
+            )
+            .await;
+        let id = output.and_then(|output| Some(Arc::from(output.key_metadata?.key_id?)));
+        if let Some(id) = &id {
+            operation.key = Arc::clone(id);
+        }
+        self.seen.history.push(operation);
+        id
+    }
+
+    /// Enables a key and returns whether the request was acknowledged.
+    pub(super) async fn enable(&mut self, key: &Arc<str>) -> bool {
+        let input = kms::EnableKeyRequest { key_id: Some(key.to_string()) };
+        let (operation, output) =
+            self.call_with_retries::<_, kms::EnableKeyResponse>(Kind::Enable, key, &input).await;
+        self.seen.history.push(operation);
+        output.is_some()
+    }
+
+    /// Disables a key and returns whether the request was acknowledged.
+    pub(super) async fn disable(&mut self, key: &Arc<str>) -> bool {
+        let input = kms::DisableKeyRequest { key_id: Some(key.to_string()) };
+        let (operation, output) =
+            self.call_with_retries::<_, kms::DisableKeyResponse>(Kind::Disable, key, &input).await;
+        self.seen.history.push(operation);
+        output.is_some()
+    }
+
+    /// Encrypts a random plaintext.
+    pub(super) async fn encrypt(&mut self, key: &Arc<str>) -> Option<Arc<Ciphertext>> {
+        let plaintext: Bytes = (0..32).map(|_| self.rng.u8(..)).collect();
+        let input = kms::EncryptRequest {
+            key_id: Some(key.to_string()),
+            plaintext: Some(plaintext.clone()),
+            ..Default::default()
+        };
+        let (operation, output) =
+            self.attempt::<_, kms::EncryptResponse>(Kind::Encrypt, key, &input).await;
+        self.seen.history.push(operation);
+        let blob = output?.ciphertext_blob?;
+        let encrypted = Arc::new(Ciphertext { key: key.clone(), blob, plaintext });
+        self.seen.encrypted.push(encrypted.clone());
+        Some(encrypted)
+    }
+
+    /// Decrypts a ciphertext, without retries.
+    pub(super) async fn decrypt(&mut self, encrypted: &Ciphertext) {
+        let input = Self::decrypt_request(encrypted);
+        let (operation, output) = self.attempt(Kind::Decrypt, &encrypted.key, &input).await;
+        self.record_decrypt(operation, output, encrypted);
+    }
+
+    /// Decrypts a ciphertext, with retries, and returns whether the plaintext was correct.
+    pub(super) async fn must_decrypt(&mut self, encrypted: &Ciphertext) -> bool {
+        let input = Self::decrypt_request(encrypted);
+        let (operation, output) =
+            self.call_with_retries(Kind::Decrypt, &encrypted.key, &input).await;
+        self.record_decrypt(operation, output, encrypted)
+    }
+
+    fn decrypt_request(encrypted: &Ciphertext) -> kms::DecryptRequest {
+        kms::DecryptRequest { ciphertext_blob: Some(encrypted.blob.clone()), ..Default::default() }
+    }
+
+    fn record_decrypt(
+        &mut self,
+        operation: Operation,
+        output: Option<kms::DecryptResponse>,
+        encrypted: &Ciphertext,
+    ) -> bool {
+        self.seen.history.push(operation);
+        let Some(output) = output else { return false };
+        let same = output.plaintext.as_ref() == Some(&encrypted.plaintext);
+        if !same {
+            self.record_unexpected("Decrypt: opened to something else");
+        }
+        same
+    }
+
+    /// Reads a key's state, without retries.
+    pub(super) async fn describe(&mut self, key: &Arc<str>) {
+        let input = Self::describe_request(key);
+        let (operation, output) = self.attempt(Kind::Describe, key, &input).await;
+        self.record_describe(operation, output);
+    }
+
+    /// Reads a key's state, with retries, and returns the key's description.
+    pub(super) async fn must_describe(&mut self, key: &Arc<str>) -> Option<String> {
+        let input = Self::describe_request(key);
+        let (operation, output) = self.call_with_retries(Kind::Describe, key, &input).await;
+        self.record_describe(operation, output)?.description
+    }
+
+    fn describe_request(key: &Arc<str>) -> kms::DescribeKeyRequest {
+        kms::DescribeKeyRequest { key_id: Some(key.to_string()), ..Default::default() }
+    }
+
+    fn record_describe(
+        &mut self,
+        mut operation: Operation,
+        output: Option<kms::DescribeKeyResponse>,
+    ) -> Option<kms::KeyMetadata> {
+        let metadata = output.and_then(|output| output.key_metadata);
+        match metadata.as_ref().map(kms::KeyMetadata::key_state) {
+            Some(kms::KeyState::Enabled) => operation.observed = Observed::State(KeyState::Enabled),
+            Some(kms::KeyState::Disabled) => {
+                operation.observed = Observed::State(KeyState::Disabled)
+            }
+            Some(other) => self.record_unexpected(&format!("Describe: {other:?}")),
+            None if operation.observed == Observed::Done => {
+                self.record_unexpected("Describe: no metadata")
+            }
+            None => {}
+        }
+        self.seen.history.push(operation);
+        metadata
+    }
+
+    /// Lists all keys of the account. Returns `None` if the listing fails.
+    pub(super) async fn list(&mut self) -> Option<Vec<Arc<str>>> {
+        let mut keys = Vec::new();
+        let mut input = kms::ListKeysRequest { limit: Some(1000), ..Default::default() };
+        loop {
+            let (_, output) = self
+                .call_with_retries::<_, kms::ListKeysResponse>(
+                    Kind::Describe,
+                    &"all keys".into(),
+                    &input,
+                )
+                .await;
+            let output = output?;
+            keys.extend(output.keys.into_iter().filter_map(|key| key.key_id).map(Arc::from));
+            input.marker = output.next_marker;
+            if input.marker.is_none() {
+                return Some(keys);
+            }
+        }
+    }
+
+    async fn attempt<I: Message, O: Message>(
+        &mut self,
+        kind: Kind,
+        key: &Arc<str>,
+        input: &I,
+    ) -> (Operation, Option<O>) {
+        self.perform(kind, key, input, Duration::ZERO).await
+    }
+
+    /// Retries a call, as SDKs do, until a response settles its outcome or the time is up.
+    async fn call_with_retries<I: Message, O: Message>(
+        &mut self,
+        kind: Kind,
+        key: &Arc<str>,
+        input: &I,
+    ) -> (Operation, Option<O>) {
+        self.perform(kind, key, input, self.retry_timeout).await
+    }
+
+    async fn perform<I: Message, O: Message>(
+        &mut self,
+        kind: Kind,
+        key: &Arc<str>,
+        input: &I,
+        retry_timeout: Duration,
+    ) -> (Operation, Option<O>) {
+        let invocation = format!("{:032x}", self.rng.u128(..));
+        let (start, invoked) = (Instant::now(), self.now());
+        let mut attempts = 0;
+        let (node, observed, index, output) = loop {
+            attempts += 1;
+            let at = self.rng.usize(..self.nodes.len());
+            let (node, client) = &mut self.nodes[at];
+            let node = *node;
+            match client.call(input, &invocation).await {
+                Ok(ApiResponse { result: Ok(output), index }) => {
+                    break (node, Observed::Done, index, Some(output));
+                }
+                Ok(ApiResponse { result: Err(refusal), index }) if !refusal.transient => {
+                    break (node, self.classify(kind, &refusal), index, None);
+                }
+                Ok(_) | Err(_) if start.elapsed() >= retry_timeout => {
+                    break (node, Observed::Nothing, None, None);
+                }
+                Ok(_) | Err(_) => {
+                    let pause = Duration::from_millis(self.rng.u64(..PAUSE));
+                    tokio::time::sleep(pause).await;
+                }
+            }
+        };
+        let (client, returned, key) = (self.number, self.now(), key.clone());
+        let operation =
+            Operation { client, node, kind, key, invoked, returned, observed, index, attempts };
+        (operation, output)
+    }
+
+    /// Maps an error to the key state that it implies, or records it as unexpected.
+    fn classify(&mut self, kind: Kind, refusal: &ServiceError) -> Observed {
+        if refusal.is(ErrorCode::NotFoundException) {
+            Observed::State(KeyState::Absent)
+        } else if kind.is_use() && refusal.is(ErrorCode::DisabledException) {
+            Observed::State(KeyState::Disabled)
+        } else {
+            self.record_unexpected(&format!("{kind:?}: {}", refusal.code));
+            Observed::Nothing
+        }
+    }
+
+    fn record_unexpected(&mut self, unexpected: &str) {
+        *self.seen.unexpected.entry(unexpected.to_owned()).or_default() += 1;
+    }
+
+    fn now(&self) -> u64 {
+        u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX)
+    }
+}

@@ -1,0 +1,131 @@
+//! The IAM users, groups, roles and policies of one lane.
+
+use anyhow::{Context, Result};
+use serde_json::json;
+
+use super::owner::Owner;
+use crate::checks::revocation::keys::{ACTIONS, TENANT, create_key, root};
+use crate::client::AccessKey;
+use crate::node::ACCOUNT;
+use crate::query::element;
+
+/// The name of the inline policy that gives the right to a user, a group or a role.
+pub(super) const POLICY: &str = "racing";
+
+/// A KMS key whose policy delegates to IAM, and the IAM entities that use it.
+pub(super) struct IamFixture {
+    /// The ARN of the key.
+    pub(super) key: String,
+    /// A user that has no rights except those that a race gives it.
+    pub(super) user: String,
+    pub(super) user_key: AccessKey,
+    /// A user that always has the right.
+    pub(super) entitled: String,
+    /// The access key of `entitled` that races activate and deactivate.
+    pub(super) toggled_key: AccessKey,
+    /// A group whose members have the right.
+    pub(super) group: String,
+    /// The ARN of a managed policy that gives the right.
+    pub(super) policy: String,
+    /// A user without rights that assumes roles.
+    pub(super) assumer: String,
+    pub(super) assumer_key: AccessKey,
+    /// A role that `assumer` may assume. It has no rights except those that a race gives it.
+    pub(super) role: String,
+    /// A role that `entitled` may assume. It always has the right.
+    pub(super) entitled_role: String,
+}
+
+impl IamFixture {
+    /// Creates the key and all the IAM entities.
+    ///
+    /// # Errors
+    /// The errors of [`Owner::iam`], or a response lacks a required element.
+    pub(super) async fn create(owner: &mut Owner, number: usize) -> Result<Self> {
+        let named = |what: &str| format!("{what}-{number}");
+        let [user, entitled, assumer] = ["user", "entitled", "taker"].map(named);
+        let [role, entitled_role] = ["role", "entitled-role"].map(named);
+        let [group, policy] = ["group", "policy"].map(named);
+        let document = document();
+        let key = create_key(owner, &root(TENANT), &[]).await?;
+        create_user(owner, &user, false).await?;
+        let user_key = access_key(owner, &user).await?;
+        create_user(owner, &assumer, false).await?;
+        let assumer_key = access_key(owner, &assumer).await?;
+        create_user(owner, &entitled, true).await?;
+        let written = [("PolicyName", POLICY), ("PolicyDocument", &document)];
+        let toggled_key = access_key(owner, &entitled).await?;
+        owner.iam("CreateGroup", &[("GroupName", &group)]).await?;
+        owner.iam("PutGroupPolicy", &[&[("GroupName", &*group)], &written[..]].concat()).await?;
+        let parameters = [("PolicyName", &*policy), ("PolicyDocument", &document)];
+        let made = owner.iam("CreatePolicy", &parameters).await?.output;
+        let policy = element(&made, "Arn").context("CreatePolicy told no ARN")?.to_owned();
+        create_role(owner, &role, &assumer).await?;
+        create_role(owner, &entitled_role, &entitled).await?;
+        let of_role = [("RoleName", &*entitled_role)];
+        owner.iam("PutRolePolicy", &[&of_role[..], &written[..]].concat()).await?;
+        Ok(Self {
+            key,
+            user,
+            user_key,
+            entitled,
+            toggled_key,
+            group,
+            policy,
+            assumer,
+            assumer_key,
+            role,
+            entitled_role,
+        })
+    }
+}
+
+/// Returns an identity policy that allows using every key whose policy delegates to IAM.
+pub(super) fn document() -> String {
+    let statement = json!({ "Effect": "Allow", "Action": ACTIONS, "Resource": "*" });
+    json!({ "Version": "2012-10-17", "Statement": statement }).to_string()
+}
+
+/// Creates a user, with or without the right.
+///
+/// # Errors
+/// The errors of [`Owner::iam`].
+pub(super) async fn create_user(owner: &mut Owner, user: &str, with_right: bool) -> Result<()> {
+    owner.iam("CreateUser", &[("UserName", user)]).await?;
+    if with_right {
+        let document = document();
+        let written = [("PolicyName", POLICY), ("PolicyDocument", &*document)];
+        owner.iam("PutUserPolicy", &[&[("UserName", user)], &written[..]].concat()).await?;
+    }
+    Ok(())
+}
+
+/// Creates a role that `user` may assume.
+///
+/// # Errors
+/// The errors of [`Owner::iam`].
+pub(super) async fn create_role(owner: &mut Owner, role: &str, user: &str) -> Result<()> {
+    let principal = json!({ "AWS": format!("arn:aws:iam::{ACCOUNT}:user/{user}") });
+    let statement =
+        json!({ "Effect": "Allow", "Principal": principal, "Action": "sts:AssumeRole" });
+    let trust = json!({ "Version": "2012-10-17", "Statement": statement }).to_string();
+    let parameters = [("RoleName", role), ("AssumeRolePolicyDocument", &trust)];
+    owner.iam("CreateRole", &parameters).await?;
+    Ok(())
+}
+
+/// Creates an access key for a user.
+///
+/// # Errors
+/// The errors of [`Owner::iam`], or the response has no access key.
+pub(super) async fn access_key(owner: &mut Owner, user: &str) -> Result<AccessKey> {
+    let made = owner.iam("CreateAccessKey", &[("UserName", user)]).await?.output;
+    parse_access_key(&made).context("CreateAccessKey told no access key")
+}
+
+/// Parses the access key in an XML response of IAM or STS.
+pub(super) fn parse_access_key(made: &str) -> Option<AccessKey> {
+    let told = |name| element(made, name).map(str::to_owned);
+    let (id, secret) = (told("AccessKeyId")?, told("SecretAccessKey")?);
+    Some(AccessKey { id, secret, token: told("SessionToken") })
+}
