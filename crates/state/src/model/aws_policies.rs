@@ -159,18 +159,3 @@ impl Published {
         }))
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn all_are_policies_in_order() {
-        assert_eq!(all().len(), PUBLISHED.len());
-        assert!(all().is_sorted_by_key(|policy| policy.name.folded()));
-        for policy in all() {
-            assert_eq!(policy.default_version().policy.error, None, "{}", policy.name);
-            assert_eq!(by_id(&policy.id), Some(policy));
-        }
-    }
-}

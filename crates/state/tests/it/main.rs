@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod authority;
+mod aws_policies;
 mod common;
 mod erasures;
 mod iam_limits;

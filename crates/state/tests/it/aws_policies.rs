@@ -1,0 +1,15 @@
+//! The AWS managed policies that every account can attach.
+
+use crate::common::Replica;
+
+#[test]
+fn all_are_policies_in_order() {
+    let view = Replica::initialised().view;
+    let all = view.aws_policies();
+    assert_eq!(all.len(), 5);
+    assert!(all.is_sorted_by_key(|policy| policy.name.folded()));
+    for policy in all {
+        assert_eq!(policy.default_version().policy.error, None, "{}", policy.name);
+        assert_eq!(view.managed_policy(&policy.id), Some(policy));
+    }
+}
