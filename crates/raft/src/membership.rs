@@ -149,13 +149,14 @@ impl Core {
         }
         let name = membership.membership().get_node(&id.0).map(|member| member.name.clone());
         let replaced = self.replaceable(id, &name.unwrap_or_default())?;
-        let voters: BTreeSet<u64> = next_voters(&membership)
-            .into_iter()
-            .filter(|voter| !replaced.contains(voter))
-            .chain([id.0])
-            .collect();
+        // Name only the difference. A whole set of voters would remove a node that another request
+        // has promoted since `membership` was read.
+        let change = ChangeMembers::Batch(vec![
+            ChangeMembers::AddVoterIds(BTreeSet::from([id.0])),
+            ChangeMembers::RemoveVoters(replaced.iter().copied().collect()),
+        ]);
         tracing::info!(node = %id, "promoted a learner to voter");
-        self.apply_change(ChangeMembers::ReplaceAllVoters(voters)).await?;
+        self.apply_change(change).await?;
         let stale: BTreeSet<u64> = replaced
             .into_iter()
             .filter(|old| self.standing(NodeId(*old)) == Standing::Learner)
