@@ -58,7 +58,7 @@ def harness():
     beside = binary().with_name("keystead-harness")
     path = pathlib.Path(os.environ.get("KEYSTEAD_HARNESS", beside))
     if not path.is_file():
-        pytest.fail(f"{path} is not there: build keystead-testkit, or name it in KEYSTEAD_HARNESS")
+        pytest.fail(f"{path} is not there: build keystead-harness, or name it in KEYSTEAD_HARNESS")
     return path
 
 

@@ -8,7 +8,7 @@ import random
 import socket
 import tempfile
 
-# Below the ports that connections get, and apart from those of `crates/testkit/src/node.rs`.
+# Below the ports that connections get, and apart from those of `crates/harness/src/node.rs`.
 PORTS = range(20000, 32000)
 STEP = 10
 taken = set()

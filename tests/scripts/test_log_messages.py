@@ -10,7 +10,7 @@ PAGE = (ROOT / "docs/troubleshooting.md").read_text()
 CALL = re.compile(r"tracing::(?:error|warn)!\((.*?)\)\s*(?:;|,\n|\})", re.DOTALL)
 TEXT = re.compile(r'(?<!= )"((?:[^"\\]|\\.)*)"', re.DOTALL)
 # What runs in no node.
-OTHERS = ("testkit",)
+OTHERS = ("harness",)
 
 
 def messages():

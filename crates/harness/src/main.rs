@@ -9,12 +9,12 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::{Args, Parser, Subcommand};
-use keystead_testkit::checks::{
+use keystead_harness::checks::{
     Outcome, audit, bench, bench_cluster, chaos, contention, fairness, listings, material,
     materials, memory, mutations, neighbour, retries, revocation, sim, slow_keys, slow_member,
     soak, syscalls, tamper, timing, tls, wycheproof,
 };
-use keystead_testkit::proxy::DropFirstReply;
+use keystead_harness::proxy::DropFirstReply;
 
 #[derive(Parser)]
 #[command(name = "keystead-harness", about = "Checks of real nodes")]
