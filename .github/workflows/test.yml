@@ -17,7 +17,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: ${{ github.event_name == 'schedule' && 300 || 90 }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -40,6 +40,10 @@ jobs:
       - name: Run all parts, with this commit's sample
         if: github.event_name != 'schedule'
         run: .ci/run
-      - name: Run all slow tests
+      - name: Run the tests that a commit samples
         if: github.event_name == 'schedule'
-        run: scripts/build-release && scripts/long slow
+        run: |
+          scripts/build-release
+          scripts/long conformance -m 'not slow'
+          scripts/long cluster -m 'not slow'
+          scripts/long slow

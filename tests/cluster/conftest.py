@@ -6,7 +6,7 @@ from cluster import running
 pytest_plugins = ["needs", "share"]
 
 # The files that take longest, in this order: begun last, they would keep everybody waiting.
-LONG = ["upgrade", "root", "services", "materials", "damage", "backups", "revocation"]
+LONG = "upgrade recovery seals outages peer_wire membership succession root revocation".split()
 
 
 def pytest_collection_modifyitems(items):

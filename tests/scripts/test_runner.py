@@ -219,6 +219,20 @@ def test_the_commit_chooses_the_sample(clone):
     assert "KEYSTEAD_SEED must be" in clone.run("scripts/test", KEYSTEAD_SEED="x").stdout
 
 
+def test_each_file_is_in_one_share_and_the_core_files_in_all(clone):
+    names = [f"test_{letter}.py" for letter in "abcde"]
+    for name in names:
+        (clone.root / "tests" / name).touch()
+    clone.part("unit", 'echo "files:" $(share_of_files 2 "$ROOT/tests" test_c.py)')
+
+    def files(seed):
+        done = clone.run("scripts/parts/unit", KEYSTEAD_SEED=str(seed))
+        return tuple(done.stdout.removeprefix("files:").split())
+
+    one, other = {files(seed) for seed in range(1, 9)}
+    assert sorted(one + other) == sorted([*names, "test_c.py"])
+
+
 def test_the_shares_together_have_every_test(clone):
     (clone.root / "shared.py").write_text(SHARED)
 
