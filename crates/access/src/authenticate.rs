@@ -20,8 +20,8 @@ use crate::sessions::{self, Session};
 use crate::token_proof;
 use crate::web_identity::WebIdentityContext;
 
-/// The Regions in signatures for global services: their home Region, and `Region.AWS_GLOBAL` of the
-/// AWS SDK for Java.
+/// The other Regions for which clients sign requests to global services: the home Region of those
+/// services, and `Region.AWS_GLOBAL` of the AWS SDK for Java.
 const GLOBAL_REGIONS: [&str; 2] = ["us-east-1", "aws-global"];
 
 /// The gRPC metadata key that names the role to assume with an OIDC token.
@@ -139,7 +139,7 @@ fn signed_at(authorization: &Authorization<'_>) -> UnixMillis {
     UnixMillis(seconds.saturating_mul(1000))
 }
 
-/// Verifies a request that a service received and forwarded. Returns its signer and signing time.
+/// Verifies a request that another service forwarded. Returns the signer and the signing time.
 pub fn identify_forwarded(
     forwarded: &Forwarded<'_>,
     service: &ServiceName,
@@ -221,7 +221,7 @@ pub fn oidc_token(request: &WireRequest) -> Option<&str> {
     bearer_token(request).filter(|token| token.contains('.'))
 }
 
-/// Whether a request identifies its caller by a session token without a proof.
+/// Returns whether the caller sent a session token without proof of its secret access key.
 pub fn lacks_proof(request: &WireRequest) -> bool {
     let session_token = bearer_token(request).filter(|token| !token.contains('.'));
     session_token.is_some_and(|token| split_proof(request, token).1.is_none())
@@ -254,7 +254,7 @@ fn token_error(text: impl Into<String>) -> AuthenticationError {
     Error::new(ErrorCode::UnrecognizedClientException, text.into()).into()
 }
 
-/// Authenticates a session token and checks the proof of its secret.
+/// Authenticates a session token and checks the proof that the caller knows its secret access key.
 fn from_session_token(
     request: &WireRequest,
     region: &RegionServer,

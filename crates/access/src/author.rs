@@ -15,8 +15,8 @@ pub struct Author<'a> {
 }
 
 impl Operation {
-    /// Builds the command on behalf of an operator, who needs no policy. Changes after the log
-    /// index `authorised_at` make the command stale.
+    /// Builds the command on behalf of an operator, to whom no policy applies. Changes after the
+    /// log index `authorised_at` can make the command stale.
     pub fn by_operator(
         self,
         operator: String,

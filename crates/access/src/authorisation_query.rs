@@ -1,5 +1,5 @@
-//! Builds the query for the policy evaluator, with all policies and grants that apply. Real
-//! requests and explanations both use this code, so their results cannot differ.
+//! Builds the query for the policy evaluator, with all policies and grants that apply. Real and
+//! simulated requests both use this code, so their results cannot differ.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use keystead_policy as policy;
 pub struct Requester<'a> {
     pub condition_context: ConditionContext<'a>,
     caller: Caller,
-    /// For a service: the root of its own account, as which it acts in that account.
+    /// For a service principal: the identity it has in its own account, which is the root.
     service_as_root: Option<Caller>,
     own: PrincipalPolicies,
     session: Vec<SessionPolicy>,
@@ -89,8 +89,8 @@ impl<'a> Requester<'a> {
         }))
     }
 
-    /// Returns the caller as the resource's owner sees it. A service acts as the root of its own
-    /// account, and belongs to no account when it uses the resources of others.
+    /// Returns the caller's identity for a resource of `owner`. A service acts as the root in its
+    /// own account, and as a service principal without an account everywhere else.
     fn caller(&self, owner: AccountId) -> &Caller {
         self.service_as_root
             .as_ref()

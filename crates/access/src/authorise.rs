@@ -23,11 +23,11 @@ impl<'a> Authoriser<'a> {
         Self { principal, requester: Requester::new(principal, condition_context) }
     }
 
-    /// Authorises every resource of a request. Sets `by_grant` where only a grant allows access.
+    /// Authorises every resource. Sets `authorising_grant` where only a grant allows access.
     ///
     /// # Errors
     /// `AccessDeniedException`, with the same text whether or not the resource exists. Only
-    /// authorised callers get the `NotFoundException` from resolution.
+    /// authorised callers get `NotFoundException` for a missing resource.
     pub fn check(&self, resources: &mut [Resource<'_>], record: &mut Record) -> Result<(), Error> {
         for resource in &mut *resources {
             resource.by_grant = self.decide(resource, record)?;
@@ -40,7 +40,7 @@ impl<'a> Authoriser<'a> {
         Ok(())
     }
 
-    /// Returns whether the action is allowed, for checks whose denial does not end the request.
+    /// Returns whether the action is allowed, without failing the request or recording a denial.
     pub fn allows(&self, resource: &Resource<'_>) -> bool {
         self.requester
             .evaluate(resource, |auth_query| auth_query.decide().is_allow())

@@ -14,7 +14,7 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// The service that acts for the principal, if one does.
+    /// Returns the service that acts on behalf of the principal, if any.
     pub fn via(&self) -> Option<&Via> {
         self.session.as_ref()?.via.as_ref()
     }

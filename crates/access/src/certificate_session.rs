@@ -1,5 +1,5 @@
-//! Role sessions for client certificates. Unlike STS sessions, they are not issued: each request
-//! starts a new one, so the trust policy in the request's own View decides.
+//! Role sessions for client certificates. No credentials are issued: each request starts a new
+//! session, so each request is checked against the current trust policy.
 
 use std::collections::BTreeMap;
 
@@ -70,7 +70,7 @@ fn session(request: &WireRequest, view: &View, role: &Role, named: &CertifiedRol
         holder: Holder::Role { id: role.id, session: named.session.clone() },
         issuer: None,
         issued: now,
-        // This View includes the last revocation, so the session must be ordered after it.
+        // A session that starts after the role's last revocation must not count as revoked.
         issued_by_replicated_clock: UnixMillis(view.clock().0.max(role.sessions_valid_after.0)),
         expires: now.plus(SESSION_SECONDS * 1000),
         chained: false,

@@ -13,7 +13,7 @@ use crate::request::WireRequest;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
 use crate::sessions::{Session, SessionTag};
 
-/// Condition keys and the headers in which a service names the resource it acts for, as in AWS.
+/// Condition keys, each with the header in which a service names its source resource, as in AWS.
 const SOURCE_HEADERS: [(&str, &str); 2] =
     [("aws:SourceArn", "x-amz-source-arn"), ("aws:SourceAccount", "x-amz-source-account")];
 
@@ -139,7 +139,7 @@ impl ConditionContext<'_> {
         }
     }
 
-    /// Adds the keys of a service principal. Signed headers name the resource it acts for.
+    /// Adds the condition keys of a service principal, including those from `SOURCE_HEADERS`.
     fn add_service_keys(&self, account: AccountId, name: &ServiceName, context: &mut Context) {
         context.add("aws:PrincipalIsAWSService", "true");
         context.add("aws:ViaAWSService", "false");
@@ -154,7 +154,7 @@ impl ConditionContext<'_> {
         }
     }
 
-    /// Adds the keys of a principal of an account, which may act through a service.
+    /// Adds the condition keys of a root, user or session, which may act through a service.
     fn add_account_principal_keys(&self, principal: &Principal, context: &mut Context) {
         let arn = principal.role_arn().unwrap_or_else(|| principal.to_string());
         context.add("aws:PrincipalArn", arn);

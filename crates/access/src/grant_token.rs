@@ -1,8 +1,8 @@
 //! Grant tokens, which CreateGrant returns along with the grant id.
 //!
-//! A token is the sealed grant id and key id in base64url (purpose "token",
+//! A token is the encrypted grant id and key id in base64url (purpose "token" in
 //! `docs/cryptography.md`). It is not secret and gives no access: grants take effect at once on
-//! every node, so a token only names a grant. Sealing prevents forgery.
+//! every node, so a token only names a grant. Authenticated encryption prevents forgery.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

@@ -24,9 +24,9 @@ const fn service(name: &'static str, title: &'static str, protects: &'static str
     Service { name, via: name, title, protects }
 }
 
-/// The services that can have AWS managed keys. To add one, add a line: existing keys keep the
-/// texts they were created with. The texts are AWS's where those are public; the names come from
-/// "kms:ViaService" in the AWS KMS developer guide.
+/// The services that can have AWS managed keys. Changing an entry does not affect existing keys.
+/// The wording is AWS's where that is public; the names come from "kms:ViaService" in the AWS KMS
+/// developer guide.
 const SERVICES: &[Service] = &[
     service("acm", "ACM", "ACM private keys"),
     service("airflow", "Amazon MWAA", "MWAA data"),
@@ -65,7 +65,7 @@ const SERVICES: &[Service] = &[
     service("xray", "AWS X-Ray", "X-Ray data"),
 ];
 
-/// Returns the aliases that every account has, sorted by name. Their keys need not exist yet.
+/// Returns the `alias/aws/` aliases of every account, sorted. Their keys need not exist yet.
 pub fn predefined_aliases() -> impl Iterator<Item = AliasName> {
     let names = SERVICES.iter().map(|service| [AliasName::RESERVED_PREFIX, service.name].concat());
     names.filter_map(|name| name.parse().ok())

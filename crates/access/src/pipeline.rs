@@ -6,8 +6,8 @@
 //!     └─── stale: a right is gone ◄───┘
 //! ```
 //!
-//! Each attempt uses exactly one View. If the state machine rejects a command as stale, the request
-//! returns to the barrier and is authorised again.
+//! Each attempt passes the read barrier and uses exactly one View. If the state machine rejects a
+//! command as stale, the request passes the read barrier again and is authorised again.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -29,7 +29,7 @@ use crate::request::WireRequest;
 /// The timeout of a request, including the wait for a leader.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// Denials are delayed to a multiple of this interval after the start of the request.
+/// A denial is delayed until a multiple of this interval has passed since the request began.
 const DENIAL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The steps of the pipeline that differ between services.
@@ -233,8 +233,8 @@ async fn delay_denial(begun: Instant) {
 }
 
 /// Returns the delay before a stale request is retried. Concurrent changes of one key make each
-/// other stale, and every attempt costs a log entry. So the limit of the delay doubles up to 64 ms,
-/// and the request id supplies the jitter.
+/// other stale, and every attempt costs a log entry, so retries back off exponentially up to 64 ms.
+/// The request id supplies the jitter.
 fn retry_backoff(attempts: usize, request: RequestId) -> Duration {
     let most = Duration::from_millis(1 << attempts.min(6));
     let bytes = request.bytes();

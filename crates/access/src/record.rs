@@ -16,7 +16,7 @@ use serde::Serialize;
 use crate::caller::Caller;
 use crate::sessions::Session;
 
-/// The limit on request parameters in a record. Every request that can succeed is below it.
+/// The size limit of the parameters in a record. Only requests that must fail can exceed it.
 const MAX_PARAMETER_BYTES: usize = 128 * 1024;
 
 const MAX_USER_AGENT_CHARS: usize = 1024;
@@ -185,7 +185,7 @@ pub struct TlsDetails {
 }
 
 impl TlsDetails {
-    /// Takes the version and the cipher suite as the TLS registry names them.
+    /// Creates the details from the IANA names of the version and the cipher suite.
     pub fn new(version: &str, suite: &str) -> Self {
         Self { tls_version: AsText(version.into()), cipher_suite: AsText(suite.into()) }
     }

@@ -158,7 +158,7 @@ impl WireRequest {
         self.header(INVOCATION_ID).or_else(|| self.header(GRPC_REQUEST_ID))
     }
 
-    /// Returns a value that only this request and its retries share.
+    /// Returns the idempotency key: a value that is the same only for this request and its retries.
     ///
     /// # Errors
     /// The random generator failed.
@@ -205,7 +205,7 @@ impl WireRequest {
         })
     }
 
-    /// Returns the later of the node's clock and the replicated clock, so either can cause expiry.
+    /// Returns the later of the node's clock and the replicated clock, for expiry checks.
     pub fn now(&self, view: &View) -> UnixMillis {
         self.time.max(view.clock())
     }
@@ -231,7 +231,7 @@ impl TlsConnection {
     }
 }
 
-/// Converts rustls's name of a version or cipher suite to the name in the TLS registry.
+/// Converts rustls's name of a TLS version or cipher suite to the IANA name.
 fn name_of(item: impl std::fmt::Debug) -> String {
     let name = format!("{item:?}");
     match name.as_str() {

@@ -19,12 +19,12 @@ use crate::target::Name;
 
 pub use crate::target::Target;
 
-/// The actions that make a key unusable. They have `kms:TrailingDaysWithoutKeyUsage`.
+/// The actions that make a key unusable. Only these set `kms:TrailingDaysWithoutKeyUsage`.
 const DISABLING_ACTIONS: [&str; 2] = ["kms:DisableKey", "kms:ScheduleKeyDeletion"];
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// Resolves names for one account on one View.
+/// Resolves the resource names in a request of one account, using one View.
 #[derive(Clone, Copy)]
 pub struct Resolver<'a> {
     pub view: &'a View,
@@ -112,7 +112,7 @@ impl Resolver<'_> {
         Ok(self.key_by_id(self.account, id))
     }
 
-    /// Also resolves an AWS managed key that does not exist yet, but only in the caller's account.
+    /// Like `key`, but also resolves the caller's own AWS managed keys that do not exist yet.
     fn key_or_pending(
         &self,
         reference: &str,
@@ -160,8 +160,8 @@ impl Resolver<'_> {
         ))
     }
 
-    /// Resolves a retiring principal. Its owner is the ARN's account, or the caller's for a
-    /// service.
+    /// Resolves a retiring principal. The owner is the account in the ARN, or the caller's account
+    /// if the name is that of a service.
     fn retiring(
         &self,
         name: &str,
@@ -203,7 +203,7 @@ impl Resolver<'_> {
         }
     }
 
-    /// Returns the key as of `self.now`.
+    /// Looks up a key, treating key material that has expired by `self.now` as deleted.
     fn known_key(&self, id: &KeyId) -> Option<Arc<Key>> {
         self.view.key_as_of(id, self.now)
     }

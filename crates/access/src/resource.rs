@@ -23,7 +23,7 @@ pub struct Resource<'a> {
     /// The account that owns the resource, if known.
     pub owner: Option<AccountId>,
     pub resolved: ResolvedTarget,
-    /// Whole days since the key was last used, for actions that have this condition key.
+    /// The value of `kms:TrailingDaysWithoutKeyUsage`, for actions that set this condition key.
     pub unused_days: Option<u64>,
 }
 
@@ -121,7 +121,6 @@ pub enum ResolvedTarget {
     },
     /// An IAM entity, which need not exist.
     IamEntity(IamEntity),
-    /// A role to assume.
     Role(Arc<Role>),
     /// The resource does not exist. Only authorised callers get this error.
     NotFound(Error),

@@ -40,7 +40,7 @@ pub fn facts<'a>(request: &'a sts::AssumeRoleRequest, source_identity: &'a str) 
     facts
 }
 
-/// Returns the holder and the principal of the new session.
+/// Returns the `Holder` and the principal of the new role session.
 pub fn holder(role: &Role, request: &sts::AssumeRoleRequest) -> Result<(Holder, Principal), Fault> {
     let name = request.role_session_name();
     let session: SessionName = name.parse().map_err(|_| messages::internal())?;
@@ -127,7 +127,7 @@ pub fn session_tags(
     Ok(tags)
 }
 
-/// Returns the percentage of the size limit that policies and tags use, rounded up, if any exist.
+/// Returns `PackedPolicySize` in percent, rounded up; `None` without policies and tags.
 pub fn packed_percent(session: &Session) -> Result<Option<i32>, Fault> {
     if session.policy.is_empty() && session.managed_policies.is_empty() && session.tags.is_empty() {
         return Ok(None);
@@ -151,7 +151,7 @@ pub struct SessionBuilder<'a> {
 }
 
 impl<'a> SessionBuilder<'a> {
-    /// Builds a session without policies or tags. `valid_after` is the holder's last revocation.
+    /// Builds a session without policies or tags. `valid_after` is the last revocation time.
     pub fn session(
         self,
         holder: Holder,
@@ -164,7 +164,7 @@ impl<'a> SessionBuilder<'a> {
             holder,
             issuer: self.issuer,
             issued: self.now,
-            // This View includes the last revocation, so the session must be ordered after it.
+            // A session that starts after the last revocation must not count as revoked.
             issued_by_replicated_clock: UnixMillis(self.view.clock().0.max(valid_after.0)),
             expires: self.now.plus(seconds * 1000),
             chained: false,

@@ -51,7 +51,7 @@ impl<'a> Target<'a> {
         Self { action, facts: Facts::default(), name: Name::Key { reference, aliases: true } }
     }
 
-    /// Like `any_name`, but also accepts an AWS managed key that does not exist yet.
+    /// Like `key_or_alias`, but also accepts an AWS managed key that does not exist yet.
     pub fn any_name_or_pending(reference: &'a str, action: &'static str) -> Self {
         Self { action, facts: Facts::default(), name: Name::KeyOrPendingManagedKey(reference) }
     }
@@ -105,7 +105,6 @@ impl<'a> Target<'a> {
         Self { action, facts: Facts::default(), name: Name::GrantToken(token) }
     }
 
-    /// Targets a retiring principal.
     pub fn retiring(name: &'a str, action: &'static str) -> Self {
         Self { action, facts: Facts::default(), name: Name::RetiringPrincipal(name) }
     }
@@ -128,7 +127,6 @@ impl<'a> Target<'a> {
         self
     }
 
-    /// Sets the encryption context.
     pub fn context(mut self, context: &'a BTreeMap<String, String>) -> Self {
         self.facts.set_context(context);
         self
@@ -173,7 +171,7 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// Returns whether the target is a key that an alias may name.
+    /// Returns whether the target is a key that the request may name by an alias.
     pub fn takes_alias(&self) -> bool {
         use Name::{AliasTarget, Key, KeyOrPendingManagedKey};
         matches!(self.name, Key { aliases: true, .. } | KeyOrPendingManagedKey(_) | AliasTarget(_))

@@ -1,22 +1,22 @@
 //! The proof that the sender of a session token knows the session's secret access key.
 //!
-//! A session token is no secret: every signed request and every presigned URL contains it. So a
-//! bearer token is `SESSION_TOKEN~PROOF`. The proof does not reveal the secret, and the client crate
-//! computes the same one.
+//! A session token is not secret: every signed request and presigned URL contains it. So a bearer
+//! token is `SESSION_TOKEN~PROOF`, where the proof is an HMAC that does not reveal the secret. The
+//! client crate computes the same proof.
 
 use keystead_crypto::{constant_time_eq, digest};
 use keystead_region::region::RegionServer;
 
-/// The gRPC metadata key that may carry the proof instead. Older nodes ignore it.
+/// The gRPC metadata key that may carry the proof separately. Older nodes ignore this key.
 pub const METADATA: &str = "keystead-token-proof";
 /// Responses of IAM and STS have this header if clients should send proofs.
 pub const HEADER: &str = "x-keystead-token-proof";
 
-/// RFC 6750 allows `~` in bearer tokens, and neither session tokens nor JWTs contain it.
+/// Separates token and proof. RFC 6750 allows `~`, and no session token or JWT contains it.
 const SEPARATOR: char = '~';
-/// Each session has its own secret, so the message need not name the session.
+/// The HMAC input. It need not name the session, because each session has its own secret.
 const MESSAGE: &[u8] = b"keystead bearer token";
-/// From this cluster version on, all members understand proofs.
+/// The first cluster version in which all members support proofs.
 const CLUSTER_VERSION: u32 = 10;
 
 /// Returns the bearer token of a session: the session token followed by the proof.
@@ -24,7 +24,7 @@ pub fn bearer_token(session_token: &str, secret: &str) -> String {
     format!("{session_token}{SEPARATOR}{}", proof(secret))
 }
 
-/// Whether clients should send proofs: all members understand them, or this one requires them.
+/// Returns whether clients should send proofs: all members support them or this node requires them.
 pub fn is_wanted(region: &RegionServer) -> bool {
     region.security.require_token_proof || region.view().cluster_version() >= CLUSTER_VERSION
 }

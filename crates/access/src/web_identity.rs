@@ -113,7 +113,7 @@ impl<'a> WebIdentity<'a> {
         session(context, self, &request, tags, &role)
     }
 
-    /// Converts the input and the claims to an AssumeRole request, so the same limits apply.
+    /// Converts the input and claims to an AssumeRole request, so that AssumeRole's limits apply.
     fn request(
         &self,
         input: &sts::AssumeRoleWithWebIdentityRequest,

@@ -1,8 +1,8 @@
 //! Sessions: the identities behind temporary credentials.
 //!
-//! Keystead does not store sessions. The whole session is sealed in the session token that the
-//! caller sends, and the secret access key is derived from that token. Each request checks in its
-//! View that the session is still valid.
+//! Keystead does not store sessions. The session token that the caller sends holds the whole
+//! session in encrypted form, and the secret access key is derived from that token. Each request
+//! checks in its View that the session is still valid.
 
 mod content;
 mod token;
@@ -32,7 +32,7 @@ pub struct Session {
     pub issuer: Option<Issuer>,
     /// The issue time, by the later of the node's clock and the replicated clock.
     pub issued: UnixMillis,
-    /// The issue time by the replicated clock only. It orders the session against revocations.
+    /// The issue time by the replicated clock only, for comparison with revocation times.
     pub issued_by_replicated_clock: UnixMillis,
     pub expires: UnixMillis,
     /// Whether another role session created this one (role chaining).
@@ -87,7 +87,7 @@ pub enum Holder {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Issuer {
     pub id: AccessKeyId,
-    /// The log index at which the secret was set. It detects a deleted id that was reused.
+    /// The log index at which the secret was set. A new key with the same id has another version.
     pub version: u64,
 }
 
@@ -181,7 +181,7 @@ impl Session {
             && self.managed_policies.iter().all(|id| view.managed_policy(id).is_some())
     }
 
-    /// Checks that the service has not revoked its forwarded sessions since this one began.
+    /// Checks that the service has not revoked its forward access sessions since this one began.
     fn service_is_valid(&self, view: &View, via: &Via) -> bool {
         let key = view.credential(&via.issuer.id);
         let account = key.and_then(|key| view.account(key.account));
@@ -191,7 +191,7 @@ impl Session {
         })
     }
 
-    /// Returns the principal, unless it was deleted or has revoked this session.
+    /// Returns the principal, unless the principal was deleted or its sessions were revoked.
     fn holder(&self, view: &View) -> Option<Principal> {
         let account = self.account;
         let (principal, valid_after) = match &self.holder {

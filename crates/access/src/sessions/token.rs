@@ -1,7 +1,7 @@
 //! Session tokens and the credentials that belong to them.
 //!
-//! A token is the sealed session in base64url (purpose "token", `docs/cryptography.md`). The access
-//! key id is derived from the session id, and the secret access key from the sealed bytes. So
+//! A token is the encrypted session in base64url (purpose "token" in `docs/cryptography.md`). The
+//! access key id is derived from the session id, and the secret access key from the ciphertext. So
 //! neither is stored, and neither works with another token.
 
 use base64::Engine;
@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 
 use super::{Session, content};
 
-/// The most bytes that session policies and tags take in a token.
+/// The maximum size of the session policies and tags in a token, in bytes.
 pub const MAX_PACKED_BYTES: usize = 4096;
 
 /// The associated data that distinguishes session tokens from other tokens.
@@ -26,7 +26,7 @@ pub const MAX_TOKEN: usize = (MAX_PACKED_BYTES + 1280) * 4 / 3;
 
 /// The temporary credentials of a session.
 pub struct Credentials {
-    /// Has 20 characters and starts with `ASIA`.
+    /// An id of 20 characters that starts with `ASIA`.
     pub access_key_id: AccessKeyId,
     pub secret: Zeroizing<String>,
     pub token: String,
@@ -48,10 +48,10 @@ pub fn seal(keyring: &Keyring, session: &Session) -> Result<Credentials, Error> 
     Ok(Credentials { access_key_id: session.access_key_id(), secret, token })
 }
 
-/// The character that pads a token, to test how clients handle long tokens.
+/// The character that may be appended to a token, to test how clients handle long tokens.
 pub const PADDING: char = '=';
 
-/// Returns the session and secret access key of a token. Does not check that it is still valid.
+/// Returns the session and secret access key of a token. Does not check expiry or revocation.
 ///
 /// # Errors
 /// The secret cannot be derived. A token that this Region did not issue gives `Ok(None)`.
