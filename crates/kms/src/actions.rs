@@ -13,15 +13,15 @@ use crate::registry::{Visit, visit_all};
 /// An action on keys.
 #[derive(Debug)]
 pub struct Action {
-    /// Such as `kms:Encrypt`.
+    /// The name, such as `kms:Encrypt`.
     pub name: &'static str,
     /// The condition keys of a request that omits all optional parameters.
     pub facts: Facts<'static>,
     /// Whether a request may name the key by an alias.
     pub takes_alias: bool,
-    /// A description of the other resource on which a request needs this action, if any.
+    /// Describes the resource other than the key (`*` or an alias) that also needs this action.
     pub other_resource: Option<&'static str>,
-    /// The operation's [`Operation::add_shared_facts`].
+    /// The operation's [`Operation::add_cross_resource_conditions`].
     pub add_shared_facts: fn(&mut [Resource<'_>]),
 }
 
@@ -44,7 +44,7 @@ struct Actions {
 impl Visit for Actions {
     fn visit<O: Operation>(&mut self) {
         let input = minimal_request::<O::Input>();
-        // Operations that need more input to list their targets, like RetireGrant, target no key.
+        // `targets` fails for operations that need more input, like RetireGrant. Skip those.
         let targets = O::targets(&input).unwrap_or_default();
         for target in targets.iter().filter(|target| target.is_key()) {
             let related = || targets.iter().filter(|other| other.action == target.action);
@@ -60,7 +60,7 @@ impl Visit for Actions {
     }
 }
 
-/// Builds a request that sets only its key ids and its ciphertext, to placeholders.
+/// Builds a request with placeholder key ids and ciphertext, and no other parameters.
 fn minimal_request<M: Message>() -> M {
     let names = |name: &str| name.ends_with("KeyId") || name == "CiphertextBlob";
     let mut bytes = Vec::new();

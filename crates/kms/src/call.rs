@@ -45,7 +45,7 @@ impl Call<'_> {
         self.request.request_id
     }
 
-    /// Returns a value that only this request and its retries share.
+    /// Returns the idempotency key: a value that is the same only for this request and its retries.
     pub fn idempotency_key(&self) -> Result<[u8; 32], Error> {
         self.request.idempotency_key(&self.caller.principal, self.operation)
     }
@@ -112,7 +112,6 @@ impl Call<'_> {
         self.keys().last()
     }
 
-    /// Returns the keys of all targets.
     pub fn keys(&self) -> impl Iterator<Item = &Arc<Key>> {
         self.resources.iter().filter_map(|resource| match &resource.resolved {
             ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. } => Some(key),
@@ -158,7 +157,7 @@ impl Call<'_> {
     pub fn record_key_usage(&self) {
         let Ok(operation) = self.operation.parse::<CryptographicOperation>() else { return };
         let WireRequest { request_id, event_id, time, .. } = *self.request;
-        // The replicated clock corrects a node clock that is behind.
+        // Use the replicated clock if the node's clock is behind it.
         let at = time.max(self.view.clock());
         for key in self.keys().map(|key| key.id) {
             self.region.uses.record(KeyUse { key, at, operation, request_id, event_id });

@@ -243,8 +243,8 @@ fn replay_response<O: Operation>(
     Ok(first.and_then(|first| O::replay_response(call, input, &first)))
 }
 
-/// Whether the same request succeeded before. A retry succeeds, too, even if the first attempt
-/// removed what the request needs: it retired the grant, or put a policy that denies the caller.
+/// Returns whether this is a retry of a request that succeeded. The retry must succeed even if the
+/// original made that impossible, such as by retiring the grant or denying the caller in a policy.
 fn already_succeeded<O: Operation>(
     kms_request: &KmsRequest,
     principal: &Principal,
@@ -260,7 +260,7 @@ fn encode_response<O: Operation>(wire: Wire, output: &O::Output) -> Bytes {
 }
 
 /// Waits until this Region has the latest changes of the related multi-Region keys, which it may
-/// lack after a restore from a backup. The wait is short, because their Regions may be lost.
+/// lack after a restore. The wait is short, because the other Regions may be permanently down.
 async fn wait_for_related_keys<O: Operation>(call: &Call<'_>) -> Result<(), Failure> {
     if O::STATES == StateRule::Any {
         return Ok(());

@@ -1,7 +1,7 @@
 //! Import tokens, which GetParametersForImport returns along with a public key.
 //!
-//! A token holds the matching private key, sealed (purpose "token", `docs/cryptography.md`) and
-//! bound to the KMS key and its account. Keystead stores nothing, and the holder of a token still
+//! A token holds the matching private key, encrypted (purpose "token" in `docs/cryptography.md`)
+//! and bound to the KMS key and its account. So Keystead stores nothing, yet the holder of a token
 //! cannot unwrap the key material.
 
 use keystead_api::{Error, ErrorCode, messages};
@@ -18,12 +18,12 @@ pub const LIFETIME: u64 = UnixMillis::DAY;
 /// The start of the associated data. The account and the key id follow.
 const BINDING: &[u8] = b"import token";
 
-/// Version, algorithm, spec and expiry.
+/// The length of the header in bytes: version, algorithm, spec and expiry.
 const HEADER_LEN: usize = 1 + 1 + 1 + 8;
 
 const VERSION: u8 = 1;
 
-/// The numbers of wrapping algorithms and specs in a token. Never change or reuse one.
+/// The codes that stand for wrapping algorithms and specs in a token. Never change or reuse one.
 const ALGORITHMS: [(u8, WrappingAlgorithm); 4] = [
     (1, WrappingAlgorithm::OaepSha1),
     (2, WrappingAlgorithm::OaepSha256),
@@ -44,7 +44,7 @@ pub struct ImportToken {
 }
 
 impl ImportToken {
-    /// Seals the token and binds it to a KMS key.
+    /// Encrypts the token and binds it to a KMS key.
     pub fn seal(&self, region: &RegionServer, key: &Key) -> Result<Vec<u8>, Error> {
         let algorithm = ALGORITHMS.iter().find(|(_, algorithm)| *algorithm == self.algorithm);
         let spec = SPECS.iter().find(|(_, spec)| *spec == self.spec);
@@ -61,7 +61,7 @@ impl ImportToken {
             .map_err(|_| messages::internal())
     }
 
-    /// Opens a token that was made for this key.
+    /// Decrypts a token that was issued for this key.
     ///
     /// # Errors
     /// `InvalidImportTokenException` if this Region did not issue the token for this key;

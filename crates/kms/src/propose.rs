@@ -12,7 +12,7 @@ use crate::call::Call;
 /// Proposes a mutation on behalf of a call and waits until it is applied.
 ///
 /// # Errors
-/// [`Failure::Stale`] if the call must be authorised again; otherwise the rejection as an error.
+/// [`Failure::Stale`] if the call must be authorised again, or the API error for a rejection.
 pub async fn submit(
     call: &Call<'_>,
     operation: impl Into<Operation>,

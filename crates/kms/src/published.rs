@@ -1,7 +1,7 @@
 //! The public keys that an account has published, as a JWK Set (RFC 7517).
 //!
-//! An alias publishes a key. Policies can restrict aliases by name, and the state keeps aliases
-//! sorted, so an unauthenticated request never scans all keys.
+//! An alias under `alias/well-known/jwks/` publishes its key. Policies can restrict such aliases by
+//! name, and aliases are stored sorted, so an unauthenticated request never scans all keys.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -18,7 +18,7 @@ use keystead_types::{AccountId, AliasName, KeyId, KeyState, KeyUsage};
 use serde_json::{Value, json};
 
 const PREFIX: &str = "alias/well-known/jwks/";
-/// The maximum number of publishing aliases that are read for one account.
+/// The maximum number of aliases under `PREFIX` that are read for one account.
 const MAX_ALIASES: usize = 100;
 const DEADLINE: Duration = Duration::from_secs(5);
 

@@ -1,8 +1,8 @@
-//! Authorises the publication and withdrawal of keys.
+//! Authorises adding keys to an account's public JWK Set, and withdrawing them.
 //!
-//! Verifiers trust a published key as the account's key. So the key policy, which the key's creator
-//! wrote, controls neither step: `kms:PublishKey` is an action on the alias, and only the account's
-//! identity policies can allow it.
+//! Verifiers trust a published key to speak for the whole account. So the key policy, which the
+//! key's creator wrote, cannot allow this: `kms:PublishKey` is an action on the alias, and only the
+//! account's identity policies can allow it.
 
 use keystead_access::authorise::Authoriser;
 use keystead_access::record::Record;
@@ -14,7 +14,7 @@ use crate::published;
 
 const ACTION: &str = "kms:PublishKey";
 
-/// What an operation does if its first target is an alias that publishes a key.
+/// The effect of an operation on the JWK Set, if its first target is a JWKS alias.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Publishing {
     Nothing,
@@ -22,7 +22,8 @@ pub enum Publishing {
     Withdraws,
 }
 
-/// Authorises a request. Returns an `UnsafeUse` if `require_publish_permission` would deny it.
+/// Authorises a request. Returns an `UnsafeUse` if the request is allowed only because
+/// `require_publish_permission` is off.
 ///
 /// # Errors
 /// The errors of [`Authoriser::check`].

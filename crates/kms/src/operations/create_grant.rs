@@ -94,7 +94,7 @@ impl Operation for CreateGrant {
     ) -> Option<Self::Output> {
         let outcome::Result::GrantCreated(created) = first else { return None };
         let id = GrantId::new(created.grant_id.as_slice().try_into().ok()?);
-        // The token only names the grant, which may have been retired or revoked already.
+        // The grant need not exist any more, because a token only holds its id.
         let token = grant_token::create(call.region, call.key(0).ok()?.id, id).ok()?;
         Some(kms::CreateGrantResponse { grant_token: Some(token), grant_id: Some(id.to_string()) })
     }
@@ -174,7 +174,7 @@ fn supports(key: &Key, operation: GrantOperation) -> bool {
     }
 }
 
-/// A caller that is authorised only by a grant cannot create a grant that allows more.
+/// Rejects a new grant that allows more than the caller's own, if only a grant authorised the call.
 fn check_no_escalation(call: &Call<'_>, input: &kms::CreateGrantRequest) -> Result<(), Error> {
     if call.by_grant(0).is_none() {
         return Ok(());

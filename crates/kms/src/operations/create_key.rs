@@ -167,7 +167,8 @@ impl Operation for CreateKey {
     }
 }
 
-/// Returns true only if no key can have this id. A command without an outcome may still be applied.
+/// Returns true only if the key was certainly not created. A command without an outcome may still
+/// be applied.
 fn is_not_created(result: &Result<outcome::Result, Failure>, id: KeyId) -> bool {
     match result {
         Ok(outcome::Result::KeyCreated(created)) => created.key != Some(id.into()),

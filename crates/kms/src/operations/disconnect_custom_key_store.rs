@@ -32,7 +32,8 @@ impl Operation for DisconnectCustomKeyStore {
         propose::commit(call, key_store::set_connection(store, Disconnecting)).await?;
         let view = call.region.view();
         call.region.key_stores.close_outdated(&view);
-        // Finish here, because scripts update or delete the store next. The leader is the fallback.
+        // Complete the disconnection here, because scripts update or delete the store next. If this
+        // fails, the leader completes it.
         if let Some(store) = view.key_stores().get(&store.id)
             && store.connection == Disconnecting
         {

@@ -19,14 +19,14 @@ pub(super) struct FixedKey {
 }
 
 impl FixedKey {
-    /// Reads both tags, and removes the one with the material.
+    /// Reads the id tag and the key material tag, and removes the latter from `tags`.
     pub(super) fn take(
         tags: &mut BTreeMap<String, String>,
         spec: KeySpec,
         origin: Origin,
         multi_region: bool,
     ) -> Result<Self, Error> {
-        // The id names the key in the HSM, so cleaning up a duplicate would destroy the original.
+        // The id labels the HSM key, so cleanup after a duplicate would destroy the original key.
         if origin == Origin::AwsCloudHsm && tags.contains_key(ID) {
             return Err(invalid(format!("The tag {ID} does not work with the origin {origin}.")));
         }

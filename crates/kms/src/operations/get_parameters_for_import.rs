@@ -16,7 +16,7 @@ use crate::import_token::{self, ImportToken};
 
 pub struct GetParametersForImport;
 
-/// The lag above which the replicated clock is advanced before a token is issued.
+/// If the replicated clock lags by more than this, it is advanced before a token is issued.
 const MAX_CLOCK_LAG_MS: u64 = 5000;
 
 impl Operation for GetParametersForImport {

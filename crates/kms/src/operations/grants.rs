@@ -71,7 +71,7 @@ fn constraints_to_response(constraints: &GrantConstraints) -> Option<kms::GrantC
     })
 }
 
-/// Returns the one that is set of two mutually exclusive parameters. Rejects both being set.
+/// Returns the value of two mutually exclusive parameters. Fails if both are set.
 pub(super) fn one_of<'a>(
     one: Option<&'a str>,
     other: Option<&'a str>,

@@ -176,7 +176,7 @@ async fn unwrap_material(
     call.region.private_keys.run(call.account(), work).await?
 }
 
-/// Wraps the key material under the domain key, for the command.
+/// Wraps the key material under the domain key, and returns the record to store.
 fn material_record(
     call: &Call<'_>,
     key: &Key,

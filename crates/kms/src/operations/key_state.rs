@@ -4,7 +4,7 @@
 use keystead_api::{Error, messages};
 use keystead_types::{KeyArn, KeyState, Origin};
 
-/// A group of operations that have identical rows in the table.
+/// The key states that a group of operations accepts. Their rows in AWS's table are identical.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateRule {
     /// Accepts every state.
@@ -23,7 +23,7 @@ pub enum StateRule {
     EnableOrDisable,
     /// For rotating a key on demand, or replicating it.
     Rotatable,
-    /// For changing automatic rotation. Lets keys that cannot rotate pass, to be rejected later.
+    /// For changing automatic rotation. A later check rejects keys that cannot be rotated.
     ConfigureRotation,
     /// For GetParametersForImport. The origin must be `EXTERNAL`.
     PrepareImport,

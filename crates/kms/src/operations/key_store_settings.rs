@@ -102,7 +102,7 @@ pub(super) fn require(kind: &str, members: &[Member]) -> Result<(), Error> {
     missing.map_or(Ok(()), |(name, _)| Err(invalid(format!("{name} is required for {kind}."))))
 }
 
-/// Tests new settings on the proxy or HSM. As in AWS, the password is only tested on connect.
+/// Tests new settings against the proxy or HSM. As in AWS, a password is only tested on connect.
 pub(super) async fn verify(call: &Call<'_>, store: &KeyStore) -> Result<(), Error> {
     let links = &call.region.key_stores;
     let _trial = links.begin_trial(store.account).map_err(Fault::into_settings_error)?;
@@ -123,7 +123,7 @@ pub(super) async fn verify(call: &Call<'_>, store: &KeyStore) -> Result<(), Erro
     }
     let moves = before.is_some_and(|before| before.backend != store.backend);
     match stores.any_key(&store.id).filter(|_| moves) {
-        // The new token must be a copy of the old one, and checking that needs a login.
+        // The new PKCS#11 token must hold the store's existing keys. Checking that needs a login.
         Some(key) => {
             let link = trial().await.map_err(Fault::into_settings_error)?;
             link.find_key(key).await.map_err(Fault::into_settings_error)

@@ -99,7 +99,7 @@ fn own_key(call: &Call<'_>, reference: &str) -> Result<KeyId, Error> {
     }
 }
 
-/// Returns the few aliases of one key, or else all aliases of the account.
+/// Returns the aliases of `key`, or all aliases of the account if `key` is `None`.
 fn matching_aliases<'a>(
     call: &'a Call<'_>,
     key: Option<KeyId>,

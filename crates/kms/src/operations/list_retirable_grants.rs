@@ -42,7 +42,7 @@ impl Operation for ListRetirableGrants {
             paging::limit(input.limit, 50, 100),
             call.view
                 .grants_retirable_by(id.as_deref().unwrap_or(&retiring), after)
-                // For a service, other callers see only the grants that their account issued.
+                // Only a service itself sees all its grants; others see those their account issued.
                 .filter(|grant| all || grant.issuing_account == account),
             |grant| grant.id.to_string(),
             |grant| grants::entry(call, grant),

@@ -75,7 +75,7 @@ pub(super) fn customer_master_key_spec(key: &Key) -> Option<i32> {
     convert::member(kms::CustomerMasterKeySpec::from_text(key.spec.as_str()))
 }
 
-/// Returns the expiration model of an imported key that has all its key material.
+/// Returns the expiration model of an imported key; `None` while any key material is missing.
 fn expiration_model(key: &Key) -> Option<kms::ExpirationModelType> {
     let imported = key.origin == Origin::External && key.has_all_material();
     imported.then(|| match expiry(key) {
@@ -84,7 +84,7 @@ fn expiration_model(key: &Key) -> Option<kms::ExpirationModelType> {
     })
 }
 
-/// Returns the earliest expiry of the key materials that the key needs, if it has them all.
+/// Returns the earliest expiry of the permanent key materials; `None` while any is missing.
 fn expiry(key: &Key) -> Option<UnixMillis> {
     let needed = key.materials.iter().filter(|material| material.is_permanent());
     needed.filter_map(|material| material.expires).min().filter(|_| key.has_all_material())

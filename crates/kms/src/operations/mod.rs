@@ -100,8 +100,8 @@ pub trait Operation: Send + Sync + Sized + 'static {
     const STATES: StateRule = StateRule::Any;
     /// The key usage that the operation requires.
     const USAGE: Option<KeyUsage> = None;
-    /// Whether a service may call this for a user. True for operations that use or describe a key.
-    /// Such a call must not have effects beyond the user's request, or change permissions.
+    /// Whether a service may call this on behalf of a user. True for operations that use or
+    /// describe a key; others could change permissions or exceed the user's request.
     const ALLOWED_VIA_SERVICE: bool = Self::USAGE.is_some();
     /// Whether the audit record lists the keys of the request.
     const RECORDS_RESOURCES: bool = true;
@@ -109,7 +109,7 @@ pub trait Operation: Send + Sync + Sized + 'static {
     const CHANGES_SHARED_PROPERTIES: bool = false;
     /// Whether AWS returns an empty body on success.
     const EMPTY_REPLY: bool = false;
-    /// The effect of the operation on an alias that publishes a key.
+    /// Whether the operation publishes or withdraws a key when used on a JWKS alias.
     const PUBLISHING: Publishing = Publishing::Nothing;
 
     /// Returns the attested recipient, if the request names one.

@@ -36,7 +36,7 @@ pub(super) async fn with_material<T: Send + 'static>(
     result.map_err(to_api_error)
 }
 
-/// Converts a cryptographic error. Unsupported uses were rejected earlier, so they are internal.
+/// Converts a cryptographic error. Unsupported uses are internal errors: checks reject them first.
 pub(super) fn to_api_error(error: OperationError) -> Error {
     match error {
         OperationError::InvalidSignature => Error::bare(ErrorCode::KMSInvalidSignatureException),

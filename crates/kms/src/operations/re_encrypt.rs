@@ -114,7 +114,6 @@ impl Operation for ReEncrypt {
     }
 }
 
-/// Returns the source algorithm and the destination algorithm.
 fn algorithms(
     input: &kms::ReEncryptRequest,
 ) -> Result<(EncryptionAlgorithm, EncryptionAlgorithm), Error> {

@@ -33,8 +33,8 @@ impl Operation for ReplicateKey {
     const STATES: StateRule = StateRule::Rotatable;
     const CHANGES_SHARED_PROPERTIES: bool = true;
 
-    /// This Region authorises the creation of the replica with its own policies, as if the request
-    /// were sent to the replica Region.
+    /// Also requires `kms:CreateKey` for the replica. This Region checks that action with its own
+    /// policies, as if the request were sent to the replica's Region.
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let described = |action| {
             let bypass = input.bypass_policy_lockout_safety_check;

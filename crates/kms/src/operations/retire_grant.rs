@@ -1,4 +1,4 @@
-//! RetireGrant: ends a grant, on behalf of a principal that it names.
+//! RetireGrant: deletes a grant, on behalf of a principal that the grant names.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

@@ -1,4 +1,4 @@
-//! RevokeGrant: ends a grant, on behalf of an administrator of the key.
+//! RevokeGrant: deletes a grant, on behalf of an administrator of the key.
 
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;

@@ -28,7 +28,7 @@ impl Operation for RotateKeyOnDemand {
 
     fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
         if call.key(0)?.spec != KeySpec::SymmetricDefault {
-            // AWS returns no message here either.
+            // The response has no message, as in AWS.
             return Err(Error::bare(ErrorCode::UnsupportedOperationException)
                 .with_cause("Only symmetric encryption keys can be rotated."));
         }
@@ -36,8 +36,8 @@ impl Operation for RotateKeyOnDemand {
         rotation::reject_replica(call)
     }
 
-    /// The state machine checks the rotation limit and the pending key material, so that a retry
-    /// gets the response of the original request.
+    /// Leaves the checks of the rotation limit and the pending key material to the state machine,
+    /// so that a retry gets the response of the original request instead of failing them.
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let material = match key.origin {

@@ -19,7 +19,7 @@ const WINDOW_DAYS: std::ops::RangeInclusive<i32> = 7..=30;
 
 const DEFAULT_WINDOW_DAYS: i32 = 30;
 
-/// A key that was used within this time is probably still needed, which causes a warning.
+/// Scheduling the deletion of a key that was used within this time adds an audit warning.
 const RECENT_MS: u64 = 30 * UnixMillis::DAY;
 
 impl Operation for ScheduleKeyDeletion {

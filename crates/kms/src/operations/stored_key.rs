@@ -1,4 +1,4 @@
-//! Keys in custom key stores. Each needs both its key material here and a second key in the store.
+//! Keys in custom key stores. They encrypt twice: with local key material, then in the store.
 
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::context::CanonicalContext;
@@ -71,7 +71,7 @@ pub(super) async fn prepare(
 /// Tries to undo [`prepare`].
 pub(super) async fn release(call: &Call<'_>, stored: &StoredKey) {
     if let Ok(link) = key_store::link(call, &stored.store_id) {
-        // The link logs a failure. A key that is left in the HSM has never encrypted anything.
+        // `release_key` logs its failure. A leftover HSM key is harmless: it never encrypted data.
         let _ = link.release_key(&stored.name).await;
     }
 }

@@ -36,7 +36,7 @@ pub(super) async fn encrypt(
     let record = key.current().ok_or_else(messages::internal)?;
     let material = call.region.material(&call.view, key, record)?;
     if key.stored.is_some() {
-        // Boxed, so that this large future does not enlarge requests with other keys.
+        // Box this large future, so that it does not enlarge the future of every request.
         let encrypting =
             stored_key::encrypt(call, key, (&record.id, &material), &context, plaintext);
         return Ok(Ciphertext { blob: Box::pin(encrypting).await?.into(), material_id: None });

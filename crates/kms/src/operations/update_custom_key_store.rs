@@ -58,7 +58,7 @@ impl Operation for UpdateCustomKeyStore {
     }
 }
 
-/// Returns whether both use the same proxy. Path and credential may change while connected.
+/// Returns whether the proxy endpoint is unchanged. Path and credential may change while connected.
 fn is_same_proxy(old: &KeyStore, new: &KeyStore) -> bool {
     let (Backend::Proxy(old), Backend::Proxy(new)) = (&old.backend, &new.backend) else {
         return false;

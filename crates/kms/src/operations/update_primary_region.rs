@@ -66,8 +66,8 @@ impl Operation for UpdatePrimaryRegion {
     }
 }
 
-/// Returns whether the Region has a replica that is not yet chosen as the next primary. For any
-/// other Region, the state machine finds errors when it applies the command.
+/// Returns whether `region` has a fully created replica that is not already the next primary. The
+/// state machine validates all other cases when it applies the command.
 fn needs_replica_check(key: &Key, region: &Region) -> bool {
     key.as_primary().is_some_and(|primary| {
         let replica = primary.replica(region);
@@ -76,12 +76,12 @@ fn needs_replica_check(key: &Key, region: &Region) -> bool {
     })
 }
 
-/// Asks the replica's Region, and checks that the replica's state and key policy allow the request.
+/// Fetches the replica from its Region, and checks that its state and key policy allow the request.
 async fn check_new_primary(call: &Call<'_>, key: &Key, region: &Region) -> Result<(), Error> {
     let Some(peer) = call.view.region_peer(region) else { return Ok(()) };
     let standing = match call.region.describe_replica(&call.view, peer, key.id).await {
         Ok(Some(standing)) => standing,
-        // The peer's release does not support this query, so only the command is checked.
+        // The peer is too old for this query, so only the state machine validates the request.
         Ok(None) => return Ok(()),
         Err(error) => {
             tracing::warn!(%error, peer = %region, key = %key.id, "a peer was not asked about a key");
