@@ -10,7 +10,7 @@ use minicbor::{Decoder, Encoder};
 const SIGN1: u64 = 18;
 /// The protected header `{1: -35}`.
 const ES384: &[u8] = &[0xA1, 0x01, 0x38, 0x22];
-/// AWS's limit, in bytes.
+/// AWS's limit on the size of the payload.
 const MAX_PAYLOAD: usize = 16_384;
 /// AWS sends four certificates. The limit bounds the search for a certificate path.
 const MAX_CERTIFICATES: usize = 7;

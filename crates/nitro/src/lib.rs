@@ -48,9 +48,9 @@ pub struct Attested {
     pub module_id: String,
     /// Whether the module is a NitroTPM rather than an enclave.
     pub is_tpm: bool,
-    /// The measurements, by index.
+    /// The values of the platform configuration registers (PCRs), by index.
     pub pcrs: BTreeMap<u8, Vec<u8>>,
-    /// The measurements as condition keys with their values.
+    /// The PCRs as `kms:RecipientAttestation:` condition keys with their values.
     pub conditions: Vec<(String, String)>,
     /// The public key for which the secret in the response is encrypted.
     pub key: RecipientKey,
@@ -94,7 +94,8 @@ impl Roots {
         let bundle: Vec<_> = document.cabundle.iter().copied().map(CertificateDer::from).collect();
         let algorithms = [webpki::aws_lc_rs::ECDSA_P384_SHA384];
         let now = UnixTime::since_unix_epoch(Duration::from_millis(now.0));
-        // Nitro certificates have no extended key usage. Reject TLS and code signing certificates.
+        // Nitro certificates have no extended key usage. If a certificate has one, require
+        // anyExtendedKeyUsage, which rejects TLS and code signing certificates.
         let any_purpose = KeyUsage::required_if_present(&[0x55, 0x1D, 0x25, 0x00]);
         certificate.verify_for_usage(
             &algorithms,
