@@ -62,7 +62,7 @@ impl ErrorName {
 #[serde(rename_all = "camelCase")]
 pub struct ErrorResponse {
     pub error_name: ErrorName,
-    /// Never read from a proxy's response, because the message could quote the request.
+    /// Never deserialised from a proxy's response, because the message could quote the request.
     #[serde(skip_deserializing)]
     pub error_message: &'static str,
 }

@@ -1,5 +1,5 @@
-//! Version 1 of AWS's External Key Store Proxy API: its messages, limits and errors. A node is a client
-//! of it, and `keystead xks` is a server.
+//! The messages, limits and errors of version 1 of AWS's External Key Store (XKS) Proxy API. Nodes
+//! are clients of this API, and `keystead xks` is a server.
 
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "the names are those of the specification")]

@@ -100,7 +100,6 @@ pub struct Ciphertext {
 }
 
 impl Ciphertext {
-    /// Returns the ciphertext metadata; empty if there is none.
     pub fn metadata(&self) -> &[u8] {
         self.ciphertext_metadata.as_ref().map_or(&[], |metadata| &metadata.0)
     }
