@@ -11,13 +11,13 @@ pub const PARTITION: &str = "aws";
 /// `arn:partition:service:region:account:resource`, split but not interpreted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Arn<'a> {
-    /// Such as `aws`.
+    /// The partition, such as `aws`.
     pub partition: &'a str,
-    /// Such as `kms`.
+    /// The service, such as `kms`.
     pub service: &'a str,
-    /// Such as `us-east-1`; empty for global services.
+    /// The Region, such as `us-east-1`; empty for global services.
     pub region: &'a str,
-    /// Twelve digits, or empty.
+    /// The account id: twelve digits, or empty.
     pub account: &'a str,
     /// The rest of the ARN, which may contain colons.
     pub resource: &'a str,
@@ -41,7 +41,7 @@ impl<'a> Arn<'a> {
             .then_some(arn)
     }
 
-    /// Returns the account and resource, if `text` is an ARN of this global service, such as `iam`.
+    /// Parses an ARN of the global service `service`, such as `iam`. Returns account and resource.
     pub(crate) fn global(text: &'a str, service: &str) -> Option<(AccountId, &'a str)> {
         let arn = Self::parse(text)?;
         let ours = arn.partition == PARTITION && arn.service == service && arn.region.is_empty();

@@ -244,7 +244,7 @@ impl IamArn {
         }
     }
 
-    /// Path and name without a leading slash, such as `team/alice`.
+    /// Returns the path and name without a leading slash, such as `team/alice`.
     pub fn friendly_name(&self) -> String {
         let name = match &self.resource {
             IamResource::User(name) => name.as_str(),

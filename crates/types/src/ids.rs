@@ -1,4 +1,4 @@
-//! Identifiers: fixed-width values with one text form each.
+//! Identifiers, each with exactly one valid string form.
 
 use std::fmt;
 use std::str::FromStr;
@@ -262,7 +262,7 @@ impl FromStr for AliasName {
     }
 }
 
-/// The id of an access key: 1 to 128 bytes of `[A-Za-z0-9_]` (IAM makes 20; emulators use `test`).
+/// An access key id: 1 to 128 bytes of `[A-Za-z0-9_]`. IAM's have 20; emulators use `test`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AccessKeyId(Arc<str>);
 

@@ -23,7 +23,7 @@ macro_rules! names {
                 match self { $(Self::$member => $text,)+ }
             }
 
-            /// Returns the code that is stored and bound into ciphertexts. Codes are never reused.
+            /// Returns the numeric code used in storage and in ciphertexts. Codes are never reused.
             pub fn code(self) -> u16 {
                 match self { $(Self::$member => $code,)+ }
             }
@@ -56,7 +56,7 @@ macro_rules! names {
 names!(
     /// The kind of key material (AWS KMS `KeySpec`).
     KeySpec, "key spec" {
-        /// AES-256-GCM through per-message derived keys.
+        /// AES-256-GCM with a key derived for each message.
         SymmetricDefault = 1, "SYMMETRIC_DEFAULT";
         /// RSA with a 2,048-bit modulus.
         Rsa2048 = 2, "RSA_2048";

@@ -23,7 +23,7 @@ impl Issuer {
     /// Parses a complete URL, such as `https://idp.example.com/tenant`.
     ///
     /// # Errors
-    /// The URL has another scheme, a query, a fragment, or characters that policies cannot name.
+    /// The URL is not `https`, or has a query, a fragment or a character unsuitable for policies.
     pub fn from_url(url: &str) -> Result<Self, InvalidIdentifier> {
         let invalid = || InvalidIdentifier::new("issuer's URL", url);
         url.strip_prefix(SCHEME).and_then(|rest| rest.parse().ok()).ok_or_else(invalid)
@@ -34,7 +34,7 @@ impl Issuer {
         format!("{SCHEME}{}", self.0)
     }
 
-    /// Host, port and path.
+    /// Returns the URL without its scheme: host, port and path.
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::{AccountId, Arn, IamArn, InvalidIdentifier, PARTITION, RoleName, ServiceName};
 
-/// An authenticated principal, of the kinds that AWS knows.
+/// An authenticated principal, of one of AWS's principal types.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Principal {
     /// The account itself: its root credential.
@@ -44,7 +44,7 @@ pub enum Principal {
     },
     /// A service that acts on its own behalf.
     Service {
-        /// The account that holds the service's own keys. It has no other principals.
+        /// The account that holds the service's own keys and has no other principals.
         account: AccountId,
         /// The name, such as `s3.amazonaws.com`.
         name: ServiceName,
@@ -63,8 +63,8 @@ impl Principal {
         }
     }
 
-    /// Returns the unique id that STS and the audit trail show: the account id for a root or a
-    /// service, and `role id:session name` for a session.
+    /// Returns the unique id that STS and the audit trail show: the account id (root, service), the
+    /// user id, `role id:session name` (role session) or `account id:name` (federated user).
     pub fn unique_id(&self) -> String {
         match self {
             Self::Root(account) | Self::Service { account, .. } => account.to_string(),
@@ -129,7 +129,7 @@ impl Principal {
         }
     }
 
-    /// The kind, as `userIdentity.type` in the audit trail names it.
+    /// Returns the value of `userIdentity.type` in the audit trail.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Root(_) => "Root",

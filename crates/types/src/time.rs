@@ -35,7 +35,7 @@ impl UnixMillis {
     }
 }
 
-/// RFC 3339 in UTC, to the second, as CloudTrail writes `eventTime`.
+/// Formats as RFC 3339 in UTC with whole seconds, like CloudTrail's `eventTime`.
 impl fmt::Display for UnixMillis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = self.to_utc().replace_nanosecond(0).map_err(|_| fmt::Error)?;
@@ -43,7 +43,7 @@ impl fmt::Display for UnixMillis {
     }
 }
 
-/// RFC 3339 with any offset, from 1970 on.
+/// Parses RFC 3339 with any offset. Rejects times before 1970.
 impl FromStr for UnixMillis {
     type Err = InvalidIdentifier;
 
