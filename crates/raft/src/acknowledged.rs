@@ -75,7 +75,7 @@ pub(crate) struct RollbackGuard {
     cleared: AtomicBool,
     /// The node votes only in terms after this one.
     term: AtomicU64,
-    /// The last entry of the longest log that a member reported, and when its priority expires.
+    /// The last entry of the longest reported log, and when that log's election priority expires.
     longest: Mutex<Option<(LogId, Instant)>>,
 }
 

@@ -12,18 +12,18 @@ use crate::node_core::Core;
 use crate::options::Timings;
 use crate::rounds::Rounds;
 
-/// How long requests wait for a leader. Once it is missing for longer, they fail at once.
+/// How long requests wait for a leader. After that long without one, they fail immediately.
 const LEADER_WAIT: Duration = Duration::from_secs(3);
 /// How often the voters' clocks are compared.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// How long an unfit node waits for another leader before it stands for election.
+/// How long a diverged or disk-full node waits for another leader before it stands for election.
 const UNFIT_ELECTION_DELAY: Duration = Duration::from_secs(2);
-/// How far the Region's time may be ahead of all clocks. It never goes back when clocks are reset.
+/// How far the Region's time may be ahead of all clocks before an error is logged. The Region's
+/// time never goes back, even when the clocks are corrected.
 const MAX_AHEAD_MS: u64 = 60_000;
 /// How often a node checks its free disk space.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Starts all background tasks.
 pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> {
     let clock = || Arc::clone(&core.clock);
     let views = ConfirmView::new(Arc::clone(core));
@@ -79,7 +79,6 @@ async fn compare_states(core: Arc<Core>) {
     core.compare_states_forever().await;
 }
 
-/// Logs every change of the leader.
 async fn log_leader_changes(core: Arc<Core>) {
     let (mut servers, mut last) = (core.servers.clone(), None);
     loop {

@@ -31,7 +31,7 @@ use crate::types::{LogId, StoredMembership, TypeConfig, Vote};
 
 type Servers = WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
 
-/// Confirms a View, on any node.
+/// The barrier round of any node: gets a read index, and waits until the View includes it.
 pub(crate) struct ConfirmView {
     core: Arc<Core>,
     servers: Servers,
@@ -86,7 +86,7 @@ impl Confirm for ConfirmView {
     }
 }
 
-/// Confirms an index, on the leader.
+/// The barrier round of the leader: confirms its leadership, and returns the read index.
 pub(crate) struct ConfirmLeader {
     core: Arc<Core>,
     servers: Servers,

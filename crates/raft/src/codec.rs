@@ -18,7 +18,7 @@ pub(crate) struct Codec {
     cluster_id: ClusterId,
 }
 
-/// An encryption or decryption failure. It names the kind of data, never the cause.
+/// An encryption or decryption failure. It never includes the cryptographic library's error.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CodecError {
     #[error("the {0} could not be encrypted")]
@@ -59,7 +59,7 @@ impl Codec {
         Self::new(Arc::new(keyring), self.cluster_id)
     }
 
-    /// Switches to the root key that these seals wrap.
+    /// Switches to the root key that `sealed` wraps.
     ///
     /// # Errors
     /// [`CodecError::RootRotated`]: this node lacks that key and cannot read later data.

@@ -1,10 +1,11 @@
 //! Members compare the digests of their states.
 //!
-//! Each member asks all others for their digest at the index that it has applied, and judges only itself.
-//! No leader and no log entry is needed, and members of releases without digests just do not answer.
+//! Each member asks the others for their digest at its own applied index, and decides only whether
+//! its own state has diverged. This needs no leader and no log entry. Members whose release has no
+//! digests do not respond.
 //!
-//! A member that differs from the majority serves no request and gives up leadership. It still stores the
-//! log and votes, because its log is sound: the cluster survives the loss of another member meanwhile.
+//! A diverged member serves no requests and gives up leadership. Its log is intact, so it still
+//! stores entries and votes, and the cluster can survive the loss of another member.
 
 use std::io;
 use std::path::PathBuf;
@@ -25,20 +26,19 @@ use crate::seams::Link;
 
 /// The time between two comparisons.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// How long a member waits to reach the index that it is asked about.
+/// How long a member waits to apply the index whose digest was requested.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a member may take to answer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Core {
     /// Returns this node's digest at a log index. Returns `None` if the node is far behind or far
-    /// ahead, or has restarted since.
+    /// ahead of that index, or has restarted since applying it.
     pub(crate) async fn digest_at(&self, index: u64) -> Option<StateDigest> {
         timeout(CATCH_UP_TIMEOUT, self.published.wait_for(index)).await.ok()?;
         self.published.digest_at(index)
     }
 
-    /// Compares the states until the node stops.
     pub(crate) async fn compare_states_forever(&self) {
         if let Some(mark) = self.divergence.mark() {
             log_divergence(mark.index);
@@ -136,7 +136,7 @@ impl Core {
         run_blocking(true, move || archive.keep(&name, &view, term).map(Some)).await
     }
 
-    /// The names of members, separated by commas.
+    /// Returns the names of these members, separated by commas.
     pub(crate) fn names(&self, ids: impl Iterator<Item = NodeId>) -> String {
         let membership = self.membership();
         let name = |id: NodeId| match membership.membership().get_node(&id.0) {

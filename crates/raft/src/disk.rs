@@ -1,7 +1,7 @@
 //! Rejects mutations before the disk is full, while reads, votes and barriers continue.
 //!
-//! Entries from other members must still be written, and other programs may use the remaining
-//! space. So a file reserves some space, and is removed when almost no other space is left.
+//! Entries from other members must still be written, and other programs may fill the disk. So a
+//! reserve file holds some space, and is deleted when the disk is almost full.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

@@ -12,7 +12,7 @@ use keystead_types::NodeId;
 use crate::blocking::run_blocking;
 use crate::seams::{Batch, Column, Store};
 
-/// The key in the column `raft_meta` of the [`DivergenceMark`], stored as index and digest.
+/// The `raft_meta` key of the [`DivergenceMark`]. The value is the index followed by the digest.
 const KEY: [u8; 1] = [0x09];
 
 /// The result of a comparison, for the node that made it.
@@ -54,7 +54,8 @@ pub struct Comparison {
 }
 
 impl Comparison {
-    /// `voters` has two sets while the membership changes. A majority is then needed in both.
+    /// Finds the majority digest. A joint membership has two voter sets, and needs a majority of
+    /// each.
     pub(crate) fn new(
         index: u64,
         own: StateDigest,
@@ -118,7 +119,7 @@ pub(crate) struct Divergence {
     store: Arc<dyn Store>,
     mark: ArcSwapOption<DivergenceMark>,
     pub(crate) last: ArcSwapOption<Comparison>,
-    /// Whether an operator has repaired another member from this one since it was marked.
+    /// Whether an operator has repaired another member from this node since this node diverged.
     pub(crate) is_repair_source: AtomicBool,
     /// Held during a comparison or a replacement, so that no verdict refers to a replaced state.
     pub(crate) state_lock: tokio::sync::Mutex<()>,
@@ -155,7 +156,7 @@ impl Divergence {
         self.last.load().as_deref().is_some_and(|last| last.outvotes(member))
     }
 
-    /// Sets or removes the mark: at once in memory, then on the disk.
+    /// Sets or removes the divergence mark, first in memory and then on disk.
     pub(crate) async fn set_mark(&self, mark: Option<DivergenceMark>) -> io::Result<()> {
         self.is_repair_source.store(false, Ordering::Relaxed);
         self.mark.store(mark.map(Arc::new));
@@ -172,7 +173,7 @@ impl Divergence {
 mod tests {
     use super::*;
 
-    /// The verdict of node 1. `states` has one letter for each node from 1 on, or `-` for no answer.
+    /// Returns node 1's verdict. `states` has one letter per node, or `-` for no response.
     fn verdict(states: &str, voters: &[&[u64]]) -> Verdict {
         let digest = |letter| StateDigest::from_bytes([letter; 16]);
         let answers = (1..).zip(states.bytes()).filter(|(_, letter)| *letter != b'-');

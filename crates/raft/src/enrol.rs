@@ -21,8 +21,9 @@ impl Node {
         Box::pin(self.core.change(change))
     }
 
-    /// Takes the next step towards membership. Asks the leader, or the seeds if no leader is known.
-    /// The caller can safely repeat this until the node has the desired standing.
+    /// Takes this node one step from non-member to learner to voter. Asks the leader, or the seeds
+    /// if no leader is known. The caller can safely repeat this until the node has the wanted
+    /// standing.
     ///
     /// # Errors
     /// Returns the last [`ChangeError`] if no member made the change.

@@ -4,7 +4,7 @@
 //! process aborts when it passes the point of that name for the `count`-th time. Without the
 //! feature the points cost nothing.
 
-/// Every point, in the order in which a mutation passes them.
+/// All crash points, in the order in which a mutation passes them.
 #[cfg(feature = "failpoints")]
 pub const CRASH_POINTS: [&str; 19] = [
     LOG_BEFORE_WRITE,

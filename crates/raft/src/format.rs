@@ -15,11 +15,11 @@ pub const FORMAT_VERSION: u32 = 1;
 /// The key of the node's identity in the column `raft_meta`.
 const KEY: [u8; 1] = [0x01];
 
-/// The key in `raft_meta` of the root key, wrapped by each current seal. It is separate from the
-/// identity, which is written only once, because a removed seal must no longer unwrap anything.
+/// The `raft_meta` key of the wrapped root keys, one for each current seal. They are stored apart
+/// from the write-once identity, so that the copy of a removed seal can be deleted.
 const SEALED_ROOTS: [u8; 1] = [0x06];
 
-/// Precedes the version, to distinguish a foreign database from a newer one.
+/// The bytes before the version, which distinguish a foreign database from a newer format.
 const MAGIC: [u8; 4] = *b"KSTD";
 
 /// The identity of a node and how its root key is sealed. The identity is written once: a node that
@@ -41,7 +41,7 @@ pub struct Format {
 /// A format that could not be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
-    /// Written by a newer version.
+    /// The data directory was written by a newer version.
     #[error(
         "the data directory has format {found}, but this version supports formats up to \
         {FORMAT_VERSION}: use the keystead version that wrote it, or a newer one"
@@ -144,7 +144,7 @@ struct FormatForm {
     incarnation: u64,
 }
 
-/// The root key under one seal, as it is stored.
+/// The stored form of the root key, wrapped by one seal.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct SealedRootForm {
     #[prost(string, tag = "1")]

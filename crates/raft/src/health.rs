@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// A latch that the first failure closes permanently.
+/// A latch that records the first fatal error, and is never reset.
 ///
 /// After a failed write or sync, the contents of the disk are unknown, and a retry may succeed
 /// without writing anything. So nothing is retried: every later call fails.
@@ -28,7 +28,7 @@ impl Health {
         }
     }
 
-    /// Closes the latch and returns the error.
+    /// Records a fatal error, unless one is already recorded, and returns `error`.
     pub(crate) fn fail(&self, what: &str, error: io::Error) -> io::Error {
         let reason: Arc<str> = format!("{what}: {error}").into();
         let first = self.failure.send_if_modified(|failure| {
@@ -42,13 +42,13 @@ impl Health {
         error
     }
 
-    /// Checks the latch, then runs a step whose failure closes it.
+    /// Runs `step` unless the node has failed. An error from `step` is recorded as fatal.
     pub(crate) fn run<T>(&self, what: &str, step: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         self.check()?;
         step().map_err(|error| self.fail(what, error))
     }
 
-    /// Why the node stopped, if it has.
+    /// Returns the reason for the node's failure, if it has failed.
     pub(crate) fn failure(&self) -> Option<Arc<str>> {
         self.failure.borrow().clone()
     }

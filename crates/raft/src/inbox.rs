@@ -25,8 +25,8 @@ use crate::seams::{AppendRequests, Confirmation, NoAnswer, PeerSnapshot};
 use crate::stale_commit;
 use crate::types::{Proposal, TypeConfig, Vote};
 
-/// The server side of a node. Each method handles the method of the same name of
-/// [`Peer`](crate::seams::Peer).
+/// The server side of a node. Each [`Peer`](crate::seams::Peer) request is handled by the method
+/// with the same name.
 #[derive(Clone)]
 pub struct Inbox(Arc<Core>);
 
@@ -47,7 +47,7 @@ impl Inbox {
         self.0.codec.cluster_id()
     }
 
-    /// Returns the standing of a node in the effective membership.
+    /// Returns whether a node is a voter, a learner or absent in the effective membership.
     pub fn standing(&self, id: NodeId) -> Standing {
         self.0.standing(id)
     }
@@ -173,7 +173,7 @@ impl Inbox {
         self.0.member_info()
     }
 
-    /// The digest that the state had at a log index, if this node knows it.
+    /// Returns the digest that the state had at a log index, if this node knows it.
     pub async fn digest(&self, index: u64) -> Option<StateDigest> {
         self.0.digest_at(index).await
     }
@@ -202,7 +202,7 @@ impl Inbox {
         self.0.record_acks(acknowledged, term).await
     }
 
-    /// Generates keys for one sealed message to this node, and returns the public keys.
+    /// Generates one-time keys for receiving an encrypted root key, and returns the public keys.
     ///
     /// # Errors
     /// The cryptographic library failed.
@@ -210,7 +210,7 @@ impl Inbox {
         self.0.new_receiver_keys()
     }
 
-    /// Holds the next root key until it is used. Returns it wrapped by this node's open seals.
+    /// Keeps the next root key until it is activated. Returns it wrapped by this node's open seals.
     ///
     /// # Errors
     /// The message is not encrypted for the most recently generated keys.
@@ -227,8 +227,8 @@ impl Inbox {
         self.0.propose_forwarded(command, limit).await
     }
 
-    /// Changes the membership. A node that does not lead forwards the change, unless `passed_on`
-    /// says that it was already forwarded.
+    /// Changes the membership. A node that is not the leader forwards the change, unless
+    /// `forwarded` is set.
     ///
     /// # Errors
     /// See [`ChangeError`].

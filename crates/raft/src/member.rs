@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 /// The name and address of a member.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Member {
-    /// The name its operators gave it. A member that lost its disk comes back as another node of
-    /// the same name.
+    /// The name that the operator configured. A member that lost its disk rejoins with the same
+    /// name and a new node id.
     pub name: String,
     /// The host and port at which other members reach this member.
     pub address: String,

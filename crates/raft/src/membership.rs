@@ -17,7 +17,7 @@ use crate::requests::{Change, ChangeError, Standing};
 use crate::seams::Link;
 use crate::types::{StoredMembership, TypeConfig};
 
-/// A learner that lags by no more entries than this gets a vote.
+/// The maximum number of entries by which a learner may lag and still be promoted.
 const MAX_PROMOTION_LAG: u64 = 1000;
 /// A member that answered the leader within this time is alive and is not replaced.
 const LIVENESS_WINDOW: Duration = Duration::from_secs(3);
@@ -94,7 +94,7 @@ impl Core {
         let known = self.raft.with_raft_state(move |state| {
             state.membership_state.committed().membership().get_node(&id.0).is_some()
         });
-        // If Raft has stopped, return false: a stopped node sends no requests.
+        // If Raft has stopped, return false. This is harmless: a stopped node sends no requests.
         known.await.unwrap_or_default()
     }
 
@@ -121,7 +121,7 @@ impl Core {
             (Standing::Learner, _) if !learner && self.has_caught_up(id) => {
                 return self.promote(id).await;
             }
-            // Its promotion was interrupted, and nothing else would complete it.
+            // The node's promotion was interrupted, and nothing else would complete it.
             (Standing::Voter, _)
                 if is_changing(&membership) && next_voters(&membership).contains(&id.0) =>
             {
@@ -149,7 +149,7 @@ impl Core {
         }
         let name = membership.membership().get_node(&id.0).map(|member| member.name.clone());
         let replaced = self.replaceable(id, &name.unwrap_or_default())?;
-        // Name only the difference. A whole set of voters would remove a node that another request
+        // Send only the difference. A complete voter set would remove any node that another request
         // has promoted since `membership` was read.
         let change = ChangeMembers::Batch(vec![
             ChangeMembers::AddVoterIds(BTreeSet::from([id.0])),
@@ -203,7 +203,7 @@ impl Core {
         }
     }
 
-    /// On the leader: whether a member answered in the last seconds.
+    /// On the leader, returns whether a member responded within `LIVENESS_WINDOW`.
     pub(crate) fn is_alive(&self, id: u64) -> bool {
         let watch = self.raft.metrics();
         let metrics = watch.borrow_watched();
@@ -219,13 +219,13 @@ impl Core {
         self.collect_digests().await.outvotes(id)
     }
 
-    /// Whether a member has nearly all of the log.
+    /// Whether a member lags by at most `MAX_PROMOTION_LAG` entries.
     fn has_caught_up(&self, id: NodeId) -> bool {
         let last = self.raft.metrics().borrow_watched().last_log_index.unwrap_or_default();
         self.matched(id).is_some_and(|matched| matched + MAX_PROMOTION_LAG >= last)
     }
 
-    /// On the leader: the index up to which a member has the log.
+    /// On the leader, returns the highest log index that is replicated to a member.
     pub(crate) fn matched(&self, id: NodeId) -> Option<u64> {
         let watch = self.raft.metrics();
         let metrics = watch.borrow_watched();
@@ -278,8 +278,8 @@ impl Core {
         }
     }
 
-    /// Hands the leadership to a member that is fitter than this node, if there is one. A member with a
-    /// full disk is fitter than one that has diverged, because it still serves reads.
+    /// Transfers the leadership to a healthier member, if there is one. A member with a full disk
+    /// counts as healthier than a diverged one, because it still serves reads.
     pub(crate) async fn hand_over_to_fit_member(&self) {
         if !self.leads() || self.leads_as_sole_voter() {
             return;
@@ -312,8 +312,9 @@ impl Core {
         if voters.contains(&self.node_id.0) {
             return self.propose_change(change).await;
         }
-        // This node was elected while it was being removed. openraft lets it lead for a moment after
-        // that, but not append another membership. It completes its removal, and its successor goes on.
+        // This node was elected while it was being removed. Openraft lets it lead briefly, but not
+        // append another membership. So complete the removal, and leave `change` to the next
+        // leader.
         if is_changing(&membership) {
             self.propose_change(ChangeMembers::ReplaceAllVoters(voters)).await?;
         }
@@ -335,8 +336,8 @@ fn is_changing(membership: &StoredMembership) -> bool {
     membership.membership().get_joint_config().len() > 1
 }
 
-/// Returns the voters, or the new voters during a change. The next change must not restore a vote
-/// that this change removes.
+/// Returns the voters or, in a joint membership, the new voters. The next change must not restore a
+/// voter that the current change removes.
 fn next_voters(membership: &StoredMembership) -> BTreeSet<u64> {
     membership.membership().get_joint_config().last().cloned().unwrap_or_default()
 }

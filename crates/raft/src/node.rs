@@ -62,7 +62,7 @@ pub enum StartError {
         /// The cluster of the data directory.
         expected: ClusterId,
     },
-    /// The timings contradict each other.
+    /// The timing settings are inconsistent.
     #[error("the timings cannot be used: {0}")]
     Timings(String),
     /// Raft did not start or did not recover.
@@ -79,7 +79,7 @@ pub enum InitialiseError {
     /// No leader was elected.
     #[error("the new cluster has no leader")]
     NoLeader(#[from] Unavailable),
-    /// Consensus refused or stopped.
+    /// Raft rejected the initialisation or has stopped.
     #[error("the cluster cannot be initialised: {0}")]
     Raft(String),
 }
@@ -265,17 +265,17 @@ impl Node {
         Inbox::new(Arc::clone(&self.core))
     }
 
-    /// Returns the standing of this node in the effective membership.
+    /// Returns whether this node is a voter, a learner or absent in the effective membership.
     pub fn standing(&self) -> Standing {
         self.core.standing(self.core.node_id)
     }
 
-    /// Whether this node leads, as far as it knows. A diverged node does no work as a leader.
+    /// Whether this node believes that it is the leader. Always false if its state has diverged.
     pub fn leads(&self) -> bool {
         self.core.leads() && !self.core.divergence.has_diverged()
     }
 
-    /// The time that the clocks of a majority have reached, if this node leads.
+    /// On the leader, returns the time that the clocks of a majority have reached.
     pub fn time(&self) -> UnixMillis {
         self.core.reached_time()
     }
@@ -313,7 +313,7 @@ impl Node {
         metrics.last_log_index.is_none() && metrics.last_applied.is_none()
     }
 
-    /// Makes a snapshot soon, whatever the log's length, and purges the log behind it.
+    /// Triggers a snapshot regardless of the log's length. The log that it covers is then purged.
     ///
     /// # Errors
     /// The node is stopping or has failed.
@@ -375,8 +375,8 @@ impl Node {
         }
     }
 
-    /// Sends the next root key and its wrapped forms to every other member. Returns the key wrapped
-    /// by the members' open seals, and the members that did not receive it.
+    /// Sends the next root key and its wrapped copies to every other member. Returns the key
+    /// wrapped by the members' open seals, and the members that did not receive it.
     pub fn send_next_root<'a>(
         &'a self,
         root: &'a RootKey,
@@ -434,8 +434,8 @@ impl Node {
         }
     }
 
-    /// Asks the seeds what this node had acknowledged. If its disk is a copy from before the other
-    /// members joined, its own membership does not list them.
+    /// Asks the seeds which log index this node had acknowledged. The node's own membership is not
+    /// enough: a disk that was rolled back may not list the members that joined later.
     ///
     /// # Errors
     /// The disk was rolled back, and the node has stopped permanently.
@@ -458,7 +458,7 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // Without this the tasks would keep the node's parts alive.
+        // The tasks would otherwise keep `Core` alive.
         self.abort_tasks();
     }
 }
@@ -480,8 +480,8 @@ fn check_cluster(view: &View, expected: ClusterId) -> Result<(), StartError> {
     }
 }
 
-/// Makes a sole voter apply its whole log. It needs no other node for that, and does not have to
-/// wait for another leader's lease to expire.
+/// Makes a sole voter apply its whole log. A sole voter needs no other node for that, and does not
+/// have to wait for another leader's lease to expire.
 async fn recover(raft: &Raft<TypeConfig, Machine>, node_id: NodeId) -> Result<(), StartError> {
     let failed = |error: &dyn std::fmt::Display| StartError::Raft(error.to_string());
     let voters = raft

@@ -64,7 +64,7 @@ pub(crate) struct Core {
     pub(crate) acknowledged: AckTable,
     pub(crate) rollback_guard: RollbackGuard,
     pub(crate) log: LogStore,
-    /// The keys for decrypting the sealed message with the next root key.
+    /// The one-time keys for decrypting the message that carries the next root key.
     pub(crate) receiver: Mutex<Option<Receiver>>,
 }
 
@@ -120,7 +120,7 @@ impl Core {
         alone && servers.state == ServerState::Leader
     }
 
-    /// On the leader: an index that includes everything acknowledged before this call.
+    /// On the leader, returns an index that includes everything acknowledged before this call.
     pub(crate) async fn read_index(&self, deadline: Instant) -> Result<u64, Unavailable> {
         match self.leads_as_sole_voter().then(|| self.published.applied()).flatten() {
             Some(applied) => Ok(applied),

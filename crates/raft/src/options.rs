@@ -89,7 +89,7 @@ pub enum Reads {
 /// Raft's timings and sizes.
 ///
 /// An outage after the loss of a leader lasts up to twice `election_max`. `heartbeat` is also the
-/// time that a peer has to answer.
+/// timeout for a peer's response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timings {
     /// The interval between two heartbeats of a leader.
@@ -103,8 +103,8 @@ pub struct Timings {
     /// How many snapshot rows may be written per log entry. A larger state therefore gets fewer
     /// snapshots, and a longer log.
     pub snapshot_rows_per_entry: u64,
-    /// Entries kept although a snapshot covers them, so that a peer that was away for a moment
-    /// needs no snapshot.
+    /// How many entries are kept although a snapshot covers them, so that a briefly disconnected
+    /// peer needs no snapshot.
     pub keep_entries: u64,
 }
 
@@ -126,7 +126,7 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
 impl Timings {
     /// # Errors
-    /// The timings contradict each other.
+    /// The timing settings are inconsistent.
     pub(crate) fn config(&self, cluster_id: ClusterId) -> Result<Config, ConfigError> {
         Config {
             cluster_name: cluster_id.to_string(),

@@ -42,7 +42,7 @@ fn proposal(index: u64, sealed: Vec<u8>) -> Entry {
     Entry { log_id: log_id(index), payload: EntryPayload::Normal(proposal) }
 }
 
-/// A machine whose cluster has some accounts, and its store.
+/// A state machine for tests, with its codec, keyring and store.
 struct Fixture {
     machine: Machine,
     codec: Codec,
@@ -247,8 +247,8 @@ async fn a_snapshot_is_for_the_seals_it_names() {
     assert_eq!(rows(&target.view()), rows(&source.view()));
 }
 
-/// A power failure at any moment of an installation leaves the old state, the new one, or one
-/// that is known to be neither.
+/// A power failure at any moment of an installation leaves the old state, the new state, or a state
+/// that is marked as invalid.
 #[tokio::test]
 async fn an_interrupted_installation_is_noticed() {
     let mut source = Fixture::with_accounts(5).await;
@@ -283,7 +283,7 @@ async fn trap_17_a_peer_that_cannot_be_reached_has_granted_nothing() {
     }
 }
 
-/// A leader of term 1 sends an entry that was never committed, with a commit position of term 3.
+/// A leader of term 1 sends uncommitted entries with a commit index from term 3.
 #[tokio::test]
 async fn a_commit_position_of_a_later_leader_commits_nothing() {
     let keyring = Arc::new(Keyring::new(&RootKey::generate().unwrap()).unwrap());

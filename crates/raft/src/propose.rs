@@ -146,7 +146,7 @@ impl Core {
         response.data.0.map(|outcome| (outcome, index)).ok_or(ProposeError::Stopped)
     }
 
-    /// The time that the clocks of a majority have reached, as far as this node knows.
+    /// Returns the time that the clocks of a majority have reached, as far as this node knows.
     pub(crate) fn reached_time(&self) -> UnixMillis {
         self.time_by(ReplicatedTime::reached)
     }

@@ -72,7 +72,7 @@ pub(crate) fn node_id(digits: &str) -> Option<NodeId> {
     u64::from_str_radix(digits, 16).ok().map(NodeId)
 }
 
-/// Returns the data that binds a sealed message with the root key to its receiving node.
+/// Returns the associated data (AAD) that binds an encrypted root key to its receiving node.
 pub fn root_message_binding(cluster: ClusterId, node: NodeId) -> Vec<u8> {
     [cluster.bytes(), &node.0.to_be_bytes()[..]].concat()
 }

@@ -1,7 +1,7 @@
 //! Repairs a member whose state has diverged: it takes the state of another member.
 //!
-//! It takes a snapshot, and does not apply the log again from the start. The log may be what the members
-//! applied differently, and this program would then only repeat its own result.
+//! The repair copies a snapshot instead of replaying the log. The members may have diverged by
+//! applying the same log differently, and a replay would then give the same wrong state.
 
 use std::io;
 use std::path::PathBuf;
@@ -19,7 +19,7 @@ use crate::seams::{Link, NoAnswer, PeerSnapshot};
 
 /// How long a member may take to write and send a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
-/// How long a member may take to apply the entries that the other one has applied.
+/// How long either member of a repair may take to catch up with the other's applied index.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a node was not repaired.
@@ -74,12 +74,13 @@ pub struct Repaired {
 }
 
 impl Node {
-    /// Whether this node has found that its state differs from the majority's, and was not repaired since.
+    /// Whether this node's state was found to differ from the majority's, and is not repaired yet.
     pub fn has_diverged(&self) -> bool {
         self.core.divergence.has_diverged()
     }
 
-    /// Replaces the state of this node by that of `source`, or of the majority. The node then serves again.
+    /// Replaces this node's state with that of `source`, or of the majority if `source` is `None`.
+    /// The node then serves requests again.
     ///
     /// # Errors
     /// See [`RepairError`]. The state is then unchanged, unless the disk failed and the node stops.

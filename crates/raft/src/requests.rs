@@ -6,7 +6,7 @@ use keystead_types::NodeId;
 use crate::member::Member;
 use crate::types::{LogId, StoredMembership};
 
-/// Why no View could be confirmed.
+/// The reason why a read barrier failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Unavailable {
     /// The Region has no leader with a quorum.
@@ -45,7 +45,7 @@ pub enum Change {
         /// Whether the node was a member before. A removed node is not readmitted.
         returning: bool,
     },
-    /// Changes nothing, but is rejected if the member was removed.
+    /// Checks that a node is still a member. Changes nothing, and fails if the node was removed.
     Stay(NodeId),
     /// Promotes a learner to voter.
     Promote(NodeId),
@@ -55,7 +55,7 @@ pub enum Change {
     TransferLeader(Option<NodeId>),
 }
 
-/// The standing of a node in the membership.
+/// Whether a node is a voter, a learner or not a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
     /// Not a member.
@@ -145,7 +145,7 @@ pub struct AckReport {
 /// The next root key, as sent to one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NextRoot {
-    /// The root key, in a sealed message to the member.
+    /// The root key, encrypted for the member.
     pub letter: Vec<u8>,
     /// The root key, wrapped by the seals that the cluster will use.
     pub sealed: Vec<SealedRoot>,

@@ -10,13 +10,14 @@
 //!                one knows that it had more                 ─► it stops for good
 //! ```
 //!
-//! A rollback is detected if a responding member knows of the missing entries. Every member that
-//! was connected to a leader a second or two later does. The most recent entries are known to the
-//! leader, and are in a former leader's log. So a starting node also denies its vote to candidates
-//! whose log is shorter than a reported one, for as long as the member with that log may take to be
-//! elected. And it votes in no term that another member has seen, because it may have voted there.
+//! A rollback is detected if a responding member knows of the missing entries. A member knows of
+//! them if it was connected to a leader a second or two after they were acknowledged. More recent
+//! entries are known only to the leader, or are in a former leader's log. So a starting node also
+//! denies its vote to candidates whose log is shorter than a reported log, until the member with
+//! the longer log has had time to be elected. The node also votes in no term that another member
+//! has seen, because it may already have voted in that term.
 //!
-//! A node itself detects a disk that lost its last entries while the process was down
+//! A node detects on its own that its disk lost the last entries while the process was down
 //! (`crate::log::ack_watermark`), unless the power failed.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,7 +37,7 @@ use crate::types::{LogId, StoredMembership, Vote, VoteRequest};
 
 /// How often the leader broadcasts the acknowledged indexes.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How long a member may take to answer, and how long to wait before all are asked again.
+/// The timeout of a request to a member, and the delay before all members are asked again.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How long a member with a longer log may take to be elected.
@@ -52,7 +53,7 @@ impl Core {
         Ok(AckReport { acknowledged, term, last: self.log.last(), membership })
     }
 
-    /// On the leader, returns the highest committed index that any given member has on its disk.
+    /// On the leader, returns the highest committed index that the member `id` has on its disk.
     fn acknowledged_by(&self, id: NodeId) -> u64 {
         let watch = self.raft.metrics();
         let metrics = watch.borrow_watched();
@@ -75,8 +76,8 @@ impl Core {
         term.map_err(|error| NoAnswer(error.to_string()))
     }
 
-    /// Records the acknowledged indexes that a leader sent. This either detects a rollback or
-    /// clears this node, even if all members that it knows of are gone.
+    /// Records the acknowledged indexes that a leader sent. This either detects a rollback or lets
+    /// this node take part in consensus, even if all members that it knows of are gone.
     pub(crate) async fn record_acks(
         &self,
         acknowledged: &BTreeMap<u64, u64>,
@@ -110,7 +111,7 @@ impl Core {
         Err(NoAnswer(text))
     }
 
-    /// Lets this node take part in consensus. Its own next term is also later than `term`. It
+    /// Lets this node take part in consensus, and raises its term to at least `term`. The node
     /// stands for election once no member with a longer log has priority.
     async fn start_participating(&self, term: u64, longest: Option<LogId>) -> Result<(), NoAnswer> {
         let seen = VoteRequest::new(Vote::new(term, 0), self.log.last());
@@ -169,7 +170,7 @@ impl Core {
         }
     }
 
-    /// `membership` is the newest one reported so far, since this node's own may be outdated.
+    /// Asks the members for reports. `membership` is the newest one known: our own may be outdated.
     async fn collect_ack_reports(&self, membership: &mut StoredMembership) -> Result<(), NoAnswer> {
         let own = self.effective_membership().await?;
         if own.log_id() >= membership.log_id() {

@@ -23,7 +23,7 @@ use crate::seams::{Link, NoAnswer};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Core {
-    /// Generates keys for one sealed message to this node, and returns the public keys.
+    /// Generates one-time keys for receiving an encrypted root key, and returns the public keys.
     pub(crate) fn new_receiver_keys(&self) -> Result<Vec<u8>, NoAnswer> {
         let receiver = Receiver::generate().map_err(|error| NoAnswer(error.to_string()))?;
         let public = receiver.public().to_vec();
@@ -31,7 +31,7 @@ impl Core {
         Ok(public)
     }
 
-    /// Holds the next root key until it is used. Returns it wrapped by the remaining open seals.
+    /// Keeps the next root key until it is activated. Returns it wrapped by this node's open seals.
     pub(crate) fn expect_root(&self, next: NextRoot) -> Result<Vec<SealedRoot>, NoAnswer> {
         let receiver = self.receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
         let receiver = receiver.ok_or_else(|| NoAnswer("no letter is expected".to_owned()))?;
@@ -48,9 +48,8 @@ impl Core {
         keyring.wrap_with_open_seals(root, self.codec.cluster_id(), view.sealed_roots())
     }
 
-    /// Sends the next root key to every other member. Returns the key wrapped by the remaining
-    /// seals that are open on any member, including this one, and the members that did not receive
-    /// it.
+    /// Sends the next root key to every other member. Returns the key wrapped by each seal that is
+    /// open on any member, including this one, and the members that did not receive the key.
     pub(crate) async fn send_next_root(
         &self,
         root: &RootKey,

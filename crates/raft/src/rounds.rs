@@ -4,8 +4,8 @@
 //! request ─► waits for the next round ─► round: one confirmation ─► the same proof for all
 //! ```
 //!
-//! A request joins only a round that starts after it arrived. One round serves all that wait, so
-//! the cost of a confirmation does not grow with the load.
+//! A request joins only a round that starts after it arrived. One round serves all waiting
+//! requests, so the cost of a confirmation does not grow with the load.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -108,7 +108,7 @@ pub(crate) struct Rounds<C: Confirm> {
     waiting: Arc<RoundQueue<C::Proof>>,
     confirm: C,
     clock: Arc<dyn Clock>,
-    /// How long requests wait for a leader. Once it is missing for longer, they fail at once.
+    /// How long requests wait for a leader. After that long without one, they fail immediately.
     leader_wait: Duration,
     leaderless_since: Option<Instant>,
     leader_known: bool,
@@ -169,8 +169,8 @@ impl<C: Confirm> Rounds<C> {
         }
     }
 
-    /// Records whether a leader is known. Only a newly known leader resets the wait, because only a
-    /// round can show whether a leader that was already known has a quorum.
+    /// Records whether a leader is known. Only a newly known leader resets the wait. Whether an
+    /// already known leader has a quorum shows only in a round.
     fn on_leader_change(&mut self, known: bool) {
         if !known || !self.leader_known {
             self.set_has_leader(known);
@@ -209,7 +209,7 @@ mod tests {
 
     type Confirmed = Result<u64, Unavailable>;
 
-    /// Rounds whose results the test decides one by one.
+    /// A `Confirm` whose results the test supplies one by one.
     struct Script {
         began: mpsc::UnboundedSender<oneshot::Sender<Confirmed>>,
         leader: mpsc::UnboundedReceiver<bool>,
@@ -262,7 +262,7 @@ mod tests {
         }
     }
 
-    /// A machine that was suspended for some seconds.
+    /// A clock whose suspended time, in seconds, is set by the test.
     #[derive(Debug, Default)]
     struct Laptop(AtomicU64);
 
@@ -297,7 +297,7 @@ mod tests {
         assert_eq!(first.await.unwrap().unwrap(), 1);
         settle().await;
         assert!(late.iter().all(|request| !request.is_finished()));
-        // One further round for all that came during the first.
+        // One more round serves all requests that arrived during the first.
         let end_second = rounds.recv().await.unwrap();
         end_second.send(Ok(2)).unwrap();
         for request in late {
@@ -343,7 +343,7 @@ mod tests {
         tokio::time::sleep(LEADER_WAIT).await;
         changes.send(true).unwrap();
         settle().await;
-        // No request came meanwhile, and this one gets the full wait for a leader.
+        // No request arrived while there was no leader. This one must get the full `LEADER_WAIT`.
         let patient = wait_for_round(&barrier);
         rounds.recv().await.unwrap().send(Err(Unavailable::NoLeader)).unwrap();
         rounds.recv().await.unwrap().send(Ok(1)).unwrap();

@@ -6,7 +6,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
-/// A handle to the bytes of a snapshot. It stays readable when a newer one replaces it.
+/// A handle to the bytes of a snapshot. It stays readable after a newer snapshot is stored.
 #[derive(Clone)]
 pub struct SnapshotData(Source);
 

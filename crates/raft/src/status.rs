@@ -41,14 +41,14 @@ pub struct Status {
     pub last_log: Option<u64>,
     /// Index of the last applied entry.
     pub applied: Option<u64>,
-    /// Index that the current snapshot covers, and the digest of its plain records, which is the
-    /// same on every replica.
+    /// The last log index of the current snapshot, and the digest of its plaintext records. The
+    /// digest is the same on every replica.
     pub snapshot: Option<(u64, [u8; 32])>,
     /// Index up to which the log is purged.
     pub purged: Option<u64>,
     /// Why the node failed, if it has.
     pub failure: Option<String>,
-    /// Whether mutations are refused because of the disk.
+    /// Whether mutations are rejected because the disk is full.
     pub disk_full: bool,
     /// The log index at which the node found that its state differs from the majority's.
     pub diverged_at: Option<u64>,

@@ -1,4 +1,4 @@
-//! Openraft's own tests of a log and a state machine, on every store.
+//! Runs openraft's storage test suite on every store.
 
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;

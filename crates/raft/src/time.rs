@@ -1,4 +1,4 @@
-//! The proposer's side of the replicated clock.
+//! Computes the time that a leader proposes for the replicated clock.
 //!
 //! A leader proposes the greatest time that a majority of the voters' clocks have reached, but at
 //! most one second beyond the last proposed time plus the monotonic time elapsed since. So a wrong
@@ -18,7 +18,7 @@ const SLACK_MS: u64 = 1000;
 const REPORT_TTL: Duration = Duration::from_secs(3);
 /// A clock report that takes longer to arrive is ignored.
 const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
-/// A voter's clock that is off by more raises an alarm.
+/// The clock skew above which an error is logged.
 const ALARM_MS: u64 = 2000;
 
 /// Computes the time to propose.
@@ -31,8 +31,8 @@ pub(crate) struct ReplicatedTime {
 struct State {
     /// The last observed value of the replicated clock, to detect that another node advanced it.
     seen: Option<UnixMillis>,
-    /// A replicated time, and the instant at which it was current. `None` until the first one since
-    /// the process started, because the elapsed time is unknown until then.
+    /// A replicated time, and the instant at which it was current. After a restart this is `None`
+    /// until a new time is proposed or observed, because the elapsed time is unknown.
     anchor: Option<(UnixMillis, Instant)>,
     /// Whether the clocks of a majority have agreed since the process started.
     agreed: bool,
@@ -85,8 +85,8 @@ impl ReplicatedTime {
         proposed
     }
 
-    /// The time that a majority's clocks have reached, however far that is ahead of what may be
-    /// proposed.
+    /// Returns the time that a majority's clocks have reached. Unlike `next`, this does not limit
+    /// how fast the time advances.
     pub(crate) fn reached(
         &self,
         own: (NodeId, UnixMillis),
@@ -110,7 +110,7 @@ impl ReplicatedTime {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Ignore poisoning: a panic under the lock cannot leave a pair half written.
+        // Ignore poisoning: a panic under the lock cannot leave a time without its instant.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -167,7 +167,7 @@ mod tests {
     const START: UnixMillis = UnixMillis(1_800_000_000_000);
     const NO_SHIFT: u64 = 0;
 
-    /// Three voters; the first is the node itself.
+    /// A simulated Region with three voters. Voter 1 is the local node.
     struct Region {
         time: ReplicatedTime,
         began: Instant,

@@ -51,7 +51,7 @@ pub type RpcError = openraft::errors::RPCError<TypeConfig>;
 /// A failed snapshot transfer.
 pub type StreamingError = openraft::errors::StreamingError<TypeConfig>;
 
-/// Says that replication to a node has ended.
+/// The error that reports that replication to a node has ended.
 pub type ReplicationClosed = openraft::errors::ReplicationClosed;
 
 /// Log entries for a follower. An empty request is a heartbeat.

@@ -15,13 +15,13 @@ const ENTRY_OVERHEAD: usize = 128;
 #[derive(Debug)]
 pub(super) struct Cache {
     entries: VecDeque<Entry>,
-    // Index that follows the last entry, also when there are none.
+    // The index after the last log entry, even if the cache is empty.
     next: u64,
     bytes: usize,
 }
 
 impl Cache {
-    /// An empty cache of a log that continues at `next`.
+    /// Creates an empty cache for a log whose next entry has the index `next`.
     pub(super) fn new(next: u64) -> Self {
         Self { entries: VecDeque::new(), next, bytes: 0 }
     }

@@ -61,7 +61,7 @@ impl Flusher {
 
     /// Completes `done` once everything written before this call is on disk.
     ///
-    /// Calls must come in the order of the writes they stand for.
+    /// Calls must be in the same order as their writes.
     pub(super) fn submit(&self, done: SyncWaiter) {
         let Some(thread) = &self.thread else {
             return self.syncer.begin(done);

@@ -1,4 +1,4 @@
-//! The Raft log, the vote and the log's markers, on a [`Store`].
+//! Stores the Raft log, the vote, the commit index and the purge marker in a [`Store`].
 //!
 //! ```text
 //! append ─┐                    ┌─► readable at once (cache and store)
@@ -54,7 +54,7 @@ struct Shared {
 /// An in-memory copy of the log's metadata and its tail.
 struct State {
     purged: Option<LogId>,
-    // Index of the first entry, also when there is none yet.
+    // The index of the first entry, or of the next one if the log is empty.
     first: u64,
     last: Option<LogId>,
     vote: Option<Vote>,
@@ -85,7 +85,7 @@ impl LogStore {
         Ok(Self { shared: Arc::new(shared) })
     }
 
-    /// Returns the index up to which entries are purged, from the store as well.
+    /// Returns the index up to which entries are purged, both in memory and in the store.
     pub(crate) fn purged(&self) -> Option<u64> {
         self.shared.lock().purged.map(|log_id| log_id.index)
     }
@@ -130,7 +130,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         durable.await.map_err(|_| io::Error::other("the flusher has stopped"))?
     }
 
-    /// Best effort: a commit index that is lost is learnt again.
+    /// Saves the commit index without a sync. If it is lost, the node learns it again.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let mut state = self.shared.lock();
         let mut batch = Batch::default();
@@ -185,7 +185,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         let mut state = self.shared.lock();
-        // One batch for marker and removal: with only one of them, the node could not restart.
+        // Write the marker and delete the entries atomically, or a crash could prevent a restart.
         let mut batch = Batch::default();
         batch.put(Column::RaftMeta, meta::PURGED, log_id.encode());
         let end = log_id.index.saturating_add(1);
@@ -266,8 +266,8 @@ impl State {
         Ok(Self { purged, first: expected, last, vote, committed, cache, removals: 0 })
     }
 
-    /// Reads all entries, although most are applied. An unreadable entry would otherwise stop this
-    /// node later, when a lagging member needs it.
+    /// Checks that all entries are readable, even applied ones. An unreadable entry would otherwise
+    /// stop this node later, when a lagging member needs it.
     ///
     /// # Errors
     /// An entry is missing or cannot be read.

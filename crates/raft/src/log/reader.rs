@@ -14,7 +14,7 @@ use crate::blocking::run_blocking;
 use crate::seams::{Column, Order};
 use crate::types::{Entry, TypeConfig, Vote};
 
-/// The size limit of a limited read, chosen to fit well into one message to a peer.
+/// The size limit of a chunked read, chosen to fit well into one message to a peer.
 const LIMITED_BYTES: usize = 2 << 20;
 /// How many rows are fetched from the store at a time.
 const ROWS_PER_SCAN: u64 = super::ROWS_PER_SCAN as u64;
@@ -110,7 +110,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
 struct CachedRange {
     // The first requested index that the log still has.
     start: u64,
-    // From here on the entries come from memory.
+    // The index of the first entry that is read from the cache.
     from_memory: u64,
     entries: Vec<Entry>,
     removals: u64,

@@ -77,7 +77,7 @@ pub fn read(
 /// The log continues after the state, in a term later than `term`.
 ///
 /// # Errors
-/// See [`FormatError`]. Until this returns the store has no format, and no node starts on it.
+/// See [`FormatError`]. The format is written last, so no node can start on a partial store.
 pub fn write(
     format: &Format,
     member: Member,
@@ -101,7 +101,7 @@ pub fn write(
     format.write(store)
 }
 
-/// Applies a command to the stored state of one node only, as a fault would: the log does not have it.
+/// Simulates a fault: applies a command to one node's stored state, bypassing the log.
 ///
 /// # Errors
 /// The store cannot be read or written, or the command is unknown.

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 
 use keystead_state::StateDigest;
 
-/// A member can compare its state with that of a member that is this many entries ahead.
+/// How many digests are kept. A member that lags by more entries cannot compare its state.
 const MAX_DIGESTS: usize = 32_768;
 
-/// One digest for each index up to the last.
+/// The state digests of the most recent consecutive log indexes.
 #[derive(Debug, Default)]
 pub(super) struct RecentDigests {
     digests: VecDeque<StateDigest>,

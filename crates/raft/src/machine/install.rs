@@ -50,8 +50,8 @@ impl Installation {
     fn follow(&self, data: &SnapshotData) -> io::Result<()> {
         let sealed_roots = snapshot::sealed_roots(data, self.codec.cluster_id())?;
         let Err(error) = self.codec.follow(&sealed_roots) else { return Ok(()) };
-        // The next start unseals the node with one of these wrapped root keys, so damaged ones must
-        // not replace the stored ones.
+        // The next start unseals the node with one of these wrapped root keys, so verify the
+        // snapshot before they replace the stored ones.
         snapshot::check_bytes(data)?;
         let mut batch = Batch::default();
         format::put_sealed_roots(&mut batch, &sealed_roots);
@@ -60,8 +60,8 @@ impl Installation {
         Err(self.health.fail("installing a snapshot", error.into()))
     }
 
-    /// Replaces the stored rows. The current snapshot must hold the same View: a node that stops
-    /// halfway installs it at its next start.
+    /// Replaces the stored rows. The current snapshot must hold the same View, because a node that
+    /// stops halfway installs that snapshot at its next start.
     pub(super) fn replace(&self, view: &View) -> io::Result<()> {
         let mut batch = Batch::default();
         batch.put(Column::RaftMeta, INSTALLING, MARK);

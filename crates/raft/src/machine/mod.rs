@@ -58,7 +58,7 @@ pub(crate) struct Machine {
     published: Arc<Published>,
     position: Position,
     removed_members: Arc<RemovedMembers>,
-    /// Held while the state is changed or written to a snapshot. A [`Replacer`] takes it exclusively.
+    /// Read-locked while the state is changed or snapshotted. A [`StateReplacer`] write-locks it.
     in_use: Arc<RwLock<()>>,
     // Nothing is ever sent: the receiver only detects that the machine was dropped.
     _alive: oneshot::Sender<()>,
@@ -229,7 +229,7 @@ impl PendingBatch {
         self.position.applied = Some(entry.log_id);
         self.answers.push((responder, reply));
         self.digests.push((index, self.view.digest()));
-        // The entry stays applied even if this fails: its seals unseal the node at the next start.
+        // The entry stays applied even if this fails, so that the next start can use the new seals.
         Ok(codec.follow(self.view.sealed_roots())?)
     }
 
@@ -335,7 +335,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
 
 /// Builds a snapshot of the state as it was when the builder was created.
 pub(crate) struct Builder {
-    /// A snapshot of the state from before a repair must not overwrite the one that the repair wrote.
+    /// Blocks repairs, so that a snapshot of the old state cannot overwrite the repaired one.
     in_use: Option<OwnedRwLockReadGuard<()>>,
     view: Arc<View>,
     position: Position,

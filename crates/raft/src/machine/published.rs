@@ -17,8 +17,7 @@ pub(crate) struct Published {
     digests: Mutex<RecentDigests>,
 }
 
-/// A View, and the index of the last entry applied to it. The View of a node that has applied
-/// nothing has no index.
+/// A View, and the index of its last applied entry, which is `None` if nothing was applied.
 #[derive(Debug)]
 struct PublishedView {
     view: Arc<View>,
@@ -50,7 +49,7 @@ impl Published {
         self.current.load().applied
     }
 
-    /// The digest that the state had at a log index, if that is recent and this process applied it.
+    /// Returns the state's digest at a log index, if this process applied that index recently.
     pub(crate) fn digest_at(&self, index: u64) -> Option<StateDigest> {
         self.digests().at(index)
     }
@@ -59,7 +58,7 @@ impl Published {
         self.digests.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Publishes a View that does not derive from the previous one.
+    /// Publishes a View that replaces the state, after a snapshot installation or a repair.
     pub(super) fn replace(&self, view: View, applied: Option<LogId>) {
         let digest = applied.map(|applied| (applied.index, view.digest()));
         self.publish(view, applied, digest.as_slice());

@@ -4,7 +4,7 @@
 //! their snapshot at index s ─► our log from s to our applied index ─► our snapshot ─► our rows
 //! ```
 //!
-//! The log, the vote and the applied index stay as they are, so consensus notices nothing.
+//! The log, the vote and the applied index do not change, so Raft is not affected.
 
 use std::io::{self, BufWriter};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::health::Health;
 use crate::log;
 use crate::seams::{PeerSnapshot, Store};
 
-/// The parts of a machine that hold its state.
+/// A handle for exporting or replacing the state of a running state machine.
 #[derive(Clone)]
 pub(crate) struct Replacer {
     pub(super) store: Arc<dyn Store>,
@@ -33,8 +33,8 @@ pub(crate) struct Replacer {
 }
 
 impl Replacer {
-    /// Takes the state from a snapshot whose last entry this node has applied. Returns the log index at
-    /// which the state was replaced.
+    /// Replaces the state with a snapshot plus the later log entries. This node must have applied
+    /// the snapshot's last entry. Returns the log index at which the state was replaced.
     ///
     /// # Errors
     /// A damaged snapshot, a gap in the log or too little space for a snapshot changes nothing. A later

@@ -67,7 +67,7 @@ pub(super) fn put_row(
     Ok(())
 }
 
-/// Writes all rows of a View, a few at a time.
+/// Writes all rows of a View, in batches of about `BATCH_BYTES`.
 pub(super) fn put_all(store: &dyn Store, codec: &Codec, view: &View) -> io::Result<()> {
     let mut batch = Batch::default();
     for (key, value) in view.rows() {
@@ -87,7 +87,7 @@ pub(super) fn write_position(batch: &mut Batch, position: &Position) {
     batch.put(Column::State, MEMBERSHIP, position.membership.encode());
 }
 
-/// Removes every row, this crate's own included.
+/// Removes all rows, including the last applied log id and the membership.
 pub(super) fn wipe(batch: &mut Batch) {
     batch.delete_range(Column::State, [0x00], [0xff]);
 }

@@ -50,7 +50,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// How long a peer may take to put entries on its disk.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Reaches other members by gRPC, once it has a certificate.
+/// The gRPC transport to other members. It cannot connect until its identity is set.
 #[derive(Default)]
 pub struct GrpcTransport {
     identity: Arc<ArcSwapOption<PeerIdentity>>,

@@ -18,7 +18,6 @@ use crate::requests::{AckReport, Change, ChangeError, NotLeading, ProposeError, 
 use crate::types::{Entry, LogId, Proposal, StoredMembership, TypeConfig, Vote};
 use crate::wire::Wire;
 
-/// Returns the error for a malformed message.
 pub(super) fn malformed(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("a peer's message is malformed: {what}"))
 }

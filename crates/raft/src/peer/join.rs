@@ -106,7 +106,7 @@ impl ChannelBinding {
     }
 }
 
-/// A node's description of itself, sent to a joining node.
+/// The information that a node gives about itself in response to a greeting request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Greeting {
     /// The name of the node.
@@ -130,7 +130,7 @@ pub struct Admission {
     pub authority: Vec<u8>,
     /// The root key, wrapped by each seal.
     pub roots: Vec<SealedRoot>,
-    /// The root key in a sealed message to the new node; empty unless a token admitted the node.
+    /// The root key, encrypted for the new node; empty unless a token admitted the node.
     pub letter: Vec<u8>,
 }
 
@@ -141,7 +141,7 @@ pub struct Applicant {
     pub node: NodeId,
     /// The node's public key: an uncompressed point on P-256.
     pub public_key: Vec<u8>,
-    /// The node's public keys for a sealed message; empty if it needs none.
+    /// The public keys for which to encrypt the root key; empty if the node does not need it.
     pub letter_keys: Vec<u8>,
 }
 
@@ -154,13 +154,13 @@ pub trait JoinHost: Send + Sync + 'static {
     /// Returns the secret of the token with this public part, if the token is from this cluster.
     fn secret_of(&self, token: &[u8]) -> Option<Secret>;
 
-    /// Signs the certificate of a new node that has a token or, failing that, the join secret.
+    /// Signs the certificate of a new node. `token` is `None` if the node used the join secret.
     ///
     /// # Errors
     /// Returns a sentence that explains the rejection.
     async fn admit(&self, applicant: Applicant, token: Option<&[u8]>) -> Result<Admission, String>;
 
-    /// Adds a seal of the node that a token admitted.
+    /// Adds a seal to the cluster, on behalf of the node that the token admitted.
     ///
     /// # Errors
     /// Returns a sentence that explains the rejection.

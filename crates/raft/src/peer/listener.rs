@@ -37,7 +37,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(2);
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// How many rejections are logged within `LOG_INTERVAL`.
 const MAX_LOGGED: usize = 256;
-/// Connections that wait to be served.
+/// How many accepted connections may wait to be served.
 const BACKLOG: usize = 16;
 /// Join calls are open to anyone, so concurrent calls and message sizes are tightly limited.
 const JOIN_CALLS: u32 = 2;
@@ -151,12 +151,12 @@ impl PeerListener {
 
 type Slot = tokio::sync::OwnedSemaphorePermit;
 
-/// Recent rejections. Members of another cluster retry several times a second, indefinitely.
+/// Rate-limits the logging of rejections: members of another cluster retry several times a second,
+/// indefinitely.
 #[derive(Default)]
 struct RejectionLog(Mutex<HashMap<(IpAddr, io::ErrorKind), Instant>>);
 
 impl RejectionLog {
-    /// Logs a rejected connection, with a rate limit.
     fn log(&self, from: IpAddr, error: &io::Error) {
         let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         logged.retain(|_, at| at.elapsed() < LOG_INTERVAL);

@@ -68,8 +68,8 @@ impl SeedSearch {
     }
 }
 
-/// Connects to an address, and fails unless `node` responds. The handshake accepts any member,
-/// because a member logs every client that rejects its certificate.
+/// Connects to an address, and fails unless `node` responds. The node id is checked after the
+/// handshake, because a member logs every client that rejects its certificate.
 async fn connect_if(
     address: String,
     node: NodeId,

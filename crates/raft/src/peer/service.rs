@@ -16,7 +16,7 @@ use crate::requests::{Change, MemberInfo, NextRoot, Standing};
 use crate::seams::{NoAnswer, PeerSnapshot};
 use crate::types::Vote;
 
-/// The node at the other end of a connection, by its certificate.
+/// The id of the calling node, taken from its client certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct CallerNodeId(pub(super) NodeId);
 

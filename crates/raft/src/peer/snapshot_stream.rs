@@ -13,10 +13,10 @@ use crate::snapshot_data::{IncomingSnapshot, SnapshotData};
 use crate::types::{LogId, SnapshotMeta, StoredMembership};
 use crate::wire::Wire;
 
-/// Bytes of a snapshot in one message.
+/// How many bytes of a snapshot are sent in one message.
 const SNAPSHOT_CHUNK: usize = 256 << 10;
 
-/// The messages of a snapshot. `vote` is the encoded vote of the leader that sends it.
+/// Streams a snapshot as messages. `vote` is the encoded vote of the sending leader.
 pub(super) fn parts(
     vote: Bytes,
     snapshot: PeerSnapshot,
@@ -72,7 +72,7 @@ pub(super) async fn read_begin(
     read().map_err(invalid)
 }
 
-/// Reads the other messages, and checks the bytes.
+/// Receives the data messages of a snapshot, and verifies its digest.
 pub(super) async fn receive(
     mut parts: Streaming<proto::SnapshotPart>,
     mut incoming: IncomingSnapshot,
@@ -89,7 +89,8 @@ pub(super) async fn receive(
         incoming = written.map_err(failed)?;
     }
     let data = incoming.into_data().map_err(failed)?;
-    // Verify first: a failed installation would stop this node for damage on the leader's disk.
+    // Verify now: otherwise damage on the leader's disk would fail the installation and stop this
+    // node.
     let checking = tokio::task::spawn_blocking(move || check_bytes(&data).map(|()| data));
     let checked = checking.await.map_err(|error| Status::internal(error.to_string()))?;
     checked.map_err(|error| Status::data_loss(error.to_string()))

@@ -1,4 +1,4 @@
-//! The certificates of members. Only its certificate identifies a node.
+//! The TLS certificates of members. A node is identified only by its certificate.
 //!
 //! Every certificate from the cluster's CA has two DNS names. One names the node, so that a client
 //! reaches exactly the node that it dials. The other marks it as a member, for clients that accept
@@ -27,7 +27,7 @@ use crate::realm::{Realm, cluster_suffix, node_id, node_labels};
 /// Why certificates cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
-    /// A file is not PEM, or holds something else.
+    /// A file is not valid PEM, or lacks the expected item.
     #[error("the {what} of this node cannot be read: {cause}")]
     Pem {
         /// The kind of file.

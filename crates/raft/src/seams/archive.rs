@@ -5,7 +5,7 @@ use std::{fmt, io};
 
 use keystead_state::View;
 
-/// Keeps states of a node that differ from those of other members.
+/// Stores copies of a node's diverged state.
 pub trait Archive: Send + Sync + fmt::Debug + 'static {
     /// Writes a state durably under `name`, unless that name exists, and returns its file. `term`
     /// is the Raft term. This call blocks.

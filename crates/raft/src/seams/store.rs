@@ -11,9 +11,9 @@ pub type Row = (Vec<u8>, Vec<u8>);
 pub enum Column {
     /// Log entries by index.
     RaftLog,
-    /// The format, the vote and the log's markers.
+    /// The format, the vote, the commit index and other metadata.
     RaftMeta,
-    /// The state, with the last applied log id beside it.
+    /// The state, and the last applied log id.
     State,
 }
 
@@ -115,7 +115,7 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
     /// Applies a batch: visible to reads at once, durable only after the next [`Store::sync`].
     ///
     /// # Errors
-    /// The fate of the batch is unknown, and the store must not be used again.
+    /// The batch may or may not be written, and the store must not be used again.
     fn write(&self, batch: Batch) -> io::Result<()>;
 
     /// Waits until every batch written so far is on disk.

@@ -73,8 +73,8 @@ pub struct Confirmation {
 
 /// A client for another node.
 ///
-/// Every method fails with `Unreachable` or [`NoAnswer`] when the node did not answer within
-/// `limit`. In particular a node that did not answer has granted nothing.
+/// Every method fails with `Unreachable` or [`NoAnswer`] if the node does not respond within
+/// `limit`. In particular, a missing response never counts as a granted vote.
 #[async_trait::async_trait]
 pub trait Peer: Send + Sync + 'static {
     /// Sends log entries. An empty request is a heartbeat.
@@ -171,7 +171,7 @@ pub trait Peer: Send + Sync + 'static {
     ) -> Result<Result<Standing, ChangeError>, NoAnswer>;
 }
 
-/// Replication without waiting for each answer.
+/// Pipelined replication: sends append requests without waiting for each response.
 #[async_trait::async_trait]
 pub trait Pipeline: Send + Sync {
     /// Sends the requests as they arrive, and returns their responses in the same order.

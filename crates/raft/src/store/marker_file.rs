@@ -7,7 +7,7 @@ use std::path::Path;
 
 use keystead_crypto::digest::sha256;
 
-/// The file is shorter than a sector, which a disk writes atomically.
+/// The size limit of the contents. The file must fit in one sector, which is written atomically.
 const MAX_BYTES: usize = 500;
 const CHECK_BYTES: usize = 8;
 
@@ -18,7 +18,6 @@ pub(super) struct MarkerFile {
 }
 
 impl MarkerFile {
-    /// Opens or creates the file.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         let file =
             File::options().read(true).write(true).create(true).truncate(false).open(path)?;

@@ -116,7 +116,7 @@ impl Tables {
     }
 }
 
-/// `BTreeMap::range` panics on ranges that end before they start.
+/// Whether a range is empty or reversed. `BTreeMap::range` panics on a reversed range.
 fn is_empty(range: &KeyRange) -> bool {
     match range {
         (Bound::Included(first), Bound::Included(last)) => first > last,

@@ -13,7 +13,7 @@ use crate::store::columns::{handle, io_error};
 
 const WRITE_AHEAD_LOG: &str = "log";
 const TABLE: &str = "sst";
-/// RocksDB removes obsolete files after a short delay.
+/// How often to check for obsolete files, which RocksDB removes after a short delay.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_POLLS: usize = 200;
 
@@ -35,7 +35,7 @@ pub(super) fn run(db: &DB, folder: &Path) -> io::Result<()> {
     let tables = files(folder, TABLE)?;
     let mut options = CompactOptions::default();
     options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
-    // Other compactions go on meanwhile.
+    // Let automatic compactions continue during this one.
     options.set_exclusive_manual_compaction(false);
     for column in columns {
         // This call does not report errors.
@@ -44,7 +44,7 @@ pub(super) fn run(db: &DB, folder: &Path) -> io::Result<()> {
 
     let mut old = [logs, tables].concat();
     for _ in 0..MAX_POLLS {
-        // A log to which nothing was written is not replaced.
+        // RocksDB does not replace an empty write-ahead log, so ignore empty files.
         old.retain(|path| fs::metadata(path).is_ok_and(|file| file.len() > 0));
         if old.is_empty() {
             return Ok(());

@@ -172,7 +172,7 @@ fn database_options() -> Result<Options, rocksdb::Error> {
     let mut options = Options::default().get_options_from_string("track_and_verify_wals=true")?;
     options.create_if_missing(true);
     options.create_missing_column_families(true);
-    // Without it the column that is flushed least often would keep old write-ahead logs alive.
+    // Otherwise the least often flushed column would keep old write-ahead logs alive.
     options.set_atomic_flush(true);
     // The default mode silently stops at the first bad record, which would lose acknowledged
     // entries from the middle. This mode tolerates a torn tail and rejects any other damage.

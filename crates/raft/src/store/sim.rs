@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::memory::Tables;
 use crate::seams::{Batch, Column, KeyRange, Order, Row, Store};
 
-/// How many of the batches synced last a damaged disk can lose.
+/// How many of the most recently synced batches a damaged disk can lose.
 const LOSABLE: usize = 64;
 /// How many unsynced watermarks are kept.
 const MAX_WATERMARKS: usize = 16;
@@ -48,7 +48,7 @@ impl SimStore {
         Self::default()
     }
 
-    /// An empty disk that claims to block, so that syncs run on the flusher's own thread.
+    /// Creates an empty disk that reports itself as blocking, so syncs run on the flusher's thread.
     pub fn blocking() -> Self {
         Self { blocks: true, ..Self::default() }
     }

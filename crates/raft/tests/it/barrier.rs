@@ -37,7 +37,7 @@ async fn a_view_after_a_barrier_includes_what_was_acknowledged_before() {
         .collect();
     for number in 1..=500 {
         let (_, index) = node.propose(create_account(number)).await.unwrap();
-        // The writer's own node shows it without a barrier.
+        // The proposing node sees the account without a barrier.
         assert_eq!(created_at(&node.view(), number), Some(index));
         acknowledged.store(index, Ordering::SeqCst);
     }

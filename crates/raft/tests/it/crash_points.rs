@@ -203,7 +203,7 @@ async fn an_installation_that_dies_is_carried_out_again() {
     let made = Folder::format(temporary.path());
     assert!(made.run_child(None).success());
     // Copy the snapshot before the next start, which builds snapshots in a new term. An emptied
-    // node begins with the first term, and must not be older than its snapshot.
+    // node begins in the first term, and its snapshot must not be from a later term.
     let aside = TempDir::new().unwrap();
     copy_files(&made.path.join("snapshots"), aside.path());
     let snapshots = SnapshotStore::in_folder(aside.path()).unwrap();

@@ -18,7 +18,7 @@ use keystead_types::{KeySpec, KeyUsage, Origin};
 use tempfile::TempDir;
 
 const KEY: [u8; 16] = [0x4b; 16];
-/// Tag of the rows of keys.
+/// The first byte of the row key of a KMS key.
 const KEY_ROW: u8 = 0x15;
 
 fn key() -> Option<KeyRef> {
@@ -55,7 +55,7 @@ fn import() -> Command {
     }))
 }
 
-/// Returns the command after which the state tracks deletions that need erasure.
+/// Returns the command that makes the state start tracking deletions that need erasure.
 fn track_erasures() -> Command {
     authorised(Operation::RecordErased(RecordErased::default()))
 }

@@ -95,7 +95,7 @@ async fn a_lost_snapshot_is_made_again() {
     until(|| node.status().purged.is_some()).await;
     node.shutdown().await.unwrap();
 
-    // A snapshot that was being written when the node stopped may still get its file.
+    // A snapshot that was being written at shutdown may still create its file, so retry.
     let snapshots = folder.path().join("snapshots");
     until(|| fs::remove_dir_all(&snapshots).is_ok()).await;
     let node = start(&world, folder.path()).await;

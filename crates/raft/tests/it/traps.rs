@@ -235,7 +235,7 @@ async fn trap_08_a_snapshot_holds_what_it_says() {
     until(|| node.status().snapshot.is_some_and(|(index, _)| index > 100)).await;
     let (index, digest) = node.status().snapshot.unwrap();
 
-    // Another node that has seen exactly the commands up to that index.
+    // Build the same snapshot on a second node that applies only the commands up to `index`.
     let (_, twin) = founded(&World { timings: World::new().timings, ..world }).await;
     for number in order[..=usize::try_from(index).unwrap()].iter().flatten() {
         twin.propose(create_account(*number)).await.unwrap();
@@ -399,7 +399,7 @@ async fn trap_25_a_payload_is_sealed_once_and_stored_as_it_is() {
             }
         }
     }
-    // One megabyte in the log is one megabyte, not several encodings of it.
+    // A 1 MiB command must grow the log by about 1 MiB: the encoding must not inflate it.
     let before = column_bytes(&store, Column::RaftLog);
     let big = Operation::CreateAccount(CreateAccount {
         account: 99,

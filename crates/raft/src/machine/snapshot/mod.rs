@@ -85,7 +85,6 @@ impl Wire for Header {
 }
 
 impl Header {
-    /// The header of a snapshot of this View.
     pub(super) fn new(cluster_id: ClusterId, meta: SnapshotMeta, view: &View) -> Self {
         Self { cluster_id, meta, sealed_roots: view.sealed_roots().to_vec() }
     }
@@ -115,7 +114,6 @@ pub(super) fn write(
     snapshots.finish(draft, header.meta)
 }
 
-/// Writes the bytes of a snapshot.
 pub(super) fn write_to(
     output: impl Write,
     header: &Header,
@@ -187,7 +185,7 @@ pub(super) fn read(
     Ok(view)
 }
 
-/// The header of a snapshot and the digest of its plain records.
+/// Returns the header of a snapshot and the digest of its plaintext records.
 fn summary(data: &SnapshotData) -> io::Result<(Header, [u8; 32])> {
     let (header, _) = Parts::open(data)?;
     let mut digest = [0; 32];
@@ -196,7 +194,7 @@ fn summary(data: &SnapshotData) -> io::Result<(Header, [u8; 32])> {
     Ok((header, digest))
 }
 
-/// The parts of a snapshot after its header, as they were written.
+/// Reads the raw parts that follow a snapshot's header.
 struct Parts<R> {
     reader: R,
     count: u64,

@@ -69,8 +69,8 @@ impl SnapshotStore {
         Self { folder: self.folder.clone(), current, drafting: Mutex::new(()) }
     }
 
-    /// The log index that the current snapshot covers and the digest of its plain records, which
-    /// is the same on every replica.
+    /// Returns the last log index of the current snapshot, and the digest of its plaintext records.
+    /// The digest is the same on every replica.
     pub fn current_digest(&self) -> Option<(u64, [u8; 32])> {
         let current = self.lock();
         let kept = current.as_ref()?;
@@ -167,7 +167,7 @@ impl SnapshotStore {
         Ok(snapshot)
     }
 
-    /// A rename is atomic, and durable once the folder is synced.
+    /// Renames a draft atomically to its final name, and syncs the directory to make that durable.
     fn put_in_place(&self, draft: &Path, meta: &SnapshotMeta) -> io::Result<()> {
         let Some(folder) = &self.folder else { return Ok(()) };
         fs::rename(draft, folder.join(file_name(meta.last_log_id)))?;

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 /// Part of every secret that the tests store. It must never be found in plaintext.
 pub const MARKER: &[u8] = b"plain-marker-4711";
 
-/// A clock that stands still, so that the oracle needs to know no times.
+/// A clock that stands still, so that replaying the commands gives the same timestamps.
 #[derive(Debug)]
 struct Frozen;
 
@@ -68,7 +68,7 @@ impl World {
         options
     }
 
-    /// A node on this store, with its snapshots in memory.
+    /// Starts a node on this store, with its snapshots in memory.
     pub async fn start(&self, store: Arc<dyn Store>) -> Result<Node, StartError> {
         Node::start(self.options(store, SnapshotStore::in_memory())).await
     }
@@ -105,7 +105,7 @@ pub fn tick() -> Command {
     command(Operation::Tick(Tick {}))
 }
 
-/// Returns a command whose log index shows in the state, as the version of the account's key.
+/// Returns a `CreateAccount` command. Its log index becomes the version of the access key.
 pub fn create_account(number: u64) -> Command {
     let mut request_id = vec![0; 32];
     request_id[..8].copy_from_slice(&number.to_be_bytes());
@@ -153,7 +153,7 @@ pub fn replayed(world: &World, view: &View) -> View {
     commands.sort_by_key(|(index, _)| *index);
     let mut oracle = View::empty();
     if view.is_initialised() {
-        // After the membership and the first leader's blank entry.
+        // Index 2 follows the membership entry and the first leader's blank entry.
         keystead_state::apply(&mut oracle, 2, &world.initialise()).unwrap();
     }
     for (index, command) in commands {
