@@ -45,7 +45,7 @@ impl NewAccount {
 /// Creates an account with its root access key, unless the account exists.
 ///
 /// # Errors
-/// The account exists with another access key, or its creation is not acknowledged.
+/// The account exists with another access key, or the cluster did not acknowledge the command.
 pub fn ensure_account<'a>(
     server: &'a RegionServer,
     new: &'a NewAccount,

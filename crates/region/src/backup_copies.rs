@@ -31,7 +31,7 @@ pub struct S3Location {
 pub struct Copies {
     /// The backups that this cluster wrote, oldest first.
     pub own: Vec<String>,
-    /// Backups that may contain this cluster's keys, although it cannot prove that it wrote them.
+    /// Backups that may contain this cluster's keys, but that are not proven to be its own.
     pub unproven: Vec<String>,
 }
 
@@ -91,7 +91,7 @@ impl CopyDestination {
         CopyStatus { place: self.text.clone(), age, failure: known.failure.clone() }
     }
 
-    /// Returns the copies made before `time`, or the destination itself if it was never listed.
+    /// Returns the paths of copies made before `time`, or the destination's if it was never listed.
     pub fn made_before(&self, time: SystemTime) -> Vec<String> {
         let known = self.lock();
         let Some(names) = &known.names else { return vec![self.text.clone()] };

@@ -25,7 +25,7 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Runs a test restore of `backup` in a separate process, so that it cannot affect this one.
+    /// Runs a test restore of `backup` in a child process, so that it cannot affect the node.
     pub fn rehearse(&self, backup: &Path) -> io::Result<()> {
         let mut command = Command::new("/proc/self/exe");
         command.args(&self.rehearsal).arg(backup).stdin(Stdio::null());

@@ -10,7 +10,7 @@ pub fn now() -> UnixMillis {
     test_clock::shift(ServerClock.unix_millis())
 }
 
-/// The machine's clocks, as Raft uses them.
+/// The machine's clocks, as an implementation of Raft's `Clock`.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ServerClock;
 
@@ -47,7 +47,7 @@ mod test_clock {
         UnixMillis(time.0.saturating_add_signed(seconds.saturating_mul(1000)))
     }
 
-    /// Simulates elapsed time. All nodes of a Region share the shift, and no node checks it.
+    /// Fast-forwards time on all nodes of a Region alike. Clock skew checks ignore this shift.
     pub(super) fn shift(time: UnixMillis) -> UnixMillis {
         moved(time, seconds("KEYSTEAD_TEST_CLOCK"))
     }

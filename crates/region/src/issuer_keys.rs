@@ -1,6 +1,6 @@
-//! Stores the keys of token issuers in the data directory, so that a node that starts during an
-//! issuer's outage has them. They are sealed, because a modified key set would accept forged
-//! tokens.
+//! Caches the public keys of token issuers in the data directory, for a node that starts during an
+//! issuer's outage. The files are sealed, because an attacker who could modify a key set could
+//! forge tokens.
 
 use std::io;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use keystead_types::{Issuer, lower_hex};
 
 use crate::region::RegionServer;
 
-/// The subdirectory of the data directory.
+/// The subdirectory of the data directory that holds the key sets.
 const FOLDER: &str = "issuers";
 
 /// The store for a Region's issuer key sets. An in-memory Region stores nothing.
@@ -35,7 +35,7 @@ impl IssuerKeys<'_> {
     }
 }
 
-/// Returns the data that binds a sealed key set to its issuer, so that it is invalid for others.
+/// Returns the associated data (AAD) that binds a sealed key set to its issuer.
 fn binding(issuer: &Issuer) -> Vec<u8> {
     format!("issuer keys {issuer}").into_bytes()
 }

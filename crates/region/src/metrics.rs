@@ -12,7 +12,7 @@ use metrics::{
 
 use crate::security::UnsafeUse;
 
-/// Describes the metrics to the recorder.
+/// Registers the descriptions of all metrics with the recorder.
 pub fn describe() {
     describe_node();
     describe_work();
@@ -288,7 +288,7 @@ pub fn key_store_call(kind: &'static str, succeeded: bool) {
     counter!("keystead_key_store_calls_total", "kind" => kind, "result" => result).increment(1);
 }
 
-/// Sets the number of automatic seals that this node could start with.
+/// Sets the number of automatic seals that this node could open if it restarted now.
 #[expect(clippy::cast_precision_loss, reason = "a gauge is a floating-point number")]
 pub fn automatic_seals(usable: usize) {
     gauge!("keystead_automatic_seals").set(usable as f64);

@@ -1,4 +1,4 @@
-//! Renders policies with the current names of the users and roles that they refer to by unique id.
+//! Renders stored policies, which refer to users and roles by unique id, with their current ARNs.
 
 use keystead_state::{Policy, View};
 

@@ -14,6 +14,6 @@ pub struct NextRootKey {
     pub root: Arc<RootKey>,
     /// The ids of the seals that existed when the key was prepared.
     pub replaced: Vec<String>,
-    /// The members that receive the key, and may already know it.
+    /// The members that the key is sent to. They may already have it.
     pub members: BTreeMap<NodeId, String>,
 }

@@ -1,6 +1,6 @@
-//! Pagination. A marker is the id of a page's last item, sealed for one list: it cannot be forged,
-//! and is invalid for other operations, accounts or arguments. Items are ordered by id, so an item
-//! that exists throughout is listed exactly once, even if others are added or removed.
+//! Pagination. A marker is the encrypted id of a page's last item. It cannot be forged, and is
+//! invalid for other operations, accounts or arguments. Items are ordered by id, so an item that
+//! exists throughout is listed exactly once, even if others are added or removed.
 
 use std::io;
 
@@ -11,7 +11,7 @@ use keystead_crypto::keyring::{Keyring, Purpose};
 use keystead_types::AccountId;
 use serde::Serialize;
 
-/// A page ends with the item that brings it to this size, measured as JSON.
+/// The JSON size at which a page is full. The item that reaches this size is still included.
 pub const PAGE_BYTES: usize = 1024 * 1024;
 
 /// The size of the items of a page so far.
@@ -73,7 +73,7 @@ impl<'a> List<'a> {
         Self { keyring, binding }
     }
 
-    /// Builds a page from `items`, which start after the marker. `id` gives the next marker's id.
+    /// Builds a page from `items`, which start after the marker. `id` returns an item's id.
     ///
     /// # Errors
     /// The random generator or the cryptographic library failed.

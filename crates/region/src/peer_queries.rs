@@ -20,7 +20,7 @@ pub trait PeerQueries: Send + Sync {
     /// Returns the peer's replica of `key`, or `None` if the peer's release lacks this query.
     ///
     /// # Errors
-    /// A sentence that says why the query failed.
+    /// A message that explains why the query failed.
     async fn describe_replica(
         &self,
         view: &View,

@@ -16,11 +16,11 @@ pub struct PeerStatus {
     pub failure: Option<String>,
     /// The time since which the peer has been unreachable.
     pub unreachable_since: Option<UnixMillis>,
-    /// The log index at the first valid response. An older View lacks the effects of that response.
+    /// The applied log index at the first valid response. Older Views lack that response's effects.
     first_response_index: Option<u64>,
 }
 
-/// How long after startup requests for multi-Region keys wait for the peers to respond.
+/// The period after startup during which multi-Region key requests wait for the peers to respond.
 const STARTUP_WAIT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long the keys of a rolled-back Region wait for updates from its peers.
@@ -50,7 +50,7 @@ impl PeerTracker {
     }
 
     /// Records a valid response from a peer; `view` must include the effects of that response. If
-    /// the peer was unreachable, returns since when.
+    /// the peer was unreachable until now, returns the start of the outage.
     pub fn record_success(&self, region: &Region, view: &View) -> Option<UnixMillis> {
         let mut status = self.lock();
         let status = status.entry(region.clone()).or_default();
@@ -94,9 +94,9 @@ impl PeerTracker {
         waited || self.first_response_index(view, key).is_some_and(|index| view.applied() < index)
     }
 
-    /// Returns whether `view` includes a response to this process from every peer that has a
-    /// related key and that this Region has ever met. Until then, this Region may have been rolled
-    /// back, and another Region may have the primary key. Lost Regions are not waited for.
+    /// Returns whether each peer with a related key has responded since startup, as of `view`.
+    /// Until then, this Region may have been rolled back, and another Region may have the primary
+    /// key. Lost Regions, and peers that never exchanged messages with this Region, are ignored.
     pub fn peers_have_responded(&self, view: &View, key: &Key) -> bool {
         self.first_response_index(view, key).is_some_and(|index| view.applied() >= index)
     }

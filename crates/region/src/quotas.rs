@@ -4,13 +4,13 @@ use keystead_policy::MAX_KEY_POLICY_BYTES;
 
 use crate::throttle::RequestQuotas;
 
-/// The quotas of a Region, as this node is configured.
+/// The quotas of a Region, from this node's configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Quotas {
     /// Limits on the resources in the replicated state.
     pub resources: keystead_state::Quotas,
-    /// The maximum size of a key policy in bytes. This check does not depend on the state, so the
-    /// node that receives the request makes it.
+    /// The maximum size of a key policy in bytes. The node that receives the request enforces it,
+    /// because the check does not depend on the replicated state.
     pub policy_size: usize,
     /// Requests per second.
     pub requests: RequestQuotas,

@@ -47,7 +47,7 @@ use crate::uses::{IdentityUses, KeyUses};
 const CACHED_MATERIALS: usize = 10_000;
 /// The capacity of the cache of signing keys. There is one per access key, day and service.
 const CACHED_SIGNING_KEYS: usize = 10_000;
-/// Binds the sealed private key of the cluster's CA to its purpose. No access key has this id.
+/// The associated data (AAD) of the cluster CA's sealed private key. It equals no access key id.
 const AUTHORITY_BINDING: &[u8] = b"cluster authority";
 /// The default interval at which key usage is reported to the replicated state.
 const USE_INTERVAL: Duration = Duration::from_secs(60);
@@ -97,7 +97,7 @@ pub struct RegionServer {
     pub backup_failure: ArcSwapOption<String>,
     /// The root key that this node has prepared for a rotation.
     pub next_root: Mutex<Option<Arc<NextRootKey>>>,
-    /// The root key under a new seal whose shares are not confirmed yet.
+    /// The root key, wrapped by a new seal whose shares the operator has not confirmed yet.
     pub next_seal: Mutex<Option<SealedRoot>>,
 }
 
@@ -207,7 +207,7 @@ impl RegionServer {
         Self { throttle: Throttle::new(quotas.requests.clone()), quotas, ..self }
     }
 
-    /// Sets the checks of `[security]`.
+    /// Sets which checks of the `[security]` section are enabled.
     #[must_use]
     pub fn with_security(self, security: Security) -> Self {
         Self { security, ..self }
@@ -297,12 +297,12 @@ impl RegionServer {
         self.removed.store(true, Ordering::Relaxed);
     }
 
-    /// Returns this node's latest View without a barrier, so it may lag behind the leader's.
+    /// Returns this node's latest View without a read barrier, so it may lag behind the leader's.
     pub fn view(&self) -> Arc<View> {
         self.node.view()
     }
 
-    /// Waits for a View that includes everything acknowledged before this call.
+    /// Read barrier: waits for a View that includes all writes acknowledged before this call.
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, Error> {
         self.node.barrier(deadline.into()).await.map_err(|error| unavailable(&error))
     }
@@ -345,7 +345,7 @@ impl RegionServer {
             principal: "system".into(),
             authorised_at: u64::MAX,
             version: match operation {
-                // A new cluster has no member with an older version than this node.
+                // No member of a new cluster is older than this node, so use the highest version.
                 command::Operation::Initialise(_) => self.node.max_cluster_version(),
                 _ => required_version(&operation),
             },
@@ -543,7 +543,7 @@ impl RegionServer {
     /// Returns a peer's replica of `key`, or `None` if the peer's release lacks this query.
     ///
     /// # Errors
-    /// A sentence that says why the query failed.
+    /// A message that explains why the query failed.
     pub async fn describe_replica(
         &self,
         view: &View,

@@ -1,12 +1,12 @@
-//! The section `[security]` of the configuration: checks that earlier releases did not make, and
-//! that are therefore off unless the configuration turns them on.
+//! The `[security]` section of the configuration. Its checks are off by default, because earlier
+//! releases did not make them.
 
 /// The security checks that are enabled on this node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Security {
-    /// A session token in a gRPC call needs the proof of its secret access key.
+    /// Whether a gRPC call with a session token must prove possession of the secret access key.
     pub require_token_proof: bool,
-    /// An alias that publishes a key needs `kms:PublishKey`.
+    /// Whether an alias that publishes a key requires the permission `kms:PublishKey`.
     pub require_publish_permission: bool,
 }
 

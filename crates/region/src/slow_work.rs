@@ -16,8 +16,8 @@ const MAX_WAITING: usize = 1000;
 /// The nice value of background threads: the lowest priority.
 const NICENESS: i32 = 19;
 
-/// A bounded number of threads for slow work, which accounts get in round-robin order, and a
-/// bounded queue of waiting requests.
+/// A bounded pool of threads for slow work, with a bounded queue of waiting requests. Accounts are
+/// served in round-robin order.
 #[derive(Debug)]
 pub struct SlowWork {
     threads: Arc<FairSemaphore<AccountId>>,

@@ -25,8 +25,8 @@ pub trait Use: Clone + PartialEq {
     /// Returns the time of the use.
     fn at(&self) -> UnixMillis;
 
-    /// Returns the last use that `view` records: zero if never used, `None` if the resource is
-    /// gone.
+    /// Returns the time of the last use that `view` records: zero if the resource was never used,
+    /// `None` if it was deleted.
     fn last_use_in(&self, view: &View) -> Option<UnixMillis>;
 }
 
@@ -64,7 +64,7 @@ impl Use for IdentityUse {
     }
 }
 
-/// The latest uses that this node saw, kept until the state records these uses or later ones.
+/// The latest use of each resource on this node, kept until the replicated state has caught up.
 pub struct Uses<U: Use> {
     shards: [Mutex<HashMap<U::Id, U>>; SHARDS],
     hasher: RandomState,

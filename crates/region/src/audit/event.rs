@@ -69,7 +69,7 @@ impl KeyEvent {
         Ok(Self { service_event_details: Some(details), ..event })
     }
 
-    /// Creates the event for a change to a multi-Region key made by a related key's Region.
+    /// Creates the event for a change that another Region made to this multi-Region key.
     ///
     /// # Errors
     /// The random generator failed.

@@ -63,7 +63,7 @@ impl LineFile {
     }
 
     fn lock(&self) -> MutexGuard<'_, OpenFile> {
-        // A panic leaves at worst an incomplete line, as a full disk does.
+        // Poisoning is harmless: a panic leaves at worst an incomplete line, as a full disk does.
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

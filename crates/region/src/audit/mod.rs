@@ -77,7 +77,7 @@ impl AuditTrail {
         Self { sink: Sink::StandardError, copies: None }
     }
 
-    /// Keeps a copy of each record in memory.
+    /// Sets the buffer that keeps a copy of each record in memory.
     #[must_use]
     pub fn copied_to(self, copies: Option<Arc<Recent>>) -> Self {
         Self { copies, ..self }

@@ -62,7 +62,7 @@ struct Identity {
 }
 
 impl Operator {
-    /// Returns this process as an operator, for changes that it makes before it serves requests.
+    /// Returns the operator identity of this process, for changes made before it serves requests.
     pub fn this_process() -> Self {
         let process = i32::try_from(std::process::id()).ok();
         Self::Local { user: rustix::process::getuid().as_raw(), process }

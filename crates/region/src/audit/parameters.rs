@@ -115,9 +115,9 @@ impl Parameters {
     }
 }
 
-/// The number of characters that are kept of a value that is too long.
+/// The number of leading characters to keep when a value is truncated.
 const PREFIX_CHARS: usize = 256;
-/// The maximum size of a shortened value.
+/// The maximum size of a truncated value. Values up to this size are never truncated.
 const MAX_SHORTENED_BYTES: usize = 2048;
 
 impl Item {

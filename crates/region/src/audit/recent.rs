@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Enough for about 30,000 records.
+/// The maximum total size of the kept records: enough for about 30,000.
 const MAX_BYTES: usize = 32 * 1024 * 1024;
 
 #[derive(Debug, Default)]

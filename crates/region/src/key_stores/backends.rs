@@ -1,5 +1,5 @@
-//! The XKS proxies and HSMs that the operator lets accounts use. A node calls no others: otherwise
-//! any account could make the node probe its network.
+//! The XKS proxies and HSMs that the operator has configured for accounts. A node connects only to
+//! these backends, because otherwise any account could make the node probe its network.
 
 use std::time::Duration;
 
@@ -78,7 +78,7 @@ impl Backends {
 }
 
 impl Hsm {
-    /// Returns whether `trust_anchor` is the configured one, ignoring white space, or none is set.
+    /// Returns whether `trust_anchor` equals the configured anchor, if any, ignoring white space.
     pub fn accepts(&self, trust_anchor: &str) -> bool {
         let visible = |text: &str| text.bytes().filter(u8::is_ascii_graphic).collect::<Vec<_>>();
         self.trust_anchor.as_deref().is_none_or(|own| visible(own) == visible(trust_anchor))
@@ -89,7 +89,7 @@ impl Hsm {
         self.ask(&Request::Check).await.map(drop).inspect_err(|fault| fault.log(store_id))
     }
 
-    /// Returns whether the token has seen a wrong PIN since the last login.
+    /// Returns whether the token reports a failed login since its last successful one.
     pub(super) async fn counts_wrong_pins(&self) -> Result<bool, Fault> {
         Ok(self.ask(&Request::CountsWrongPins).await? == [1])
     }

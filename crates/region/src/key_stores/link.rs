@@ -21,14 +21,14 @@ const MAX_IN_FLIGHT: usize = 128;
 /// A failing store is logged at most once in this interval.
 const LOG_EVERY: Duration = Duration::from_secs(60);
 
-/// Returns the HSM label for a key that this incarnation of the cluster creates. A restored cluster
-/// uses other labels, so it never destroys a key that the original may still use.
+/// Returns the HSM label for a new key. The label includes the cluster's incarnation, so that a
+/// restored cluster never destroys a key that the original cluster may still use.
 pub fn label(view: &View, store_id: &str, key: KeyId) -> String {
     format!("keystead/{store_id}/{key}/{}", view.incarnation().0)
 }
 
 pub struct Link {
-    /// The revision of the store that this link was created for.
+    /// The revision of the store at the time this client was created.
     pub(super) revision: u64,
     store_id: String,
     kind: Kind,
@@ -80,7 +80,7 @@ impl Link {
         &self.store_id
     }
 
-    /// Logs in to the HSM, unless this link has a session.
+    /// Logs in to the HSM, unless this client already has a session.
     pub(super) async fn log_in(&self) -> Result<(), Fault> {
         self.call_hsm(Request::Check).await.map(drop)
     }

@@ -28,11 +28,11 @@ pub use link::{Link, label};
 pub use pin_tries::TrialReason;
 use pin_tries::{PinAttempt, PinLimiter};
 
-/// This node's links to custom key stores, by store id.
+/// This node's clients for custom key stores, by store id.
 #[derive(Default)]
 pub struct Links {
     pub backends: Backends,
-    /// The login state of each store. It outlives links, so only new settings retry a wrong PIN.
+    /// Login state by store. It outlives clients, so a wrong PIN is retried only with new settings.
     logins: Mutex<HashMap<String, (KeyStoreSettings, LoginState)>>,
     pin_tries: PinLimiter,
     trials: Mutex<HashMap<AccountId, Arc<Semaphore>>>,
@@ -44,7 +44,7 @@ impl Links {
         Self { backends, ..Self::default() }
     }
 
-    /// Returns the cached link to `store`, or creates one for the store's revision.
+    /// Returns the cached client for `store`, or creates one for the store's revision.
     pub fn to(&self, store: &KeyStore, keyring: &Keyring) -> Result<Arc<Link>, Fault> {
         let mut open = lock(&self.open);
         let known = open.get(&store.id);
@@ -58,15 +58,15 @@ impl Links {
         Ok(link)
     }
 
-    /// Limits an account's concurrent trials of settings: each has its own connection or process.
+    /// Limits an account's concurrent settings tests, as each needs its own connection or process.
     pub fn begin_trial(&self, account: AccountId) -> Result<OwnedSemaphorePermit, Fault> {
         let mut trials = lock(&self.trials);
         let new = || Arc::new(Semaphore::new(KEY_STORES_PER_ACCOUNT));
         trials.entry(account).or_insert_with(new).clone().try_acquire_owned().or(Err(Fault::Busy))
     }
 
-    /// Creates an uncached link, to test settings that are not known to work. For an HSM, it also
-    /// logs in, if the account may try another PIN.
+    /// Creates an uncached client to test unverified settings. For an HSM, it also logs in, unless
+    /// the account has reached its limit of wrong PINs.
     pub async fn trial(
         &self,
         view: &View,
@@ -108,7 +108,7 @@ impl Links {
         let secret = secret.ok_or(Fault::Internal)?;
         let mut all = lock(&self.logins);
         let (settings, logins) = all.entry(store.id.clone()).or_default();
-        // Renaming a store must not retry a wrong PIN.
+        // Ignore the name, so that renaming a store does not cause a retry of a wrong PIN.
         let new = KeyStoreSettings { name: String::new(), ..store.settings() };
         if *settings != new {
             (*settings, *logins) = (new, LoginState::default());
@@ -116,7 +116,7 @@ impl Links {
         Link::new(&self.backends, store, secret, logins.clone())
     }
 
-    /// Closes the links to stores that were changed or deleted.
+    /// Closes the clients of stores that were changed or deleted.
     pub fn close_outdated(&self, view: &View) {
         lock(&self.logins).retain(|id, _| view.key_stores().get(id).is_some());
         lock(&self.open).retain(|id, link| {
@@ -135,7 +135,7 @@ pub fn seal_secret(keyring: &Keyring, store_id: &str, secret: &str) -> Result<Ve
     sealed.map_err(|_| messages::internal())
 }
 
-/// Returns the data that binds a sealed secret to its store. It cannot equal an access key id.
+/// Returns the associated data (AAD) of a store's secret. It never equals an access key id.
 fn binding(store_id: &str) -> Vec<u8> {
     format!("key store {store_id}").into_bytes()
 }

@@ -1,8 +1,8 @@
-//! Limits the wrong PINs that an account tries on an HSM.
+//! Limits failed HSM logins per account, so that one account cannot lock out the others.
 //!
-//! A token counts wrong PINs for all accounts together and does not report its limit, which may be
-//! three. A successful login resets the count. So while other accounts depend on the token, an
-//! account may add only one wrong PIN, and the node then logs in with a connected store's PIN.
+//! A token counts the wrong PINs of all accounts together and does not report its limit, which may
+//! be three. So on a shared token an account gets only one failed attempt. The node then resets the
+//! token's counter by logging in with the known good PIN of a connected store.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,11 +16,11 @@ use super::link::Link;
 use crate::clock;
 
 /// The maximum number of wrong PINs per account and token within `WINDOW_MS`. The node's own logins
-/// reset the token's count, so only this constant limits guessing.
+/// reset the token's failure counter, so only this constant limits PIN guessing.
 const MAX_WRONG_PINS: usize = 3;
 const WINDOW_MS: u64 = 3_600_000;
 
-/// The reason for trying settings that are not known to work.
+/// Why a login with an unverified PIN is attempted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TrialReason {
     /// The store is being connected. Only the leader connects stores.
@@ -52,7 +52,7 @@ pub(super) struct PinAttempt {
     pub link: Link,
     /// Whether another account has a connected store or keys on the token.
     pub is_shared: bool,
-    /// A new link to a connected store on the same token, used to reset the token's count.
+    /// A new client of a connected store on the same token. Its login resets the failure counter.
     pub connected: Option<Link>,
 }
 
@@ -100,8 +100,8 @@ impl PinAttempt {
         result.map(|()| self.link)
     }
 
-    /// Returns how many wrong PINs the account may leave in the token's count. Beyond that number,
-    /// it may try only while the token reports no wrong PINs.
+    /// Returns how many failed logins the account may make before the token's failure flag is
+    /// checked. After that, the account may try only while the flag is clear.
     fn unchecked_tries(&self) -> usize {
         match (self.is_shared, self.reason) {
             (false, _) => MAX_WRONG_PINS,

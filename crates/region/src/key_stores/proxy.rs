@@ -1,4 +1,4 @@
-//! The client of the XKS proxy API. It checks everything in a response that can be checked.
+//! The client of the XKS proxy API. It validates each response as far as possible.
 
 use futures::future::BoxFuture;
 use http::header::{CONTENT_TYPE, HOST};

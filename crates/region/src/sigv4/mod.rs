@@ -4,9 +4,9 @@
 //! This module does no I/O and reads no clock: the caller passes the time, Regions and services.
 //! Errors are reported in the order of these steps:
 //!
-//! 1. [`parse`]: no `Authorization`, or one that cannot be read, or no usable date;
+//! 1. [`parse`]: a missing or malformed `Authorization` header or date;
 //! 2. [`Authorization::check`]: Region, service, scope date, clock, kind of credential;
-//! 3. the caller looks the secret up (unknown: [`Rejection::InvalidToken`]);
+//! 3. the caller's lookup of the secret: [`Rejection::InvalidToken`] if it is unknown;
 //! 4. [`verify`]: unsigned headers, the body's hash, the signature.
 
 mod key;
@@ -51,8 +51,8 @@ pub fn verify(
     check_signature(request, authorization, key, &body_hash, expect.path)
 }
 
-/// Verifies the signature of a forwarded request without its body. Only the signed payload value is
-/// known: a hash, or S3's placeholder such as `UNSIGNED-PAYLOAD`.
+/// Verifies the signature of a forwarded request whose body is not available. `payload` is the
+/// signed payload value: a hash, or an S3 placeholder such as `UNSIGNED-PAYLOAD`.
 ///
 /// # Errors
 /// As [`verify`]; also if the payload value is missing, or the header and `payload` disagree.

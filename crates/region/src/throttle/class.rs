@@ -27,8 +27,8 @@ macro_rules! classes {
     };
 }
 
-// Cryptography and reads get ten times AWS's quota in an ordinary Region. Operations that AWS
-// limits to tens per second or less, as they wait for many services there, get a node's capacity.
+// Cryptography and reads get ten times AWS's quota for an ordinary Region. Operations that AWS
+// limits to tens per second or less (they call many services there) may use a node's full capacity.
 classes! {
     /// Cryptography with symmetric and HMAC keys, and random bytes.
     Symmetric = "symmetric", 100_000;

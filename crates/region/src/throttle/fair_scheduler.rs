@@ -1,5 +1,5 @@
-//! Fair scheduling: accounts that compete for processors get them in round-robin order. So one
-//! account delays another by a few steps of its requests, not by all of its requests.
+//! Fair scheduling: accounts that compete for processors get them in round-robin order. A busy
+//! account thus delays another by only a few polls, not by its whole backlog of requests.
 //!
 //! A request's account is known only after authentication, which is much of the work. So a
 //! connection is scheduled as the account that last used it, and a new one by its IP address.
@@ -22,7 +22,7 @@ pub struct FairScheduler(Arc<FairSemaphore<SchedulingKey>>);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum SchedulingKey {
     Account(AccountId),
-    /// For IPv6, the /64 network, because one machine can use all of its addresses.
+    /// The client's IP address. For IPv6 it is the /64 network, which one machine can use in full.
     Address(IpAddr),
 }
 
@@ -33,7 +33,7 @@ pub struct Connection {
     account: AtomicU64,
 }
 
-/// No account has this number.
+/// The value of `Connection::account` until an account is known. No account has this number.
 const NO_ACCOUNT: u64 = u64::MAX;
 
 impl Connection {
@@ -68,15 +68,15 @@ impl FairScheduler {
         Self(FairSemaphore::new(available_parallelism().map_or(1, usize::from), usize::MAX))
     }
 
-    /// Runs a request. Each step, from one wait to the next, takes a turn. A request that waits for
-    /// the disk, for other nodes or for slow work holds no turn.
+    /// Runs a request, and acquires a permit for each poll of its future. A request that waits for
+    /// the disk, for other nodes or for slow work holds no permit.
     pub async fn run<T>(&self, by: &Connection, answering: impl Future<Output = T>) -> T {
         let mut answering = pin!(answering);
         loop {
             let turn = self.0.take(by.scheduling_key()).await;
             if self.0.taken() > 1 {
                 // The runtime runs ready tasks first in, first out. So yield here, to let all ready
-                // tasks queue for their turn before this step starts.
+                // tasks queue for a permit before this poll starts.
                 yield_to_ready_tasks().await;
             }
             if let Poll::Ready(answer) = futures::poll!(&mut answering) {

@@ -37,8 +37,8 @@ impl<K: Copy + Eq + Hash> FairSemaphore<K> {
         Arc::new(Self { permits, max_waiting, queue: Mutex::new(queue) })
     }
 
-    /// Waits for a permit. Returns `None` if the account already has as many waiters as the queue
-    /// has room left: one account alone can fill half of the queue, and two a third each.
+    /// Waits for a permit. Returns `None` if the account has at least as many waiters as the queue
+    /// has free slots. So one account can fill half of the queue, and two accounts a third each.
     pub async fn take(self: &Arc<Self>, account: K) -> Option<Permit<K>> {
         let coming = {
             let mut queue = self.queue();

@@ -26,8 +26,8 @@ pub use fair_semaphore::FairSemaphore;
 
 /// The maximum number of concurrent requests, including unauthenticated ones.
 const MAX_IN_FLIGHT: usize = 10_000;
-/// The maximum number of concurrent authenticated requests. More would only add latency: a hundred
-/// keep a node busy.
+/// The maximum number of concurrent authenticated requests. More would only add latency, because a
+/// hundred requests already keep a node busy.
 const MAX_ADMITTED: usize = 4096;
 /// The maximum number of accounts whose usage is tracked. An evicted account starts again with full
 /// buckets.
@@ -72,7 +72,7 @@ impl Default for RequestQuotas {
 }
 
 impl RequestQuotas {
-    /// Creates quotas with specific rates for `accounts`, and the rates `others` for the rest.
+    /// Creates quotas with specific rates for `accounts`, and `default_rates` for all others.
     pub fn new(others: Rates, accounts: HashMap<AccountId, Rates>) -> Self {
         Self { others, accounts }
     }
@@ -122,8 +122,8 @@ impl Throttle {
         }
     }
 
-    /// Counts a new request as in flight, unless too many are. Its account is not known yet, but an
-    /// account's excess requests are rejected soon afterwards.
+    /// Counts a new request as in flight, up to `MAX_IN_FLIGHT`. The account is not known yet; the
+    /// per-account limits apply soon afterwards.
     ///
     /// # Errors
     /// `ThrottlingException`.
@@ -148,8 +148,8 @@ impl Throttle {
         Err(refused("quota", class.name()))
     }
 
-    /// Admits a request of an account. No account gets more slots than remain free: one account
-    /// alone gets half of the slots, and two get a third each. So there is always a slot for
+    /// Admits a request, unless its account holds as many slots as remain free. So one account can
+    /// take half of the slots, and two accounts a third each, which always leaves a slot for
     /// another account.
     ///
     /// # Errors
