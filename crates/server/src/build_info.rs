@@ -7,8 +7,8 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 static COMMIT: OnceLock<&str> = OnceLock::new();
 
-/// Records the commit, once. Only the binary crate knows it at compile time: otherwise every commit
-/// would compile this crate again.
+/// Records the commit, once. The binary crate passes it in, because a compile-time constant here
+/// would make every commit recompile this crate.
 pub fn set_commit(commit: &'static str) {
     COMMIT.get_or_init(|| commit);
 }

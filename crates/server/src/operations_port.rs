@@ -19,7 +19,7 @@ use tokio::sync::{Mutex, Semaphore, watch};
 use crate::gauges;
 use crate::readiness::Readiness;
 
-/// How often metrics are refreshed without a scrape: for OTLP, and to sum up histograms.
+/// How often metrics are refreshed without a scrape: for OTLP export, and to aggregate histograms.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a scrape waits for fresh values before it uses the previous ones.

@@ -13,7 +13,7 @@ use keystead_region::region::RegionServer;
 use keystead_types::Region;
 use tokio::sync::watch;
 
-/// How long to wait for the barrier of each Region.
+/// The timeout of each Region's read barrier (a linearizable read).
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How often readiness is checked for watchers.
@@ -50,7 +50,7 @@ pub(crate) enum NotReady {
     /// The process is shutting down, and will never accept new requests again.
     #[error("shutting down")]
     Draining,
-    /// The barrier of a Region failed.
+    /// A Region's read barrier failed, for example because there is no quorum.
     #[error(transparent)]
     Barrier(#[from] Error),
     /// Requests would fail, because they cannot be audited.
@@ -76,7 +76,7 @@ impl Readiness {
         Self { regions: OnceLock::from(regions), ..Self::starting() }
     }
 
-    /// Sets the gate of a node that may be sealed.
+    /// Sets the unseal handle, so that readiness can report "sealed".
     #[must_use]
     pub fn behind(self, gate: Arc<Gate>) -> Self {
         Self { gate: Some(gate), ..self }
@@ -97,7 +97,7 @@ impl Readiness {
         self.audit.as_deref()
     }
 
-    /// Returns the gate through which the node gets its root key.
+    /// Returns the handle that seals and unseals the node.
     pub(crate) fn gate(&self) -> Option<&Arc<Gate>> {
         self.gate.as_ref()
     }
@@ -112,7 +112,7 @@ impl Readiness {
 
     /// Marks the process as started with these Regions, which never change afterwards.
     pub fn started(&self, regions: Vec<Arc<RegionServer>>) {
-        // A second call would pass the same Regions.
+        // Ignore the error: a second call would pass the same Regions.
         let _ = self.regions.set(regions);
     }
 

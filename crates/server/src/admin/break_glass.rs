@@ -24,7 +24,7 @@ use crate::admin::refusal::refused;
 /// The maximum number of secrets in one call. No seal has more shares.
 const MAX_SECRETS: usize = 255;
 
-/// Rejects the call unless `secrets` open one of the manual seals in `roots`.
+/// Rejects the call unless `secrets` open a manual seal (passphrase or shares) in `roots`.
 pub(super) async fn authorise(
     cluster: Option<ClusterId>,
     roots: &[SealedRoot],

@@ -61,7 +61,7 @@ struct Remote {
 }
 
 impl Service for Remote {
-    /// The handshake rules out `None`, and every call would reject it.
+    /// `None` cannot occur after a successful handshake, and every call would reject it.
     type ConnectionInfo = Option<Operator>;
 
     fn connection_info(

@@ -95,7 +95,7 @@ impl AdminSocket {
     /// See [`AdminSocketError`].
     pub async fn bind(path: &Path) -> Result<Self, AdminSocketError> {
         let failed = |cause| AdminSocketError::Io { path: path.to_owned(), cause };
-        // The lock lives as long as the socket, so two processes never both find it abandoned.
+        // Hold the lock while the socket exists, so that two processes cannot both replace it.
         let lock = lock(path)?;
         remove_abandoned(path).await?;
         let socket = UnixSocket::new_stream().map_err(failed)?;
@@ -170,11 +170,11 @@ impl DataDirectoryLock {
         let owner = std::fs::metadata(folder).map_err(failed)?.uid();
         let own = own_user().map_err(failed)?;
         let other_owner = || AdminSocketError::OtherOwner(folder.to_owned(), owner);
-        // The node could not read the files that root would write.
+        // Reject root, because the node could not read the files that root would write.
         if own == 0 && owner != 0 {
             return Err(other_owner());
         }
-        // A Kubernetes volume belongs to root, and the node writes to it through its group.
+        // Allow another owner: a Kubernetes volume belongs to root, and the node has group access.
         let lock = lock(&folder.join(AdminSocket::NAME)).map_err(|error| match error {
             AdminSocketError::Io { cause, .. }
                 if owner != own && cause.kind() == io::ErrorKind::PermissionDenied =>

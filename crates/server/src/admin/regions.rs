@@ -14,7 +14,7 @@ use crate::admin::refusal::refused;
 /// The maximum number of endpoints of a peer.
 const MAX_ENDPOINTS: usize = 16;
 
-/// Returns the card that peers need to connect to this Region. Creates an identity if it has none.
+/// Returns this Region's card: the identity and CA that peers need. Creates both if missing.
 pub(super) async fn card(region: &RegionServer) -> Result<proto::RegionCard, Status> {
     let cluster = region.view().cluster_id();
     let cluster = cluster.ok_or_else(|| Status::unavailable("the region has no id yet"))?;
@@ -29,7 +29,7 @@ pub(super) async fn card(region: &RegionServer) -> Result<proto::RegionCard, Sta
     })
 }
 
-/// Adds the Region on the request's card as a peer.
+/// Adds a peer Region, which the card in the request identifies.
 pub(super) async fn add(
     region: &RegionServer,
     request: &proto::AddRegionPeerRequest,

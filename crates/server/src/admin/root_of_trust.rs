@@ -1,4 +1,4 @@
-//! The calls about the root of trust: seals and backups.
+//! The admin calls for the root of trust: seals, root and domain keys, and backups.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +25,7 @@ use super::break_glass;
 use super::service::AdminService;
 use crate::admin::refusal::refused;
 
-/// The timeout for testing the seals when a call needs only their warnings.
+/// The timeout for testing the seals when a call needs only the warnings about them.
 const WARNINGS_TIME: Duration = Duration::from_secs(2);
 
 #[tonic::async_trait]
@@ -314,7 +314,7 @@ fn new_seal(kind: Option<Kind>) -> Result<NewSeal, Status> {
     }
 }
 
-/// Returns the number of shares that are needed, and the total number.
+/// Returns the threshold and the total number of shares.
 fn share_counts(shares: proto::Division) -> Result<(u8, u8), Status> {
     let [needed, count] = [shares.needed, shares.count].map(u8::try_from);
     let too_many = |_| Status::invalid_argument("there are at most 255 shares");

@@ -27,7 +27,7 @@ use crate::admin::refusal::refused;
 use crate::explain::{ExplainError, Explainer};
 use crate::readiness::Readiness;
 
-/// The timeout of the barrier.
+/// The timeout of the read barrier, which waits for all acknowledged writes.
 const BARRIER_TIME: Duration = Duration::from_secs(5);
 
 /// The maximum lifetime of a join token.
@@ -46,12 +46,12 @@ impl AdminService {
         Self { readiness, audit, wrong_secrets: Mutex::default() }
     }
 
-    /// Returns the gate through which the node gets its root key. A development node has none.
+    /// Returns the handle that seals and unseals the node. A development node has none.
     pub(super) fn gate(&self) -> Option<&Arc<Gate>> {
         self.readiness.gate()
     }
 
-    /// Writes the audit record of a call, and returns the operator. Every call starts with this.
+    /// Writes the audit record of a call, and returns the operator. Every handler calls this first.
     pub(super) fn audit_call<T>(
         &self,
         request: &Request<T>,
@@ -122,7 +122,7 @@ impl AdminService {
         })
     }
 
-    /// Finds a Region, and waits at its barrier for the latest View.
+    /// Finds a Region, and waits for a View that includes all acknowledged writes (read barrier).
     pub(super) async fn region_after_barrier(
         &self,
         region: &str,
@@ -614,7 +614,7 @@ impl Admin for AdminService {
     }
 }
 
-/// Streams the steps of a run. Each step runs when the stream is polled; an error ends the stream.
+/// Applies a plan step by step as the stream is polled. An error ends the stream.
 fn steps(run: Run) -> impl Stream<Item = Result<proto::AppliedStep, Status>> {
     stream::unfold(Some(run), async |run| {
         let mut run = run?;

@@ -19,7 +19,7 @@ use crate::admin::refusal::refused;
 /// Registers a service.
 pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::ServiceKey, Status> {
     let name = service(name)?;
-    // Trust policies admit client certificates by this name, so no service may use it.
+    // This name is reserved: trust policies use it to allow callers with client certificates.
     if name.as_str() == CERTIFICATES {
         let why = format!("{name} stands for the certificates of gRPC callers");
         return Err(Status::invalid_argument(why));
@@ -30,7 +30,7 @@ pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::Serv
     let view = region.view();
     let mut others = view.accounts().filter_map(|account| account.service.as_ref());
     if let Some(other) = others.find(|other| other.scope() == name.scope()) {
-        // Otherwise one service could present requests that users signed for the other.
+        // With a shared signing scope, one service could replay requests signed for the other.
         let scope = name.scope();
         let why =
             format!("requests to {name} and to {other} are both signed for the service {scope}");

@@ -34,7 +34,7 @@ pub(super) async fn run(
     for name in &aliases {
         let delete = DeleteAlias { account: account.number(), name: name.clone() };
         match region.apply_system(command::Operation::DeleteAlias(delete)).await {
-            // Another caller may have deleted it meanwhile.
+            // Another caller may have deleted the alias in the meantime.
             Ok(()) | Err(RegionError::Rejected(Reason::AliasNotFound)) => {}
             Err(error) => return Err(refused(error)),
         }

@@ -66,8 +66,8 @@ pub fn corrected_statements(view: &View) -> Vec<CorrectedStatement> {
     all
 }
 
-/// Bounds the output, as every key policy is checked for every principal. After this many names in
-/// total, a statement lists only its first principal and counts the others.
+/// Bounds the output, as every key policy is checked for every principal. Once this many names are
+/// listed, each further statement lists only its first principal and counts the others.
 const MAX_NAMES: usize = 100_000;
 
 /// The affected principals of each statement, by policy, statement number and `Sid`.
@@ -122,7 +122,7 @@ fn principal_name(view: &View, named: &NamedPrincipal) -> String {
     }
 }
 
-/// Returns the root users, users and roles of all accounts. A plain session represents each role.
+/// Returns the root users, users and roles of all accounts, each role as a simulated session.
 fn all_principals(view: &View) -> impl Iterator<Item = Principal> {
     let roles = view.accounts().flat_map(|account| {
         view.roles_of(account.id, None).map(|role| Principal::Session {

@@ -46,7 +46,7 @@ impl Explainer<'_> {
     /// Returns whether a principal may perform an action on a key, and how each policy contributes.
     ///
     /// # Errors
-    /// There is no such principal, key, action or context.
+    /// The principal, key, action or context is unknown or invalid.
     pub(crate) fn explain(
         &self,
         principal: &str,
@@ -140,8 +140,8 @@ impl Explainer<'_> {
         })
     }
 
-    /// Returns the decision, and the steps that did not decide it: statements, the caller's grants,
-    /// and the grants for other principals or operations, which a real request skips.
+    /// Returns the decision, and the statements and grants that were not decisive. These include
+    /// grants for other principals or operations, which a real request skips.
     fn answer(
         &self,
         question: &AuthorisationQuery<'_, '_>,
@@ -166,7 +166,7 @@ impl Explainer<'_> {
     }
 }
 
-/// Returns a session of the role that `arn` names. A role has the permissions of its sessions.
+/// Returns a simulated session of the role `arn`, to evaluate the role's permissions.
 fn any_session(arn: &str) -> Option<SessionArn> {
     let role: IamArn = arn.parse().ok()?;
     let session = "explain".parse().ok()?;

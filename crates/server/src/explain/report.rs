@@ -50,8 +50,8 @@ impl Explainer<'_> {
             .collect()
     }
 
-    /// Returns the statements of a key policy that let an outsider use the key. Only the outsider's
-    /// identity and address are simulated.
+    /// Returns the statements of a key policy that let an unknown account use the key. Only the
+    /// caller's identity and IP address are simulated.
     fn open_statements(&self, key: &Key) -> Vec<proto::OpenKey> {
         let region = self.region.name().clone();
         let arn = KeyArn { region, account: key.account, id: key.id }.to_string();
@@ -110,7 +110,7 @@ fn access_key(credential: &Credential, owner: String, now: UnixMillis) -> proto:
     }
 }
 
-/// Addresses reserved for documentation. A policy that allows them allows almost any address.
+/// IP addresses reserved for documentation. A policy that allows them allows almost any address.
 const OUTSIDER_ADDRESSES: [&str; 2] = ["203.0.113.77", "2001:db8::77"];
 
 /// Returns the condition keys of an outsider's request for a key of `owner`.

@@ -17,7 +17,7 @@ use super::{ExplainError, Explainer};
 /// The prefix of condition keys that refer to the encryption context.
 const ENCRYPTION_CONTEXT: &str = "kms:EncryptionContext:";
 
-/// Limits on the values and bytes of a context, because `who_can` copies it for every principal.
+/// Limits on the size of the request context, because `who_can` copies it for every principal.
 const MAX_VALUES: usize = 1000;
 const MAX_CONTEXT_BYTES: usize = 64 * 1024;
 
@@ -119,7 +119,7 @@ fn after<'t>(text: &'t str, start: &str) -> Option<&'t str> {
     (found.eq_ignore_ascii_case(start) && !rest.is_empty()).then_some(rest)
 }
 
-/// Rejects extra values, and unknown `kms:` and `aws:` keys: a misspelt key would have no effect.
+/// Rejects multiple values for a single-valued key, and unknown (misspelt) `kms:` or `aws:` keys.
 fn check(key: &str, values: &[String]) -> Result<(), ExplainError> {
     let service = key.split_once(':').map_or("", |(service, _)| service);
     let ours = ["kms", "aws"].iter().any(|known| service.eq_ignore_ascii_case(known));

@@ -4,7 +4,7 @@ use keystead_admin_api::proto;
 use keystead_policy::{By, Context, Effect, Mismatch, Step, Verdict};
 use keystead_types::AccountId;
 
-/// The `kind` of a source that is a grant.
+/// The value of `proto::Source::kind` for a grant.
 pub(super) const GRANT: &str = "grant";
 
 /// Returns the sources that decided a verdict, such as statements and grants.

@@ -14,8 +14,8 @@ use super::roles::{self, principals};
 use super::simulated_request::SimulatedRequest;
 use super::{ExplainError, Explainer, notes, to_proto};
 
-/// Finding who may assume a listed role takes one query for every user and role. After this many
-/// queries, or this many names, the remaining roles are listed without that information.
+/// Finding who may assume a role takes one query for every user and role. Once either limit is
+/// reached (queries, or listed names), the remaining roles are listed without that information.
 const MAX_QUESTIONS: usize = 2_000_000;
 const MAX_NAMES: usize = 100_000;
 
@@ -23,7 +23,7 @@ impl Explainer<'_> {
     /// Returns the principals that may perform an action on a key, and why each is allowed.
     ///
     /// # Errors
-    /// There is no such key, action or context.
+    /// The key, action or context is unknown or invalid.
     pub(crate) fn who_can(
         &self,
         asked: &proto::Supposition,
@@ -109,8 +109,8 @@ fn allowed_principal(principal: &str, kind: &str, decision: proto::Decision) -> 
     proto::Able { principal, kind, decision: Some(decision), taken_by: Vec::new() }
 }
 
-/// Returns the services that the key policy or a grant names. No other principal without an account
-/// can be allowed: an identity provider would need its own policies, and has none.
+/// Returns the services that the key policy or a grant names. Identity providers are skipped: to be
+/// allowed, a provider would need its own policies, and it has none.
 fn services<'a>(view: &'a View, key: &'a Key) -> BTreeSet<&'a str> {
     let grantees = view.grants_on(key.id, None).map(|grant| &grant.grantee.named);
     let named = key.policy.document.principals().chain(grantees);

@@ -15,12 +15,12 @@ pub fn is_from_page(headers: &HeaderMap) -> bool {
 }
 
 /// Returns whether a page may have caused the request. Over plain HTTP, browsers send
-/// `Sec-Fetch-Site` only to loopback addresses and `localhost`, not to other names for them.
+/// `Sec-Fetch-Site` only to loopback addresses and `localhost`, not to DNS aliases of those.
 pub(super) fn may_be_from_page(headers: &HeaderMap) -> bool {
     is_from_page(headers) || (is_browser(headers) && !headers.contains_key(FETCH_SITE))
 }
 
-/// Detects a browser. PowerShell also calls itself Mozilla, but sends no `Accept-Language`.
+/// Detects a browser. PowerShell's user agent also says Mozilla, but it sends no `Accept-Language`.
 fn is_browser(headers: &HeaderMap) -> bool {
     let agent = headers.get(header::USER_AGENT);
     agent.is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"))

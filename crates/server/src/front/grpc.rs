@@ -40,7 +40,7 @@ const REFLECTION: &str = "/grpc.reflection.";
 /// The maximum size of a health or reflection request, which names a service, symbol or file.
 const MAX_NAME_MESSAGE: usize = 4096;
 
-/// The memory of a reflection call whose client reads nothing: its requests and a few descriptors.
+/// The memory that a stalled reflection call can hold: its requests and a few descriptors.
 const REFLECTION_BYTES: usize = 2 * CLIENT_WINDOW as usize;
 
 /// The descriptors of all served services.
@@ -72,7 +72,7 @@ const MAX_TEXT: usize = 2400;
 /// The size of the prefix of each message: a compression flag and the length.
 const FRAME_HEADER: usize = 5;
 
-/// Reflection and health. They are built on the first call, because reflection would delay startup.
+/// The reflection and health services. Built on first use, because reflection would delay startup.
 pub(super) struct Services {
     readiness: Arc<Readiness>,
     routes: OnceLock<Routes>,

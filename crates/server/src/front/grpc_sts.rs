@@ -15,8 +15,8 @@ use super::query::{STS, answer};
 
 pub(super) const SERVICE: &str = "keystead.sts.v1.SecurityTokenService";
 
-/// The maximum number of fields in a message, as for the parameters of a form. Messages are
-/// converted before authentication, and a field of a few bytes then takes several hundred.
+/// The maximum number of fields in a message, equal to the limit for form parameters. Conversion
+/// runs before authentication, and expands a field of a few bytes to several hundred.
 const MAX_FIELDS: usize = 1000;
 
 /// An operation's name, and the conversions of its request and its response.

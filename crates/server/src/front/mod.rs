@@ -77,7 +77,7 @@ pub struct Front {
 }
 
 impl Front {
-    /// Creates a front for these Regions. The first Region is the default.
+    /// Creates the front end for these Regions. The first Region is the default.
     pub fn new(
         regions: Vec<Arc<RegionServer>>,
         audit: Arc<AuditTrail>,
@@ -159,8 +159,8 @@ impl Service for Front {
             let deadline = is_grpc(request.headers()).then(|| grpc::deadline(request.headers()));
             let detached = self.detached.clone();
             let answering = async move {
-                // Read from the client before taking a permit or a turn. Otherwise the connection's
-                // buffers would fill up while the request waits.
+                // Read the body before waiting for a permit or for the scheduler. Otherwise the
+                // connection's buffers would fill up while the request waits.
                 if grpc::is_standard_service(&request) && !self.is_refused_page(&request) {
                     return Box::pin(self.grpc.serve(request)).await;
                 }
@@ -170,7 +170,7 @@ impl Service for Front {
                     let _permit = permit;
                     let answering = self.route(request, body, peer, (connection.clone(), tls));
                     let mut response = self.scheduler.run(&connection, answering).await;
-                    // A load balancer avoids a diverged node only for new connections.
+                    // Close the connection: load balancers avoid a diverged node only for new ones.
                     if self.regions.iter().any(|region| region.node().has_diverged()) {
                         response.extensions_mut().insert(CloseConnection);
                     }

@@ -41,9 +41,9 @@ type Action = (&'static str, ActionHandler);
 
 /// A service that uses the query protocol.
 pub(super) struct Service {
-    /// The name in credential scopes.
+    /// The service name in SigV4 credential scopes.
     scope: &'static str,
-    /// The name in the audit trail.
+    /// The `eventSource` of audit records.
     source: &'static str,
     namespace: &'static str,
     /// The implemented actions that need a signature.
@@ -86,7 +86,7 @@ impl Service {
     /// Rejects callers that may not use this service. Temporary credentials of a user or root user
     /// cannot call IAM, because there is no multi-factor authentication.
     ///
-    /// A service has no IAM entities, and a caller that acts through a service may only use keys.
+    /// A service principal has no IAM entities, and a request made via a service may only use keys.
     fn refuse_session(&self, caller: &Caller) -> Result<(), AuthenticationError> {
         let service = caller.principal.service().is_some();
         if (service && self.scope == IAM.scope) || caller.via().is_some() {
@@ -109,7 +109,7 @@ impl Service {
     }
 }
 
-/// Returns whether a request has its form in the URL.
+/// Returns whether a request is a GET with its parameters in the query string.
 pub(super) fn is_in_url<T>(request: &Request<T>) -> bool {
     let query = request.uri().query().unwrap_or_default();
     request.method() == Method::GET && query.split('&').any(|pair| pair.starts_with("Action="))
@@ -136,7 +136,7 @@ pub(super) async fn serve(front: &Front, mut request: WireRequest) -> Response<B
     response
 }
 
-/// Parses the parameters of a request. In a URL, `+` is a plus sign, as in the signature.
+/// Parses the parameters of a request. In a URL, `+` is not a space, as in SigV4 signing.
 fn form(request: &mut WireRequest) -> Result<Params, Fault> {
     if let Some(body_error) = request.body_error.take() {
         return Err(body_error.into());

@@ -1,4 +1,4 @@
-//! The responses of a sealed node, which make SDKs retry on this node or another one.
+//! The error responses of a sealed node. SDKs retry after them, on this node or another one.
 
 use std::net::IpAddr;
 use std::sync::Arc;

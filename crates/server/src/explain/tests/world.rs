@@ -1,4 +1,4 @@
-//! Random states of a Region: two accounts, and one that may be suspended, with users, groups,
+//! Generates random Region states: three accounts (the third may be suspended) with users, groups,
 //! policies of all kinds, one key and its grants.
 
 use std::collections::BTreeMap;

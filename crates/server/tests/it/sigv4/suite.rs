@@ -1,4 +1,4 @@
-//! The 40 cases of the suite that the crate `aws-sigv4` ships, in their header form.
+//! The 40 SigV4 test vectors that the crate `aws-sigv4` ships, signed with headers, not presigned.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,7 +14,7 @@ use keystead_types::UnixMillis;
 
 use super::{EMPTY_HASH, Message, SECRET, derive};
 
-/// One case of the suite, in its header form.
+/// One test vector of the suite.
 struct Case {
     name: String,
     folder: PathBuf,
@@ -119,7 +119,7 @@ fn canonical_requests_are_equal() {
     for case in cases() {
         let mut message = case.message.clone();
         if case.name == "double-encode-path" {
-            // The suite's canonical request and signature of this case differ in their date.
+            // In this vector, the canonical request and the signed request have different dates.
             message.set(AmzDate::HEADER, "20210511T154045Z");
         }
         let expected = case.file("header-canonical-request.txt").unwrap();
