@@ -1,4 +1,4 @@
-//! The bodies of requests and responses, held within the [budget](crate::budget).
+//! Reads request bodies and wraps response bodies, charging both to the [budget](crate::budget).
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -12,11 +12,11 @@ use tonic::body::Body;
 
 use crate::budget::{Exhausted, Reservation, UNLIMITED};
 
-/// The memory of a request without headers and body: its task, stream and audit record.
+/// The fixed memory overhead of a request: its task, stream and audit record.
 const REQUEST_BYTES: usize = 8 << 10;
-/// The memory of a header without its name and value.
+/// The memory overhead of a header, in addition to its name and value.
 const HEADER_BYTES: usize = 128;
-/// The memory of a response without its body.
+/// The memory overhead of a response, in addition to its body.
 const RESPONSE_BYTES: usize = 2 << 10;
 
 /// The reason why a body was not read.
@@ -38,7 +38,7 @@ impl From<Exhausted> for BodyError {
     }
 }
 
-/// Charges a request whose headers have arrived, and attaches the reservation to it.
+/// Reserves memory for a request whose headers have arrived, and attaches the reservation to it.
 pub(crate) fn admit(request: &mut Request<Incoming>, reservation: Reservation) -> Arc<Reservation> {
     let headers = request.headers().iter();
     let headers = headers.map(|(name, value)| HEADER_BYTES + name.as_str().len() + value.len());
@@ -55,7 +55,7 @@ fn reservation_of(request: &Request<Incoming>) -> Arc<Reservation> {
     attached.unwrap_or_else(|| Arc::new(UNLIMITED.reservation(Arc::default())))
 }
 
-/// Reserves memory for a streaming request, which counts as waiting until it ends.
+/// Reserves memory for a streaming request, which counts as waiting for the client until it ends.
 ///
 /// # Errors
 /// The memory for large requests is used up.
@@ -81,7 +81,7 @@ pub async fn read(
     read.map(|bytes| Bytes::from_owner(Reserved { bytes, _reservation: reservation }))
 }
 
-/// Copies each frame, because a frame keeps the whole buffer of its connection alive.
+/// Collects a body. Frames are copied, because a frame keeps its connection's whole buffer alive.
 ///
 /// A body that does not fit into the budget is read to its end and discarded. Otherwise a client
 /// that is still sending would get a reset instead of the error.
@@ -138,14 +138,14 @@ impl<B: AsRef<[u8]>> AsRef<[u8]> for Reserved<B> {
     }
 }
 
-/// The body of a response. It counts as waiting until its last byte is written.
+/// A response body, whose memory counts as waiting for the client until the last byte is written.
 pub(crate) struct Outgoing {
     body: Body,
     reservation: Arc<Reservation>,
 }
 
 impl Outgoing {
-    /// Charges the reservation for the response instead of the request. A stream keeps its amount.
+    /// Resizes the request's reservation to fit the response. A stream's reservation is unchanged.
     pub(crate) fn charge(
         response: Response<Body>,
         reservation: Arc<Reservation>,

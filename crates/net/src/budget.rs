@@ -3,10 +3,10 @@
 //! Three rules enforce the budget, and none of them rejects a small request:
 //!
 //! - Large requests share a quarter of the budget. Further large requests are rejected.
-//! - Waiters share half of the budget: unfinished requests, unread responses and open streams,
-//!   which all wait for a client. Beyond that, connections are closed: largest first, then oldest.
-//! - While the whole budget is used, no connection is read. The other half then belongs to requests
-//!   that the node is processing, which finish without help from a client.
+//! - Waiters (unfinished requests, unread responses and open streams) wait for a client, and share
+//!   half of the budget. Beyond that, their connections are closed: largest first, then oldest.
+//! - When the budget is full, all reads pause. This cannot deadlock: at least half of the budget is
+//!   then held by requests that finish without client input.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -19,10 +19,10 @@ use tokio::sync::Notify;
 /// The budget of all listeners that accept unauthenticated connections.
 pub static CLIENTS: Budget = Budget::new(128 << 20);
 
-/// The budget of listeners that authenticate by TLS. A flood of clients must not block them.
+/// The budget of listeners that authenticate by TLS: unlimited, so that clients cannot starve them.
 pub(crate) static UNLIMITED: Budget = Budget::new(usize::MAX);
 
-/// A reservation is large above this size: a body of 64 KiB with ordinary headers is small.
+/// The size above which a reservation is large. A 64 KiB body with ordinary headers is below it.
 const SMALL: usize = 80 << 10;
 
 /// After this time, a large waiter can be evicted for a new large request.
@@ -37,7 +37,7 @@ pub struct Budget {
 }
 
 struct Ledger {
-    /// Bytes of all reservations, of the large ones, and of those in `waiters`.
+    /// The total reserved bytes. `large` and `waiting` are the subtotals of large ones and waiters.
     used: usize,
     large: usize,
     waiting: usize,
@@ -45,7 +45,7 @@ struct Ledger {
     sequence: u64,
 }
 
-/// The order in which waiters are evicted: by the magnitude of their size, then by age.
+/// The eviction order of waiters: largest first (by log2 of the size), then oldest first.
 type Rank = (Reverse<u32>, u64);
 
 struct Waiter {
@@ -89,7 +89,7 @@ impl Ledger {
         }
     }
 
-    /// Evicts stale large waiters to free `needed` bytes. Evicts none if they hold too little.
+    /// Evicts stale large waiters to free `needed` bytes. If they hold less, evicts none and fails.
     fn evict_stale(&mut self, mut needed: usize) -> bool {
         let candidates = self.waiters.iter().take_while(|((size, _), _)| size.0 >= SMALL.ilog2());
         let mut stale = Vec::new();
@@ -116,7 +116,7 @@ pub struct Reservation {
 #[derive(Default)]
 struct Held {
     bytes: usize,
-    /// Set while the reservation waits for the client.
+    /// The key in `Ledger::waiters`. It is set while the reservation waits for the client.
     rank: Option<Rank>,
 }
 

@@ -48,8 +48,8 @@ impl PooledClient {
         Self(builder.build(connector.enable_http1().wrap_connector(tcp)))
     }
 
-    /// Returns the status and a body of at most `limit` bytes. The request must be safe to repeat:
-    /// it is retried once if the connection breaks, as the server may have closed an idle one.
+    /// Sends an idempotent request, and returns the status and at most `limit` bytes of body. It
+    /// retries once if the connection breaks, as the server may have closed an idle one.
     pub async fn send(
         &self,
         request: Request<Full<Bytes>>,

@@ -171,8 +171,8 @@ fn is_spiffe(uri: &str) -> bool {
     uri.get(..7).is_some_and(|scheme| scheme.eq_ignore_ascii_case("spiffe:"))
 }
 
-/// Returns whether a certificate with a SPIFFE id belongs to a workload, not to a CA. By X509-SVID,
-/// it has one URI (section 2) and cannot sign certificates or CRLs (sections 4.3 and 5.2).
+/// Returns whether a certificate with a SPIFFE id belongs to a workload, not to a CA. X509-SVID
+/// requires one URI (section 2), and forbids signing certificates or CRLs (sections 4.3 and 5.2).
 fn is_workload_certificate(certificate: &X509Certificate<'_>, uris: &[&str]) -> bool {
     let signs = match certificate.key_usage() {
         Ok(usage) => {

@@ -50,8 +50,8 @@ const TRUSTED_WINDOW: u32 = 1024 * 1024;
 const MAX_HEADER_BYTES: u32 = 16 * 1024;
 const MAX_HTTP1_BUFFER: usize = 64 * 1024;
 const MAX_HTTP1_HEADERS: usize = 100;
-/// How long clients wait for an automatic seal to open before they get the "sealed" error, so that
-/// a node that is only starting rejects no requests.
+/// How long clients wait for automatic unsealing before they get the "sealed" error. The wait keeps
+/// a node from rejecting requests during a normal start.
 const UNSEAL_WAIT: Duration = Duration::from_secs(1);
 /// How long connections that got the "sealed" error may stay open after unsealing.
 const SEALED_GRACE: Duration = Duration::from_millis(500);
@@ -195,8 +195,8 @@ impl Listener {
         }
     }
 
-    /// Waits for `event`. If that takes longer than `UNSEAL_WAIT`, serves all requests with
-    /// `meanwhile` until the event occurs.
+    /// Waits for `event`. If that takes longer than `UNSEAL_WAIT`, the service `meanwhile` handles
+    /// all requests until the event occurs.
     pub async fn serve_until<T: Send>(
         self,
         meanwhile: Arc<impl Service>,

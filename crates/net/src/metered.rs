@@ -21,14 +21,14 @@ const FREE_HEADER_BYTES: usize = 24 << 10;
 /// How long reading pauses when the budget is used up.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// A socket that is read in steps, and only while the budget has room.
+/// A socket that yields after each burst of reads, and pauses while the budget is full.
 pub(crate) struct Metered {
     stream: TcpStream,
     budget: &'static Budget,
     progress: Arc<Progress>,
     /// The bytes read since the task last yielded.
     burst: usize,
-    /// The bytes read since the last request began, and the number of that request.
+    /// The header bytes read since the last request began, and that request's sequence number.
     head: (usize, u64),
     /// The reservation for a read buffer that long headers have enlarged. The buffer never shrinks.
     buffer: Reservation,
@@ -70,7 +70,7 @@ impl Metered {
             let begun = self.progress.begun();
             let head = bytes + if self.head.1 == begun { self.head.0 } else { 0 };
             self.head = (head, begun);
-            // Buffers grow by doubling.
+            // Reserve twice the size, because the buffer grows by doubling.
             if head > FREE_HEADER_BYTES && 2 * head > self.buffer.bytes() {
                 self.buffer.set(2 * head, true);
             }

@@ -2,7 +2,7 @@
 
 use rustls::pki_types::pem::Error;
 
-/// Describes a PEM error. The parser's own message would print a line, which may be a whole key.
+/// Describes a PEM error. The parser's own message quotes a line, which could leak a whole key.
 pub fn problem(error: &Error) -> String {
     match error {
         Error::IllegalSectionStart { .. } | Error::MissingSectionEnd { .. } => {

@@ -24,7 +24,7 @@ const HTTP2: &[u8] = b"PRI";
 /// The maximum size of one read. hyper doubles a connection's buffer whenever a read fills it.
 const MAX_READ: usize = 8 * 1024;
 
-/// Counts the started and the answered requests of a connection.
+/// Counts the started and the completed requests of a connection.
 #[derive(Default)]
 pub(super) struct Progress {
     begun: AtomicU64,
@@ -32,7 +32,7 @@ pub(super) struct Progress {
     is_http2: AtomicBool,
 }
 
-/// A guard that counts a request as answered when it is dropped.
+/// A guard that counts a request as completed when it is dropped.
 pub(super) struct ActiveRequest(Arc<Progress>);
 
 impl Progress {

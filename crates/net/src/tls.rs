@@ -83,7 +83,7 @@ impl TlsIdentity {
             .with_cert_resolver(resolver);
         config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
         if asks_for_certificates {
-            // A resumed session does not present its certificate, which may have expired since.
+            // Disable resumption: a resumed session would skip the expiry check of the certificate.
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
         }
@@ -100,8 +100,8 @@ impl TlsIdentity {
         Arc::clone(&self.config)
     }
 
-    /// Checks the files once a second, for ever, and loads a new pair as soon as it is valid. Until
-    /// then, the last valid pair stays in use, and the error is logged once.
+    /// Polls the files once a second, for ever, and loads a new certificate and key once they
+    /// match. Until then, the last valid pair stays in use, and the error is logged once.
     pub fn watch(&self) -> impl Future<Output = ()> + Send + use<> {
         let files = self.files.clone();
         let watcher = files.map(|files| Watcher { files, seen: self.loaded_from, failure: None });
@@ -136,8 +136,8 @@ struct Files {
 }
 
 impl Files {
-    /// Sets the expiry metric from the served certificate, which after a failed reload is not the
-    /// file's.
+    /// Sets the expiry metric from the certificate in use, which differs from the file after a
+    /// failed reload.
     fn report_expiry(&self) {
         let current = self.current.load();
         let own = current.cert.first().map(|own| x509_parser::parse_x509_certificate(own));
@@ -193,8 +193,8 @@ struct Watcher {
 }
 
 impl Watcher {
-    /// Reloads the files if they changed or if the last load failed, because the two files are not
-    /// replaced atomically. The stamp is taken first, so that the next check sees a change that
+    /// Reloads the files if they changed. Also retries a failed load, because the two files are not
+    /// replaced atomically. The metadata is read first, so that the next check sees a change that
     /// happens during the load.
     fn reload_if_changed(&mut self) {
         let files = &self.files;
@@ -262,8 +262,8 @@ fn key_text(path: &Path) -> Result<Zeroizing<Vec<u8>>, TlsError> {
     Ok(Zeroizing::new(tidy(&text)))
 }
 
-/// Returns the reasons why clients may reject a readable certificate file: the certificate has
-/// expired or is a CA's, or the chain is out of order.
+/// Returns the reasons why clients may reject a readable certificate file: the certificate is
+/// outside its validity period or is a CA certificate, or the chain is out of order.
 ///
 /// # Errors
 /// The file cannot be read.
@@ -397,7 +397,7 @@ mod tests {
         tokio::time::sleep(WATCH_INTERVAL * 3).await;
         connect(&identity, &old, tls13).await.expect("a lone certificate changes nothing");
 
-        // As orchestrators do: the new file is renamed over the old one.
+        // Replace the key as orchestrators do: rename the new file over the old one.
         let next = folder.key().with_extension("next");
         fs::write(&next, &new.key_pem).unwrap();
         fs::rename(&next, folder.key()).unwrap();

@@ -29,7 +29,7 @@ pub struct ProxyOptions {
 #[derive(Debug, Clone, Copy)]
 pub struct Client {
     pub address: IpAddr,
-    /// Whether the request used TLS, if a proxy reports it. If `None`, the connection decides.
+    /// Whether a proxy reports that the request used TLS. If `None`, check the connection itself.
     pub secure: Option<bool>,
 }
 

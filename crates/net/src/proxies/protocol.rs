@@ -42,7 +42,7 @@ pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Op
     }
 }
 
-/// Returns the source address: the first `N` of the `all` bytes of both addresses and both ports.
+/// Returns the source address: the first `N` bytes of an address block of at least `all` bytes.
 fn first<const N: usize>(addresses: &[u8], all: usize) -> io::Result<[u8; N]> {
     let whole = addresses.get(..all).ok_or_else(malformed)?;
     whole.first_chunk().copied().ok_or_else(malformed)
