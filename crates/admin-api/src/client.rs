@@ -232,7 +232,7 @@ impl AdminClient {
 }
 
 fn failed(status: &tonic::Status) -> AdminClientError {
-    // A status with a source was created locally, which means that the connection failed.
+    // Only a locally created status has an error source, so a source means a failed connection.
     match (root_cause(status), status.code()) {
         (Some(cause), _) => AdminClientError::NoAnswer(cause),
         (None, tonic::Code::Aborted) => AdminClientError::Outdated(status.message().into()),

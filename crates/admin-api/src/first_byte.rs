@@ -1,7 +1,7 @@
 //! A stream that reports whether its first read returned data.
 //!
-//! In TLS 1.3, a node rejects an operator's certificate after the operator has finished the
-//! handshake. The operator then gets an alert or only a reset, and a gRPC channel reports neither.
+//! In TLS 1.3, a node rejects an operator's certificate only after the client has finished the
+//! handshake. The client then gets an alert or only a reset, and a gRPC channel reports neither.
 
 use std::io;
 use std::pin::Pin;
