@@ -204,7 +204,7 @@ impl Client {
             Some(sender) => sender,
             None => handshake(self.target.connect().await?).await?,
         };
-        // The server closes connections that are idle for long.
+        // The server closes connections that have been idle for too long.
         if sender.ready().await.is_err() {
             sender = handshake(self.target.connect().await?).await?;
         }

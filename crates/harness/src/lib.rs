@@ -2,7 +2,7 @@
 //! checks that `keystead-harness` runs with them.
 //!
 //! A check calls the program through its listeners, as users do, and inspects responses, files,
-//! system calls and memory. Each check is seeded and reports its figures.
+//! system calls and memory. Each check is seeded and reports its measurements.
 #![forbid(unsafe_code)]
 
 pub mod checkers;

@@ -1,6 +1,6 @@
 //! `keystead-harness`: one check per subcommand.
 //!
-//! Prints one line of figures. The exit status is 0 on success, 1 if there are violations, which go
+//! Prints a one-line summary. The exit status is 0 on success, 1 if there are violations, which go
 //! to standard error, and 2 if the check itself could not run.
 
 use std::io::Write;
@@ -25,68 +25,68 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Check {
-    /// The order of log write, sync and reply, as the kernel saw it.
+    /// Checks with strace that each mutation is logged and synced before its response.
     Syscalls(syscalls::Options),
-    /// Every reply of a node that is killed at random has its audit line; no line has a secret.
+    /// Kills a node at random; checks that every response is audited and no secret is logged.
     AuditUnderKill(audit::Options),
-    /// Calls whose first replies are lost take effect once.
+    /// Checks that a retried call takes effect once when its first response is lost.
     Retries(retries::Options),
-    /// Mutated and damaged requests do no harm.
+    /// Checks that mutated and damaged requests cause no crash, internal error or memory growth.
     Mutations(mutations::Options),
-    /// A cluster under load keeps its promises while its nodes are killed, paused and cut off.
+    /// Checks a cluster's consistency under load while nodes are killed, paused and partitioned.
     Chaos(chaos::Options),
-    /// No right outlives the acknowledgement of its revocation, through any node of a cluster.
+    /// Checks that no node allows a use of a key after the revocation is acknowledged.
     Revocation(revocation::Options),
-    /// Simulated regions keep their promises while everything goes wrong.
+    /// Checks the guarantees of simulated Regions under network, disk and clock faults.
     Sim(sim::Options),
-    /// Encrypt per second beside a bare server.
+    /// Compares Encrypt throughput with that of a bare HTTP server.
     Bench(bench::Options),
-    /// Mutations per second of three nodes beside etcd, and how long Encrypt takes.
+    /// Compares the write throughput of three nodes with etcd's, and measures Encrypt latency.
     BenchCluster(bench_cluster::Options),
-    /// Listings of many keys have each once, while others come and go.
+    /// Checks that long listings return each item once despite concurrent changes.
     Listings(listings::Options),
-    /// How long Encrypt takes while another account asks for more than it may.
+    /// Measures Encrypt latency while another account exceeds its request quota.
     Fairness(fairness::Options),
-    /// How long Encrypt takes while another account does its worst.
+    /// Measures Encrypt latency while another account sends the most expensive requests.
     Neighbour(neighbour::Options),
-    /// Memory per key.
+    /// Measures memory per key.
     Memory(memory::Options),
-    /// Memory of a cluster under a long mixed load.
+    /// Checks that a cluster's memory levels off under a long mixed load.
     Soak(soak::Options),
-    /// How long Encrypt takes while RSA keys are made.
+    /// Measures Encrypt latency while RSA keys are generated.
     SlowKeys(slow_keys::Options),
-    /// How long Encrypt takes while one member of a cluster does not answer
+    /// Measures Encrypt latency while one member of a cluster is paused.
     SlowMember(slow_member::Options),
-    /// Changes of one key by several callers at a time
+    /// Measures the mutation rate of concurrent callers on one key.
     Contention(contention::Options),
-    /// Whether the time of a refusal tells what was wrong with a ciphertext.
+    /// Checks that the time to reject a ciphertext does not reveal which part was wrong.
     Timing(timing::Options),
-    /// Project Wycheproof's vectors with imported keys, over the wire.
+    /// Runs Project Wycheproof's test vectors through the API, with imported keys.
     Wycheproof(wycheproof::Options),
-    /// The key exchange that a running node agrees on with a TLS client.
+    /// Checks which key exchange a running node negotiates with a TLS client.
     TlsGroup(tls::Options),
-    /// A proxy for tests of other clients; prints its address and runs until it is ended.
+    /// Runs a proxy that drops responses, for client tests. Prints its address; runs until killed.
     Proxy(ProxyOptions),
-    /// Does with key material what it is told on standard input, for tests in other languages.
+    /// Runs MAC and signature requests from standard input, for tests in other languages.
     Material,
-    /// All key material of a node that is stopped.
+    /// Prints all key material of a stopped node.
     Materials(materials::Options),
     /// Changes a key policy on the disk of one stopped member.
     Tamper(tamper::Options),
-    /// The server that `bench` compares with.
+    /// Runs the bare HTTP server that `bench` compares with.
     #[command(hide = true)]
     BareServer(bench::BareOptions),
 }
 
 #[derive(Args)]
 struct ProxyOptions {
-    /// Lose the reply to the first attempt of each call.
+    /// Drop the response to the first attempt of each call.
     #[arg(long, required = true)]
     drop_first_reply: bool,
-    /// The operation whose replies are lost.
+    /// The operation whose responses are dropped.
     #[arg(long, default_value = "CreateKey")]
     operation: String,
-    /// The node.
+    /// Address of the node to forward requests to.
     #[arg(long, value_name = "ADDR")]
     target: SocketAddr,
 }

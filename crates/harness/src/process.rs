@@ -166,7 +166,7 @@ pub fn idle_seconds() -> Result<f64> {
 
 fn cpu_seconds(process: &str) -> Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;
-    // The second field, in brackets, may contain spaces; user and system time are fields 14, 15.
+    // Field 2, in parentheses, may contain spaces. User and system time are fields 14 and 15.
     let (_, rest) = stat.rsplit_once(')').context("no name in /proc")?;
     seconds(rest, 11)
 }

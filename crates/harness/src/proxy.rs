@@ -1,4 +1,4 @@
-//! A proxy that drops responses: the server has answered, but the client never finds out.
+//! A proxy that drops responses, so that the client must retry a call that has taken effect.
 
 use std::collections::HashSet;
 use std::io;

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use super::{GreatestBefore, Verdict};
 use crate::history::Operation;
 
-/// Checks that each response's index is not below that of any mutation acknowledged before the
-/// request began, or of any earlier response to the same client.
+/// Checks that each response's log index is at least that of every mutation acknowledged before the
+/// request began, and of every earlier response to the same client.
 pub fn check(history: &[Operation]) -> Verdict {
     let mut verdict = Verdict::default();
     let mutations = history.iter().filter(|operation| operation.effect().is_some());

@@ -7,7 +7,7 @@
 //! linearised.
 //!
 //! - A mutation is linearised only when the return of some operation requires it.
-//! - A read is linearised as soon as it fits: it changes nothing, so no order is ruled out.
+//! - A read is linearised as soon as it matches the state: it changes nothing, so no order is lost.
 //! - An operation with an unknown outcome never returns: it may be linearised at any later time, or
 //!   never.
 
@@ -30,7 +30,7 @@ const MAX_SHOWN: usize = 8;
 pub fn check(history: &[Operation]) -> Verdict {
     let mut keys = BTreeMap::<&str, Vec<&Operation>>::new();
     for operation in history {
-        // A read with an unknown outcome fits anywhere, so it is left out.
+        // A read with an unknown outcome constrains nothing, so it is left out.
         if operation.kind.effect().is_some() || operation.observed != Observed::Nothing {
             keys.entry(&operation.key).or_default().push(operation);
         }
@@ -133,7 +133,7 @@ impl<'a> Search<'a> {
         Ok(free)
     }
 
-    /// Records the return of an operation and keeps only the configurations that linearise it.
+    /// Records an operation's return, keeping only the configurations that linearise the operation.
     fn complete(&mut self, slot: usize) -> Result<(), String> {
         let mut todo: Vec<_> = self.configurations.drain().collect();
         let (mut seen, mut remaining) = (HashSet::new(), HashSet::new());
@@ -182,7 +182,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns `configuration` after linearising every in-flight read that fits it.
+    /// Returns `configuration` after linearising every in-flight read that matches its state.
     fn with_reads(&self, configuration: Configuration) -> Configuration {
         let fitting = self.in_flight().filter(|(_, operation)| {
             operation.kind.effect().is_none() && step(configuration.state, operation).is_some()

@@ -1,7 +1,7 @@
 //! Checkers that decide whether a correct service could have produced a history.
 //!
-//! A checker sees only the history and knows nothing of the service. They overlap on purpose: the
-//! simple ones can decide any history, and [`linear`] trusts nothing but the responses.
+//! A checker sees only the history and knows nothing of the service. The checkers overlap on
+//! purpose: the simple ones never give up, and [`linearisability`] trusts only the responses.
 
 pub mod index;
 pub mod linear;

@@ -1,13 +1,13 @@
-//! Checks that uses of a key which race with the revocation of a right do not outlive it. The
-//! checker assumes that the right existed before the race and is never given back.
+//! Checks that no request uses a key after the caller's right to use it was revoked. The checker
+//! assumes that the right existed before the race and is never restored.
 
 use std::fmt;
 use std::ops::AddAssign;
 
-/// One revocation and the uses around it. All times are nanoseconds on one clock.
+/// One revocation and the key uses that race with it. All times are nanoseconds on one clock.
 #[derive(Debug)]
 pub struct Race {
-    /// The name of the way in which the right was revoked.
+    /// The name of the kind of revocation, such as `RevokeGrant`.
     pub kind: &'static str,
     /// When the first attempt to revoke began.
     pub invoked: u64,
@@ -54,14 +54,14 @@ pub enum UseOutcome {
 pub struct Findings {
     /// Descriptions of definite violations.
     pub violations: Vec<String>,
-    /// Mutations that are violations unless a leader was lost while they ran.
+    /// Mutations that are violations unless they may have been resent to a second leader.
     pub suspects: Vec<Suspect>,
     /// The numbers of uses that were checked.
     pub counts: Counts,
 }
 
-/// An acknowledged mutation whose response has an index after the revocation's. This can be
-/// correct: a mutation resent to a second leader gets the first result with the second index.
+/// An acknowledged mutation whose response index is not below the revocation's. This can be
+/// correct: a mutation resent to a second leader returns its first result with a new index.
 #[derive(Debug)]
 pub struct Suspect {
     /// When the request began.
@@ -77,7 +77,7 @@ pub struct Suspect {
 pub struct Counts {
     /// Uses invoked before the revocation was acknowledged.
     pub before: usize,
-    /// Uses in `before` that had not returned when the revocation began; either outcome is valid.
+    /// Uses in `before` that overlap the revocation, so that either outcome is valid.
     pub overlapping: usize,
     /// Uses in `overlapping` that were rejected.
     pub overlapping_refused: usize,
@@ -96,7 +96,7 @@ pub struct Counts {
 /// Checks one race for violations.
 pub fn check(race: &Race) -> Findings {
     let mut found = Findings::default();
-    // A state that rejected a use includes the revocation, and so does every later state.
+    // If a use was rejected at some index, the revocation had been applied by that index.
     let refused = race
         .uses
         .iter()
@@ -210,7 +210,7 @@ impl AddAssign for Counts {
 mod tests {
     use super::*;
 
-    /// A revocation from 10 to 20 at index 100, and one use.
+    /// Returns a race of one use with a revocation that lasts from time 10 to 20, at index 100.
     fn race(invoked: u64, returned: u64, outcome: UseOutcome, index: u64) -> Race {
         let (operation, mutation, node, index) = ("Encrypt", false, 0, Some(index));
         let one = Use { operation, mutation, node, invoked, returned, outcome, index };

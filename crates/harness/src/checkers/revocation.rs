@@ -27,7 +27,7 @@ fn check_key(operations: &[&Operation], verdict: &mut Verdict) {
             .filter(|operation| operation.effect() == Some(KeyState::Disabled))
             .map(|operation| (operation.returned, operation.invoked)),
     );
-    // For each moment, how late an EnableKey that had been invoked by then can have taken effect.
+    // For each moment, the latest time at which an EnableKey invoked by then can take effect.
     let enabled = GreatestBefore::new(
         operations
             .iter()

@@ -1,12 +1,12 @@
-//! Checks that every acknowledged mutation survives to the end of the run, on every node.
+//! The "survival" checker: every node must still have every acknowledged mutation after the run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Verdict;
 use crate::history::{KeyState, Observed, Operation};
 
-/// Compares the final state that each node reports with the acknowledged mutations. The reads in
-/// `last` must have been invoked after every operation in `history` had returned.
+/// Compares the final state that each node reports with the acknowledged mutations. The
+/// `final_reads` must have been invoked after every operation in `history` had returned.
 pub fn check(history: &[Operation], last: &[Operation], nodes: usize) -> Verdict {
     let mut keys = BTreeMap::<&str, KeyHistory>::new();
     for operation in history {
@@ -37,7 +37,7 @@ pub fn check(history: &[Operation], last: &[Operation], nodes: usize) -> Verdict
     verdict
 }
 
-/// The known facts about the last mutations of a key.
+/// The timing of the last mutations of a key.
 #[derive(Default)]
 struct KeyHistory {
     acknowledged: bool,
@@ -75,7 +75,7 @@ impl KeyHistory {
             KeyState::Enabled => (&self.enabling, &self.disabling, "a DisableKey"),
             KeyState::Disabled => (&self.disabling, &self.enabling, "an EnableKey"),
         };
-        // No mutation that leads to `state` can have followed the acknowledged opposite one.
+        // A mutation is lost if all mutations to `state` preceded an acknowledged opposite one.
         (this.possible < other.certain).then_some(what)
     }
 }

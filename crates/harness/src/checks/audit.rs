@@ -30,7 +30,7 @@ const MAX_SHOWN: usize = 10;
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// How many replies to collect.
+    /// Number of responses to collect.
     #[arg(long, default_value_t = 100_000)]
     requests: usize,
     /// The longest time between two kills, in milliseconds.
@@ -41,7 +41,7 @@ pub struct Options {
 /// Sends mixed requests while the node is killed repeatedly, then checks the audit trail.
 ///
 /// # Errors
-/// The node did not restart, or a call failed in a way that no kill explains.
+/// The node did not restart, or a response was an unexpected error or had a wrong plaintext.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let mut node = Node::start(&options.common.binary, Mode::Server).await?;
     let progress = Arc::new(Progress::default());
@@ -190,7 +190,7 @@ impl Worker {
         }
     }
 
-    /// Encrypts a random plaintext. Half of them are text, which JSON would carry unescaped.
+    /// Encrypts a random plaintext. Half are ASCII, so that a leak would appear verbatim in JSON.
     async fn encrypt(&mut self) -> Result<()> {
         let mut plaintext: Vec<u8> = (0..32).map(|_| self.rng.u8(..)).collect();
         if self.rng.bool() {
@@ -245,7 +245,7 @@ impl Worker {
         Ok(())
     }
 
-    /// Sends one request. Returns `None` if a kill interrupted it.
+    /// Sends one request. If there is no response, waits until the node listens and returns `None`.
     async fn call(&mut self, operation: &str, input: Value) -> Result<Option<Reply>> {
         let deadline = Instant::now() + RESTART_TIMEOUT;
         match self.client.call(operation, &input).await {

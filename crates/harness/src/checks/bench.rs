@@ -35,27 +35,27 @@ const GRPC_PATH: &str = "/keystead.kms.v1.KeyManagementService/Encrypt";
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// Connections at a time.
+    /// Number of concurrent connections.
     #[arg(long, default_value_t = 32)]
     connections: usize,
-    /// How often the three are measured in turn.
+    /// Number of rounds. Each round measures the bare server, AWS JSON and gRPC once.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
-    /// Seconds of each measurement.
+    /// Duration of each measurement, in seconds.
     #[arg(long, default_value_t = 3)]
     seconds: u64,
-    /// The least ratio of AWS JSON to the bare server, as the median of the rounds.
+    /// Minimum ratio of AWS JSON throughput to the bare server's (median of the rounds).
     #[arg(long, default_value_t = 0.4)]
     least: f64,
 }
 
-/// Arguments of the bare server, which the benchmark starts by itself.
+/// Arguments of `bare-server`, which the benchmark starts as a child process.
 #[derive(Debug, Args)]
 pub struct BareOptions {
-    /// Bytes of its replies' bodies.
+    /// Size of the response body, in bytes.
     #[arg(long)]
     body: usize,
-    /// Bytes of a header that stands for those of a real reply.
+    /// Size of a filler header that replaces the headers of a real response, in bytes.
     #[arg(long)]
     header: usize,
 }
@@ -178,7 +178,7 @@ impl Encrypt {
         Ok(Self { target, key, reply })
     }
 
-    /// Signs the request, once per round, so that the client does equal work for both servers.
+    /// Signs a request. A round sends one request to both servers, so the client's work is equal.
     fn request(&self) -> Result<Request<Full<Bytes>>> {
         let input = json!({ "KeyId": self.key, "Plaintext": base64_plaintext() });
         self.target.signed("Encrypt", Bytes::from(serde_json::to_vec(&input)?), &[])

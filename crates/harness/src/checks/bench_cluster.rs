@@ -30,7 +30,7 @@ use crate::node::{ACCOUNT, REGION};
 use crate::process::{Process, idle_seconds, own_cpu_seconds};
 use crate::tls::{Authority, Identity, Tls};
 
-/// How long the barrier is measured.
+/// How long to measure the latency of the read barrier (ReadIndex).
 const BARRIER_DURATION: Duration = Duration::from_secs(5);
 const NODES: usize = 3;
 /// How long a cluster may take to become ready.
@@ -44,36 +44,36 @@ const VALUE_LEN: usize = 256;
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// Writers at a time, each with a connection and a key of its own.
+    /// Number of concurrent writers, each with its own connection and key.
     #[arg(long, default_value_t = 64)]
     writers: usize,
-    /// Connections at a time that encrypt.
+    /// Number of concurrent Encrypt connections.
     #[arg(long, default_value_t = 32)]
     connections: usize,
-    /// How often everything is measured in turn.
+    /// Number of rounds. Each round runs every measurement once.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// Seconds of each measurement.
+    /// Duration of each measurement, in seconds.
     #[arg(long, default_value_t = 30)]
     seconds: u64,
-    /// The least ratio to etcd through the leaders, as the median of the rounds.
+    /// Minimum Keystead/etcd write throughput when writing to the leader (median of the rounds).
     #[arg(long, default_value_t = 1.0)]
     least_leader: f64,
-    /// The least ratio to etcd through all three nodes of both.
+    /// Minimum Keystead/etcd write throughput when writes are spread over all nodes.
     #[arg(long, default_value_t = 0.7)]
     least_all: f64,
-    /// Where all data is kept, and the disk that is measured.
+    /// Directory for the data of both clusters. Its disk is the one that is measured.
     #[arg(long, env = "KEYSTEAD_BENCH_DIR", value_name = "FOLDER")]
     folder: PathBuf,
-    /// The program that it is compared with.
+    /// Path of the etcd binary.
     #[arg(long, default_value = "etcd", value_name = "FILE")]
     etcd: PathBuf,
-    /// Measure one side alone.
+    /// Measure only this system.
     #[arg(long)]
     only: Option<Side>,
 }
 
-/// Who is measured.
+/// The system that is measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 enum Side {
     Keystead,
@@ -118,7 +118,7 @@ struct Bench<'a> {
     outcome: Outcome,
 }
 
-/// Measures the disk, the writers of both sides in turn, and Encrypt without and with writers.
+/// Measures disk syncs, both systems' write throughput, and Encrypt with and without writers.
 ///
 /// # Errors
 /// A cluster did not start or has no leader.
@@ -227,7 +227,7 @@ impl Bench<'_> {
         (0..self.options.writers).map(writer).collect()
     }
 
-    /// Adds a violation if calls failed or the leader changed: either invalidates the figures.
+    /// Adds a violation if calls failed or the leader changed: either invalidates the measurement.
     async fn judge(
         &mut self,
         what: &str,
@@ -300,7 +300,7 @@ impl Fixture {
 
     /// Returns the target for calling the node at `address`.
     fn target(&self, address: SocketAddr) -> Result<Target> {
-        // One config per node: TLS sessions are cached by IP, and no node can resume another's.
+        // Use one TLS config per node: sessions are cached by IP, and a node resumes only its own.
         let tls = Tls::new(&self.servers, "h2", Some(&self.client))?;
         Ok(Target {
             address,

@@ -33,19 +33,19 @@ const MAX_SHOWN: usize = 10;
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// How long it lasts, the last reckoning not included.
+    /// Duration of the run in minutes, not including the final check.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     minutes: u64,
     /// The longest pause of a client between two operations, in milliseconds.
     #[arg(long, default_value_t = 10)]
     think: u64,
-    /// Do nothing to the cluster: no election may happen then.
+    /// Inject no faults, and require that no election happens.
     #[arg(long)]
     calm: bool,
-    /// Succeed only when the cluster broke a promise: for builds that do.
+    /// Succeed only if a checker finds a violation. For deliberately broken builds.
     #[arg(long)]
     expect_caught: bool,
-    /// Leave the history and the nodes' folders where they are even if all is well.
+    /// Keep the history and the nodes' directories even if there are no violations.
     #[arg(long)]
     keep: bool,
 }

@@ -16,16 +16,16 @@ use crate::node::{Mode, Node};
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// Callers at a time.
+    /// Number of concurrent callers.
     #[arg(long, default_value_t = 6)]
     callers: usize,
-    /// How often both are measured in turn.
+    /// Number of rounds. Each round measures one caller, then all callers.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
-    /// Seconds of each measurement.
+    /// Duration of each measurement, in seconds.
     #[arg(long, default_value_t = 2)]
     seconds: u64,
-    /// The least ratio of the changes per second: of all callers together to one alone.
+    /// Minimum ratio of the total mutation rate of all callers to that of a single caller.
     #[arg(long, default_value_t = 0.8)]
     least: f64,
 }

@@ -26,19 +26,19 @@ const GREEDY: &str = "444455556666";
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// Requests per second that the greedy account may make.
+    /// The greedy account's quota, in requests per second.
     #[arg(long, default_value_t = 50)]
     quota: u32,
-    /// How many times that it makes.
+    /// The greedy account's request rate, as a multiple of its quota.
     #[arg(long, default_value_t = 20)]
     times: u32,
-    /// Requests per second of the other one.
+    /// Requests per second of the measured account.
     #[arg(long, default_value_t = 200)]
     rate: u32,
-    /// Seconds of each measurement.
+    /// Duration of each measurement, in seconds.
     #[arg(long, default_value_t = 5)]
     seconds: u32,
-    /// The greatest ratio of the 99th percentiles.
+    /// Maximum ratio of the p99 latency with the greedy account's load to that without it.
     #[arg(long, default_value_t = 1.5)]
     most: f64,
 }
@@ -124,7 +124,7 @@ impl FixedRateLoad {
                 due.set_missed_tick_behavior(MissedTickBehavior::Burst);
                 let mut times = Vec::new();
                 for _ in 0..calls {
-                    // Measure from the scheduled time, to count waiting for the last call.
+                    // Measure from the scheduled time, to include delays from the previous call.
                     let due = due.tick().await;
                     match client.call("Encrypt", &input).await?.code().as_str() {
                         "OK" => times.push(due.elapsed().as_secs_f64() * 1000.0),

@@ -23,7 +23,7 @@ const PROJECTED_KEYS: f64 = 1_000_000.0;
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// Keys, each with an alias, a tag and a grant.
+    /// Number of keys to create, each with an alias, a tag and a grant.
     #[arg(long, default_value_t = 200_000)]
     keys: usize,
 }
@@ -57,7 +57,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
             seen.iter().map(|id| id.rsplit('/').next().unwrap_or(id)).collect();
         let missing = made.iter().filter(|id| !once.contains(id.as_str())).count();
         outcome.require(missing == 0, || format!("{missing} {list} were not listed"));
-        // Every key, even a temporary one, has one alias and one grant, so a repeat is an error.
+        // No key has more than one alias or grant, so a repeated key id is a duplicate entry.
         let twice = seen.len() - once.len();
         outcome.require(twice == 0, || format!("{twice} {list} were listed twice"));
     }

@@ -1,5 +1,5 @@
-//! Runs MAC and signature operations on behalf of another program, so that tests in other languages
-//! can compare Keystead's results with their own, also with externally generated keys.
+//! Runs MAC and signature operations for tests in other languages, which compare Keystead's results
+//! with their own. The keys may be generated externally.
 //!
 //! Each input line and each output line is one JSON object. All bytes are in hex.
 //!

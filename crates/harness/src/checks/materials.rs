@@ -12,16 +12,16 @@ use keystead_server::boot::{DataLocation, Setup};
 use keystead_state::{Key, View};
 use keystead_types::Region;
 
-/// Whose.
+/// Arguments of `materials`.
 #[derive(Debug, Args)]
 pub struct Options {
-    /// Its data folder.
+    /// The stopped node's data directory.
     #[arg(long, value_name = "FOLDER")]
     data: PathBuf,
-    /// Its seal file.
+    /// The node's seal file.
     #[arg(long, value_name = "FILE")]
     seal: PathBuf,
-    /// Its Region.
+    /// The node's Region.
     #[arg(long)]
     region: Region,
 }

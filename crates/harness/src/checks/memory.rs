@@ -15,7 +15,7 @@ use crate::node::{Mode, Node};
 const CONNECTIONS: usize = 32;
 /// The number of requests before a measurement, to bring caches and buffers to a steady state.
 const WARM_UP_REQUESTS: usize = 2000;
-/// The number of expired retry results that one command removes.
+/// The number of expired results, kept for retries, that one command removes.
 const EXPIRED_PER_COMMAND: usize = 64;
 
 /// Arguments of `memory`.
@@ -23,16 +23,16 @@ const EXPIRED_PER_COMMAND: usize = 64;
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// Keys at the first measurement.
+    /// Number of keys at the first measurement.
     #[arg(long, default_value_t = 10_000)]
     from: usize,
-    /// Keys at the second.
+    /// Number of keys at the second measurement.
     #[arg(long, default_value_t = 100_000)]
     to: usize,
-    /// The greatest number of bytes per key, in a node that was started with its keys.
+    /// Maximum memory per key, in bytes, after a restart of the node.
     #[arg(long, default_value_t = 2048)]
     most: u64,
-    /// Seconds to wait before each measurement; above 600, results kept for retries are gone.
+    /// Seconds to wait before each measurement. Results kept for retries expire after 600.
     #[arg(long, default_value_t = 0)]
     settle: u64,
 }
@@ -105,7 +105,7 @@ async fn create(target: &Target, count: usize) -> Result<()> {
     Ok(())
 }
 
-/// Sends enough mutations to remove the retry results of the CreateKey calls.
+/// Sends enough mutations to remove the expired results that CreateKey kept for retries.
 async fn expire_results(target: &Target, keys: usize) -> Result<()> {
     let mut client = Client::new(target.clone());
     let key = any_key(&mut client).await?;

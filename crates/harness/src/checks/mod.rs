@@ -1,4 +1,4 @@
-//! The checks of `keystead-harness`. Each runs its own nodes and reports its figures.
+//! The checks of `keystead-harness`. Each runs its own nodes and reports its measurements.
 
 pub mod audit;
 pub mod bench;
@@ -30,13 +30,13 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-/// What every check is told.
+/// Arguments that the checks share.
 #[derive(Debug, Clone, Args)]
 pub struct Common {
-    /// The program that is tested.
+    /// Path of the `keystead` binary under test.
     #[arg(long, env = "KEYSTEAD_BIN", value_name = "FILE")]
     pub binary: PathBuf,
-    /// What all random choices follow from.
+    /// Seed for all random choices.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
 }

@@ -36,10 +36,10 @@ const ATTEMPTS: usize = 3;
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// How many requests: half mutated, half damaged, and of each half every other one over gRPC.
+    /// Number of requests: half mutated and half damaged, split evenly between AWS JSON and gRPC.
     #[arg(long, default_value_t = 100_000)]
     requests: usize,
-    /// How many mebibytes the node may grow by after the first tenth of the requests.
+    /// Limit on the node's memory growth after the first tenth of the requests, in MiB.
     #[arg(long, default_value_t = 50)]
     growth: u64,
 }
@@ -124,7 +124,7 @@ async fn known(target: &Target) -> Result<KnownResources> {
     Ok(known)
 }
 
-/// The specs and usages of the keys that are not symmetric, to cover each kind of use.
+/// The specs and usages of the additional keys, chosen to cover every key usage.
 const OTHER_KINDS: [(&str, &str); 8] = [
     ("RSA_2048", "ENCRYPT_DECRYPT"),
     ("RSA_2048", "SIGN_VERIFY"),

@@ -24,16 +24,16 @@ const GREEDY: &str = "444455556666";
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// Requests per second of the other account.
+    /// Requests per second of the measured account.
     #[arg(long, default_value_t = 200)]
     rate: u32,
-    /// Seconds of each measurement.
+    /// Duration of each measurement, in seconds.
     #[arg(long, default_value_t = 4)]
     seconds: u32,
-    /// Rounds of each kind of load.
+    /// Number of rounds for each kind of load.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// The greatest ratio of the 99th percentiles.
+    /// Maximum ratio of the p99 latency with the neighbour's load to that without it.
     #[arg(long, default_value_t = 5.0)]
     most: f64,
 }
@@ -89,8 +89,8 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Measures one heavy load. Returns its name, Encrypt's p99 without and with it, and the number of
-/// its requests that were answered per second.
+/// Measures one heavy load. Returns the load's name, Encrypt's p99 latency without and with the
+/// load, and the load's responses per second.
 async fn measure(
     binary: &Path,
     options: &Options,
@@ -121,7 +121,7 @@ async fn measure(
     Ok((load.name, middle(&alone), middle(&beside), rate))
 }
 
-/// Sends the load on all its connections until `over` is set. The threads run at the lowest
+/// Sends the load on all its connections until `stop` is set. The threads run at the lowest
 /// priority, as if on another machine, so that the measured calls wait for the node and not for
 /// these threads.
 fn flood(

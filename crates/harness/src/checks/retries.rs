@@ -25,7 +25,7 @@ const PAGE: u32 = 1000;
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// How many calls of CreateKey.
+    /// Number of CreateKey calls.
     #[arg(long, default_value_t = 1000)]
     calls: usize,
 }
@@ -33,7 +33,7 @@ pub struct Options {
 /// Creates keys through a proxy that drops each call's first response, and counts the keys.
 ///
 /// # Errors
-/// The node failed, or a call failed more often than the proxy explains.
+/// The node failed, or a call had no response in any of its attempts.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let node = Node::start(&options.common.binary, Mode::Server).await?;
     let proxy = DropFirstReply::start(node.target().address, "CreateKey").await?;

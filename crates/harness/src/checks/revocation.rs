@@ -45,16 +45,16 @@ const RESEND_AFTER: u64 = 2_000_000_000;
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// How many races.
+    /// Number of races.
     #[arg(long, default_value_t = 2000)]
     races: usize,
-    /// Races at a time.
+    /// Number of concurrent races.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..))]
     lanes: u16,
-    /// Succeed only when a right outlived its revocation: for builds that let it.
+    /// Succeed only if a key is used after its revocation. For deliberately broken builds.
     #[arg(long)]
     expect_caught: bool,
-    /// Leave the nodes' folders where they are.
+    /// Keep the nodes' directories even if there are no violations.
     #[arg(long)]
     keep: bool,
 }

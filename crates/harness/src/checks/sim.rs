@@ -34,22 +34,22 @@ const REQUIRED: [&str; 18] = [
     "storms",
 ];
 
-/// The number of seeds from which all the `REQUIRED` events must occur.
+/// The minimum number of seeds for which all `REQUIRED_EVENTS` must occur.
 const MIN_SEEDS_FOR_COVERAGE: u64 = 20;
 
 /// Arguments of `sim`.
 #[derive(Debug, Args)]
 pub struct Options {
-    /// How many seeds.
+    /// Number of seeds to run.
     #[arg(long, default_value_t = 20)]
     seeds: u64,
-    /// The first of them.
+    /// The first seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// How many faults for each.
+    /// Number of faults per seed.
     #[arg(long, default_value_t = 30)]
     steps: usize,
-    /// Print what happened, line by line.
+    /// Print every event of the simulation.
     #[arg(long)]
     trace: bool,
 }

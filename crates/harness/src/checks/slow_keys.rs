@@ -22,19 +22,19 @@ const CREATORS: usize = 2;
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// Calls of Encrypt per second, begun whether or not earlier ones have ended.
+    /// Encrypt calls per second, started whether or not earlier calls have finished.
     #[arg(long, default_value_t = 500)]
     rate: u32,
-    /// How often both are measured in turn.
+    /// Number of rounds. Each round measures Encrypt without and with key creation.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
-    /// Seconds of each measurement.
+    /// Duration of each measurement, in seconds.
     #[arg(long, default_value_t = 3)]
     seconds: u64,
-    /// The keys that are created meanwhile.
+    /// Key spec of the keys that are created during the measurement.
     #[arg(long, default_value = "RSA_4096")]
     spec: String,
-    /// The greatest ratio of the 99th percentiles.
+    /// Maximum ratio of the p99 latency with key creation to that without it.
     #[arg(long, default_value_t = 2.0)]
     most: f64,
 }

@@ -13,16 +13,16 @@ use crate::cluster::{Cluster, NODES};
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// Calls of Encrypt per second, begun whether or not earlier ones have ended.
+    /// Encrypt calls per second, started whether or not earlier calls have finished.
     #[arg(long, default_value_t = 200)]
     rate: u32,
-    /// Seconds for which the third member is stopped.
+    /// How long the third member is paused, in seconds.
     #[arg(long, default_value_t = 600)]
     seconds: u64,
-    /// Seconds with three members, before and after.
+    /// How long to measure with all three members, before and after the pause, in seconds.
     #[arg(long, default_value_t = 60)]
     healthy: u64,
-    /// The greatest ratio of the 99th percentiles.
+    /// Maximum ratio of the p99 latency during the pause to that with all three members.
     #[arg(long, default_value_t = 1.2)]
     most: f64,
 }

@@ -15,7 +15,7 @@ use crate::cluster::{Cluster, NODES};
 use crate::node::ACCOUNT;
 
 const CALLERS: u32 = 12;
-/// Memory rises and falls with each flush and snapshot, so the peaks of periods are compared.
+/// The number of periods. Memory varies with flushes and snapshots, so their peaks are compared.
 const PERIODS: usize = 6;
 /// The number of rounds after which a caller opens a new connection.
 const ROUNDS: usize = 10;
@@ -25,13 +25,13 @@ const ROUNDS: usize = 10;
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// How long it lasts. Results for retries are kept for ten minutes, so much less shows nothing.
+    /// Duration in minutes. Must be well above ten, the time for which retry results are kept.
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
     minutes: u64,
-    /// Calls per second, of which a quarter are changes.
+    /// Calls per second, of which a quarter are mutations.
     #[arg(long, default_value_t = 330, value_parser = clap::value_parser!(u32).range(1..))]
     rate: u32,
-    /// The greatest ratio of a node's peak in the last third to its peak before.
+    /// Maximum ratio of a node's peak memory in the last third of the run to its earlier peak.
     #[arg(long, default_value_t = 1.1)]
     most: f64,
 }
@@ -103,7 +103,7 @@ struct PacedClient {
 }
 
 impl PacedClient {
-    /// Runs one round. Names and contexts never repeat, so that an unbounded cache would show.
+    /// Runs one round. Names and contexts never repeat, so that an unbounded cache keeps growing.
     async fn round(&mut self, key: &str) -> Result<()> {
         let name = format!("{key}-{}", self.calls);
         let (alias, context) = (format!("alias/{name}"), json!({ "round": name }));

@@ -23,10 +23,10 @@ const MAX_TRACED_BYTES: &str = "8192";
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// How many mutations, one after the other, and as many reads.
+    /// Number of sequential mutations. Each is followed by one read.
     #[arg(long, default_value_t = 200)]
     count: usize,
-    /// Succeed only when mutations were acknowledged without a sync: for builds that lack it.
+    /// Succeed only if a mutation is acknowledged without a sync. For builds without fsync.
     #[arg(long)]
     expect_unsynced: bool,
 }
@@ -76,7 +76,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Returns the `strace` command. `-D` makes it a grandchild, so the node stays the direct child.
+/// Returns the `strace` command. `-D` detaches the tracer, so that the node is the direct child.
 fn tracer(folder: &Path) -> Vec<OsString> {
     let argv = ["strace", "-D", "-f", "-y", "-x", "-s", MAX_TRACED_BYTES, "-e", TRACED, "-o"];
     let mut argv: Vec<OsString> = argv.map(OsString::from).into();
@@ -145,7 +145,7 @@ async fn finished_trace(path: &Path) -> Result<String> {
     }
 }
 
-/// The fault found in the system calls of one mutation.
+/// The problem found in the system calls of one mutation.
 enum OrderViolation {
     Unsynced,
     Other(&'static str),

@@ -14,13 +14,13 @@ use keystead_state::Command;
 use keystead_state::proto::{PutKeyPolicy, command, outcome};
 use keystead_types::KeyId;
 
-/// What to change, and where.
+/// Arguments of `tamper`.
 #[derive(Debug, Args)]
 pub struct Options {
     /// The member's data directory.
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
-    /// Its seal file.
+    /// The member's seal file.
     #[arg(long, value_name = "FILE")]
     seal: PathBuf,
     /// The id of the key.

@@ -28,13 +28,13 @@ const TAG_LEN: usize = 16;
 /// Arguments of `timing`.
 #[derive(Debug, Args)]
 pub struct Options {
-    /// What all random choices follow from.
+    /// Seed for all random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Samples of each class.
+    /// Number of samples for each kind of corruption.
     #[arg(long, default_value_t = 200_000)]
     samples: usize,
-    /// The greatest |t| of two classes.
+    /// Limit on Welch's |t| between any two kinds of corruption.
     #[arg(long, default_value_t = 4.5)]
     most: f64,
 }

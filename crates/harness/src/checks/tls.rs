@@ -21,13 +21,13 @@ const WANTED: NamedGroup = NamedGroup::X25519MLKEM768;
 /// Arguments of `tls-group`.
 #[derive(Debug, Args)]
 pub struct Options {
-    /// The node's listener for clients.
+    /// Address of the node's client listener.
     #[arg(long, value_name = "ADDR")]
     target: SocketAddr,
-    /// The name that its certificate must have.
+    /// Server name that the node's certificate must have.
     #[arg(long, default_value = "localhost", value_name = "NAME")]
     name: String,
-    /// The authority that must have signed it, in PEM.
+    /// PEM file of the CA that signed the node's certificate.
     #[arg(long, value_name = "FILE")]
     authority: PathBuf,
 }

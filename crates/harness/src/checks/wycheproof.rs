@@ -24,7 +24,7 @@ use super::{Common, Outcome};
 use crate::client::{Client, Reply, Target};
 use crate::node::{Mode, Node};
 
-/// Two callers keep the node busy while it generates wrapping keys for the other two.
+/// The number of callers. Two keep the node busy while the other two wait for wrapping keys.
 const CALLERS: usize = 4;
 /// `--keys` samples from the keys that have fewer vectors than this.
 const FEW: usize = 5;
@@ -39,8 +39,7 @@ const REFUSALS: [&str; 3] =
 pub struct Options {
     #[command(flatten)]
     common: Common,
-    /// Of the keys that few vectors are about, at most so many, chosen by the seed; all unless
-    /// said.
+    /// Test only a random sample of this many of the keys that have few vectors. Default: all keys.
     #[arg(long)]
     keys: Option<usize>,
 }
@@ -159,7 +158,7 @@ async fn run_vector(
     Ok(all)
 }
 
-/// Returns whether a response accepts the vector, or an error if it is never a valid response.
+/// Returns whether a response accepts the vector, or an error if the response is itself wrong.
 fn verdict(call: &Call, reply: &Reply) -> Result<bool, String> {
     let code = reply.code();
     if code != "OK" {

@@ -141,7 +141,7 @@ impl Cluster {
         self.nodes[number].process.kill()
     }
 
-    /// Starts a node whose files were damaged. If it exits, restarts it with an empty disk.
+    /// Starts a node whose files were damaged. If the node exits, restarts it with an empty disk.
     ///
     /// # Errors
     /// The node neither becomes ready nor exits within `limit`.

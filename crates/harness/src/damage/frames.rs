@@ -110,7 +110,7 @@ pub async fn send(address: SocketAddr, bytes: &[u8]) -> Result<Vec<u8>> {
     .await
 }
 
-/// Summarises a server's frames as the response status or, failing that, the final error.
+/// Describes a server's frames by their HTTP status or, if there is none, their final error.
 pub fn kind(answer: &[u8]) -> Option<String> {
     let mut said = None;
     for (kind, _, payload) in split(answer) {

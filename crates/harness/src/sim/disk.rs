@@ -14,7 +14,7 @@ use tokio::time::sleep;
 const MAX_LOST_BATCHES: usize = 32;
 const SLOWEST_SYNC: Duration = Duration::from_millis(8);
 
-/// A [`SimStore`] whose syncs take simulated time. Waiting requests share the next sync.
+/// A [`SimStore`] whose syncs take simulated time. One sync serves all waiting callers.
 pub(super) struct Disk {
     store: Arc<SimStore>,
     waiting: mpsc::UnboundedSender<SyncCallback>,

@@ -12,7 +12,7 @@ use super::network::HostId;
 use super::plan::{Fault, GUEST, Step, Target};
 use super::world::World;
 
-/// Slightly longer than the other nodes remember a voter's wrong clock.
+/// How long to wait after a clock skew: slightly longer than the other nodes remember the skew.
 const CLOCK_SETTLE_TIME: Duration = Duration::from_secs(4);
 /// How long a membership change is retried.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -79,7 +79,7 @@ async fn fail_disk(world: &World, target: Target, lasts: Duration) {
         return;
     }
     sleep(lasts).await;
-    // Crash the node explicitly: if it never synced, the disk did not fail.
+    // Crash the node explicitly: if it never synced, it has not hit the failure and still runs.
     world.crash(host);
     world.start(host).await;
 }
@@ -91,7 +91,7 @@ async fn lose_disk(world: &World, target: Target, lasts: Duration) {
     replace(world, host, lasts).await;
 }
 
-/// Returns the host that a fault hits, unless it is the guest, which is never replaced.
+/// Returns the host that a fault hits, unless it is the temporary member, which is never replaced.
 fn replaceable(world: &World, target: Target) -> Option<HostId> {
     world.resolve(target).filter(|host| *host != GUEST)
 }
@@ -110,7 +110,7 @@ async fn replace(world: &World, host: HostId, after: Duration) -> bool {
     true
 }
 
-/// Drops synced writes. The node may carry on if it had acknowledged none of them.
+/// Drops synced writes. The node may keep its disk if it had acknowledged none of those writes.
 async fn damage_disk(world: &World, target: Target, lasts: Duration) {
     let Ok(_turn) = world.replacing.try_lock() else { return };
     let Some(host) = replaceable(world, target) else { return };

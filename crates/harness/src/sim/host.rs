@@ -1,4 +1,4 @@
-//! A simulated host: a disk, a clock, an address, and the node that runs on it between crashes.
+//! A simulated host: a disk, a clock, an address, and the node that runs on the host.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -100,7 +100,7 @@ impl Host {
     /// Starts the node from the disk's contents, unless it is already running or starting.
     ///
     /// # Errors
-    /// The node cannot start. That is a bug if the disk has suffered only a crash.
+    /// The node cannot start. That is a bug unless the disk was damaged.
     pub(super) async fn start(&self) -> Result<Option<RunningNode>, StartError> {
         let boot_id = self.next_boot_id.fetch_add(1, Ordering::Relaxed);
         let options = {
@@ -167,7 +167,7 @@ impl Host {
     }
 
     /// Makes the disk's next sync fail, which must stop the node. Returns `false` and does nothing
-    /// if no node is running, because the next node would fail much later.
+    /// if no node is running, because the failure would hit the next node much later.
     pub(super) fn fail_disk(&self) -> bool {
         let mut state = self.lock();
         if state.running.is_none() {

@@ -10,7 +10,7 @@ use keystead_types::{NodeId, UnixMillis};
 use super::commands::created_at;
 use super::network::{BootId, HostId};
 
-/// The interval, in log indexes, between state digests: short enough that hosts share some.
+/// The interval between state digests, in log entries. Short, so that hosts digest equal indexes.
 const COMPARED_EVERY: u64 = 32;
 /// The number of recent acknowledgements that each read is checked against. [`Ledger::check_all`]
 /// periodically checks all of them.
@@ -58,7 +58,7 @@ struct Observation {
     clock: UnixMillis,
 }
 
-/// The acknowledgements and the index that a read must include, fixed when the read begins.
+/// The acknowledged commands and the log index that a read must include, fixed when it begins.
 #[derive(Clone, Copy)]
 pub(super) struct ReadFloor {
     acknowledged: usize,
@@ -90,8 +90,8 @@ impl Ledger {
         self.acknowledged.len()
     }
 
-    /// Records that a node with this View acknowledged a command. `fresh` is the true time of the
-    /// proposal, if the replicated clock must have caught up with it.
+    /// Records that a node with this View acknowledged a command. If `proposed_at` is set, also
+    /// checks that the replicated clock has caught up with that true time.
     pub(super) fn acknowledge(
         &mut self,
         number: u64,
@@ -111,7 +111,7 @@ impl Ledger {
         }
     }
 
-    /// Returns the floor for a read that begins now.
+    /// Returns the state that a read which begins now must include.
     pub(super) fn read_floor(&self) -> ReadFloor {
         ReadFloor { acknowledged: self.acknowledged.len(), highest_seen: self.highest_seen }
     }

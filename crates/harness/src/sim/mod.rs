@@ -9,8 +9,8 @@
 //!
 //! The simulation uses tokio's paused clock, so time passes only when all tasks are idle. The seed
 //! determines everything except the order in which tasks that wait on the same `tokio::sync::watch`
-//! run: tokio shuffles them, and seeding that needs a global compiler flag. So no decision of the
-//! simulation depends on that order, and nearly every seed gives the same trace each time.
+//! run: tokio shuffles them, and seeding that needs a global compiler flag. The simulation is
+//! written not to depend on that order, and nearly every seed gives the same trace each time.
 
 mod clients;
 mod clock;
@@ -29,7 +29,7 @@ mod world;
 
 pub use run::{Report, run};
 
-/// Derives a separate seed for the purpose that the numbers in `name` identify.
+/// Derives an independent seed for the random stream that `name` identifies.
 fn derive_seed(seed: u64, name: &[u64]) -> u64 {
     name.iter().fold(seed, |mixed, number| {
         // SplitMix64.

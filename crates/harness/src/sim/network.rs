@@ -66,7 +66,7 @@ impl Network {
         Self { seed, state: Mutex::default() }
     }
 
-    /// Registers a new boot of a host, which can then send.
+    /// Registers a new boot of a host, so that the host can send messages.
     pub(super) fn begin(&self, host: HostId, boot_id: BootId) {
         self.lock().boot_ids.insert(host, boot_id);
     }
@@ -144,7 +144,7 @@ impl Network {
         state.boot_ids.get(&from.0) == Some(&from.1) && !cut
     }
 
-    /// Returns the inbox and boot id of the node on `host`, unless `id` names another node.
+    /// Returns the inbox and boot id of the node on `host`, unless its id differs from `id`.
     pub(super) fn inbox(&self, host: HostId, id: Option<NodeId>) -> Option<(Inbox, BootId)> {
         let state = self.lock();
         let inbox = state.inboxes.get(&host)?;

@@ -8,7 +8,7 @@ use tokio::time::{sleep, timeout};
 use super::network::HostId;
 use super::world::World;
 
-/// The same time limit as for an election after a leader's death.
+/// The time limit for the election: the same as after a leader crash.
 const ELECTION_LIMIT: Duration = Duration::from_millis(1200);
 
 /// One of five nodes is down, and the leader reaches only one of the other three. Those three form
@@ -32,7 +32,7 @@ fn a_leader_that_sends_but_receives_nothing() {
     });
 }
 
-/// Asserts that the others elect a new leader soon after the fault `done` hits the old one.
+/// Asserts that the other nodes elect a new leader soon after `inject_fault` hits the old one.
 fn elected_without(members: usize, done: impl AsyncFn(&World, HostId, &[HostId])) {
     for seed in 1..=5 {
         keystead_raft::seed_elections(seed);

@@ -10,7 +10,7 @@ use super::network::HostId;
 
 /// The number of hosts that are members from the start.
 pub(super) const MEMBERS: usize = 3;
-/// The host whose node joins and leaves the cluster.
+/// The host of the temporary member, which joins and leaves the cluster.
 pub(super) const GUEST: HostId = MEMBERS;
 
 /// The host that a fault hits.
@@ -29,7 +29,7 @@ pub(super) enum Fault {
     Crash(Target),
     /// All hosts lose power.
     PowerFailure,
-    /// A disk fails to sync. The node stops; its host is repaired.
+    /// A disk fails to sync, so the node stops. The node is restarted later.
     FailDisk(Target),
     /// A disk loses recently synced writes. If that is detected, a new node replaces the old one.
     DamageDisk(Target),
@@ -55,7 +55,7 @@ pub(super) enum Fault {
     Guest,
 }
 
-/// A fault that starts `after` the previous one starts, and ends after `lasts`.
+/// One scheduled fault. `delay` counts from the start of the previous fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Step {
     pub(super) after: Duration,

@@ -65,7 +65,7 @@ async fn simulate(seed: u64, steps: usize) -> Result<Report> {
     Ok(report(&world))
 }
 
-/// Waits for the first violation. The run ends there, because later ones add little.
+/// Waits for the first violation. The run ends there, because later violations add little.
 async fn violated(world: &World) {
     while world.ledger().violations().is_empty() {
         sleep(POLL).await;
@@ -145,7 +145,7 @@ fn members(world: &World) -> Option<Vec<(HostId, RunningNode)>> {
     leader.members.iter().map(|known| member(known.id)).collect()
 }
 
-/// Describes each host's status, with the leader's member list, or every host's if none leads.
+/// Describes each host's status. Includes the leader's member list, or all lists if none leads.
 fn describe_hosts(world: &World) -> String {
     let is_led = world.leader().is_some();
     let said = world.hosts.iter().map(|host| {

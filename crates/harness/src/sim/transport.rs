@@ -25,7 +25,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::network::{BootId, HostId, Lost, Network};
 
-/// How long a silent connection lasts before it is given up.
+/// The time after which a silent connection is considered lost.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// The delay before a lost message of a stream is retransmitted.
 const RESEND_AFTER: Duration = Duration::from_millis(200);
@@ -102,7 +102,7 @@ impl Route {
         self.network.passes(from, to.0) && self.network.is_current(to.0, to.1)
     }
 
-    /// Sends a request and waits for the response. Delivery continues if the caller goes away.
+    /// Sends a request and waits for the response. Delivery continues if the caller cancels.
     async fn call<T, F>(
         &self,
         limit: Duration,
@@ -128,7 +128,7 @@ impl Route {
                     Err(NoAnswer("the connection is lost".into()))
                 }
             };
-            // The receiver is gone if the timeout came first.
+            // Sending fails if the caller has already timed out.
             let _ = answer.send(said);
         });
         match timeout(limit, answered).await {

@@ -37,14 +37,14 @@ pub(super) struct World {
     pub(super) replacing: tokio::sync::Mutex<()>,
     /// Held while a clock is skewed, so that only one clock is wrong at a time.
     pub(super) skewing: tokio::sync::Mutex<()>,
-    /// Held during a guest's visit, even while its host is down, so that visits do not overlap.
+    /// Held while the temporary member exists, even if its host is down, so there is only one.
     pub(super) hosting: tokio::sync::Mutex<()>,
     cluster: Arc<Cluster>,
     began: Instant,
     ledger: Mutex<Ledger>,
     trace: Mutex<Trace>,
     over: AtomicBool,
-    // Set when no fault or its aftermath is active, so the replicated clock must be right.
+    // Set when no fault but clock skew is active, so the replicated clock must be up to date.
     calm: AtomicBool,
 }
 
@@ -57,7 +57,7 @@ struct Trace {
 }
 
 impl World {
-    /// Creates a Region with `members` hosts, plus one host for the guest.
+    /// Creates a Region with `members` hosts, plus one host for the temporary member.
     pub(super) fn new(seed: u64, members: usize) -> Result<Arc<Self>> {
         let (began, network) = (Instant::now(), Arc::new(Network::new(seed)));
         let (cluster, next_boot_id) = (Arc::new(Cluster::new()?), Arc::default());
@@ -134,8 +134,8 @@ impl World {
         self.event(format!("host {host} crashes"));
     }
 
-    /// Enrols a host's node, retrying for as long as it takes. A returning guest may still be a
-    /// voter if its removal failed; if it was removed, it returns with an empty disk.
+    /// Adds a host's node to the cluster, retrying without limit. A temporary member that rejoins
+    /// may still be a voter if its removal failed; if it was removed, its disk is erased first.
     pub(super) async fn enrol(&self, host: HostId, until: Standing) {
         let seeds: Vec<String> = (0..MEMBERS).filter(|id| *id != host).map(address).collect();
         while !self.is_over() {
@@ -153,7 +153,7 @@ impl World {
         }
     }
 
-    /// Returns whether the cluster removed this host's node, even if that response was lost.
+    /// Returns whether the cluster removed this host's node, even if no response confirmed it.
     fn has_left(&self, host: HostId) -> bool {
         let id = self.hosts[host].node_id();
         let others = self.hosts.iter().filter(|other| other.id != host);

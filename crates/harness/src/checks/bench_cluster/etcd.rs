@@ -175,7 +175,7 @@ fn settings(node: usize, client: u16, peer: u16) -> Vec<OsString> {
     let switches = [
         "--client-cert-auth",
         "--peer-client-cert-auth",
-        // The gateway would call the node, using a certificate of its own.
+        // The gateway would connect to the node with its own certificate, so turn it off.
         "--enable-grpc-gateway=false",
     ];
     settings.as_flattened().iter().chain(&switches).map(OsString::from).collect()

@@ -13,7 +13,7 @@ use crate::checks::bench::median;
 pub(super) struct Measurements {
     /// `fdatasync` latencies, in milliseconds.
     syncs: Vec<f64>,
-    /// The barrier latency of the leader and of a follower in an idle cluster, in milliseconds.
+    /// The read barrier latency of the leader and of a follower when idle, in milliseconds.
     barrier: Option<(f64, f64)>,
     /// Mutations per second.
     rates: BTreeMap<(Side, WriteRoute), Vec<f64>>,
@@ -35,7 +35,7 @@ impl Measurements {
         self.syncs.push(milliseconds);
     }
 
-    /// Records the barrier latencies.
+    /// Records the read barrier latencies.
     pub(super) fn barrier(&mut self, leader: f64, follower: f64) {
         self.barrier = Some((leader, follower));
     }
@@ -108,7 +108,7 @@ impl Measurements {
         format!("through {}: {}", route.name(), parts.join(", "))
     }
 
-    /// Returns the median per-round ratio of Keystead's rate on `ours` to etcd's on `theirs`.
+    /// Returns the median ratio of Keystead's rate on route `ours` to etcd's on route `theirs`.
     fn ratio(&self, ours: WriteRoute, theirs: WriteRoute) -> Option<f64> {
         let ours = self.rates.get(&(Side::Keystead, ours))?;
         let theirs = self.rates.get(&(Side::Etcd, theirs))?;

@@ -84,8 +84,8 @@ impl Keystead {
         LoadClient::new((node, &self.targets[node]), path, move || message.clone())
     }
 
-    /// Returns the median barrier latency of the leader and of a follower, in milliseconds, while
-    /// the only load is sequential requests to that follower. The leader's takes one round trip.
+    /// Returns the median read barrier latency of the leader (one round trip) and of a follower, in
+    /// milliseconds. The only load is sequential requests to that follower.
     pub(super) async fn barrier(&self, time: Duration) -> Result<(f64, f64)> {
         let leader = self.leader().await?;
         let follower = (leader + 1) % NODES;

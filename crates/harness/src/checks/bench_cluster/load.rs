@@ -28,7 +28,7 @@ pub(super) struct LoadClient {
 /// The results of running clients for a fixed time.
 #[derive(Debug, Default)]
 pub(super) struct LoadRun {
-    /// The node and the latency, in microseconds, of each call that succeeded in time.
+    /// The node and the latency, in microseconds, of each call that succeeded before the run ended.
     replies: Vec<(usize, u32)>,
     seconds: f64,
     /// How many calls failed.
@@ -129,7 +129,7 @@ impl LoadRun {
         self.replies.len() as f64 / self.seconds
     }
 
-    /// Returns the latency percentiles of the calls to the nodes that `of` selects.
+    /// Returns the latency percentiles of the calls to the nodes that `node_filter` selects.
     pub(super) fn percentiles(&self, of: impl Fn(usize) -> bool) -> Percentiles {
         let chosen = self.replies.iter().filter(|(node, _)| of(*node));
         let mut took: Vec<u32> = chosen.map(|(_, took)| *took).collect();

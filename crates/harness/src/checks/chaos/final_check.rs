@@ -26,7 +26,7 @@ const SETTINGS: ClientSettings = ClientSettings {
 #[derive(Default)]
 pub(super) struct FinalCheck {
     pub(super) seen: ClientLog,
-    /// Each node's description of each key, read before the final check changed anything.
+    /// The DescribeKey results of all keys on all nodes, from before the keys were enabled again.
     pub(super) last: Vec<Operation>,
     pub(super) keys: usize,
     /// The number of successful decryptions, summed over all nodes.
@@ -34,7 +34,7 @@ pub(super) struct FinalCheck {
     pub(super) violations: Vec<String>,
 }
 
-/// Runs the final check and creates its clients.
+/// The state needed to run the final check and to create its clients.
 pub(super) struct FinalChecker<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) began: Instant,

@@ -12,11 +12,11 @@ use crate::cluster::{Cluster, Leadership};
 
 /// How long the cluster may take, after the faults end, until all nodes serve again.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
-/// The minimum and maximum duration of a fault, in milliseconds. `NOTICED` is longer than the
-/// longest election timeout, 400 ms; `BRIEF` is not.
+/// The minimum and maximum duration of a fault, in milliseconds. A long fault exceeds the longest
+/// election timeout, 400 ms; a brief one does not.
 const NOTICED: (u64, u64) = (600, 4000);
 const BRIEF: (u64, u64) = (100, 400);
-/// Millisecond ranges for a killed leader's downtime (`DOWN`) and the pause after a fault.
+/// The ranges of a killed leader's downtime and of the pause between faults, in milliseconds.
 const DOWN: (u64, u64) = (0, 1500);
 const REST: (u64, u64) = (600, 1200);
 /// The minimum number of leader kills per minute: 20 in 5 minutes.
@@ -50,7 +50,7 @@ pub(super) enum Victim {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Fault(FaultKind, Victim);
 
-/// The faults injected between leader kills. A run must complete the first `REQUIRED` of them.
+/// The faults injected between leader kills. Every run must include the first `REQUIRED_FAULTS`.
 const FAULTS: [Fault; 13] = [
     Fault(FaultKind::Pause, Victim::Follower),
     Fault(FaultKind::Isolate, Victim::Leader),
@@ -72,12 +72,12 @@ const REQUIRED: usize = 3;
 /// The injected faults and the cluster's reaction to them.
 #[derive(Debug, Default)]
 pub(super) struct Report {
-    /// Counts of the faults long enough to be noticed; `brief` counts the shorter ones.
+    /// Counts of the faults that exceeded the election timeout. `brief_faults` counts the others.
     noticed: BTreeMap<Fault, usize>,
     brief: usize,
     /// The time from each leader kill to the next successful mutation.
     pub(super) outages: Vec<Duration>,
-    /// The number of elections in fault-free periods; `calm` is the total length of those.
+    /// The number of elections in fault-free periods, whose total length is `fault_free_time`.
     pub(super) elections: u64,
     pub(super) calm: Duration,
     /// Why the cluster did not recover, if it did not.
@@ -186,7 +186,7 @@ impl<'a> Nemesis<'a> {
             FaultKind::Mute => self.cut(node, false, true)?,
             FaultKind::Unplug => self.cluster.network().unplug(node)?,
         }
-        // The first occurrence of each fault always lasts long enough to be noticed.
+        // The first occurrence of each fault always exceeds the election timeout.
         let first = !self.report.noticed.contains_key(&fault);
         let brief = !first && self.rng.u8(..4) == 0;
         let lasts = self.milliseconds(if brief { BRIEF } else { NOTICED });

@@ -14,9 +14,9 @@ use crate::kms::KmsClient;
 
 /// The interval at which a mutation is sent to each surviving node.
 const INTERVAL: Duration = Duration::from_millis(10);
-/// The timeout of each mutation. It keeps the number in flight within one connection's limit.
+/// The timeout of each mutation. It keeps the calls in flight below one connection's limit.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long an outage may last before the cluster counts as lost.
+/// How long an outage may last before the probe gives up.
 const LIMIT: Duration = Duration::from_secs(15);
 
 /// A connection to each node, opened before the fault.
@@ -54,8 +54,8 @@ impl Probe {
         }
     }
 
-    /// Returns the time from `since`, when node `lost` died, until a mutation sent after that
-    /// succeeds. Returns `None` if none succeeds within `LIMIT`.
+    /// Returns the time from `since`, when node `lost` was killed, until a new mutation succeeds.
+    /// Returns `None` if none succeeds within `MAX_OUTAGE`.
     pub(super) async fn outage(&self, lost: usize, since: Instant) -> Option<Duration> {
         let (mut attempts, mut ticks) = (JoinSet::new(), tokio::time::interval(INTERVAL));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);

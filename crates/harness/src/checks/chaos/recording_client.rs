@@ -35,7 +35,7 @@ pub(super) struct ClientSettings {
     pub(super) retry_timeout: Duration,
 }
 
-/// The records of one or more clients.
+/// The operations, ciphertexts and errors that one or more clients recorded.
 #[derive(Default)]
 pub(super) struct ClientLog {
     pub(super) history: Vec<Operation>,
@@ -242,7 +242,7 @@ impl RecordingClient {
         self.perform(kind, key, input, Duration::ZERO).await
     }
 
-    /// Retries a call, as SDKs do, until a response settles its outcome or the time is up.
+    /// Retries a call, as SDKs do, until there is a definite response or the retry timeout passes.
     async fn call_with_retries<I: Message, O: Message>(
         &mut self,
         kind: Kind,

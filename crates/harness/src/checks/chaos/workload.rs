@@ -101,7 +101,7 @@ impl Client {
                 self.caller.enable(&key.id).await;
             }
             20..40 => {
-                // A use straight after the acknowledgement is the most likely to see a stale state.
+                // A request straight after DisableKey returns is most likely to see stale state.
                 if self.caller.disable(&key.id).await && self.caller.rng().bool() {
                     self.decrypt(key).await;
                 }

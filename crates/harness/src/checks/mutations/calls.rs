@@ -9,7 +9,7 @@ use http_body_util::Full;
 use crate::client::Target;
 use crate::grpc::{SERVICE, request};
 
-/// Headers that change the meaning of a call, except for the first two, which only appear to.
+/// Unusual headers. The first two are harmless; the others change the meaning of a call.
 const ODD_HEADERS: &[(&str, &str)] = &[
     ("grpc-timeout", "99999999H"),
     ("grpc-accept-encoding", "gzip,zstd,\u{7f}"),

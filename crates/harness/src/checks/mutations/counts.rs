@@ -23,7 +23,7 @@ const BEFORE_DECODING: &[&str] = &[
     "RequestEntityTooLarge",
 ];
 
-/// The decoder's error message over gRPC. Any other message is about the gRPC frame.
+/// The decoder's error message over gRPC. Any other SerializationException is a framing error.
 const NOT_A_MESSAGE: &str = "The request body is not a valid message.";
 const DECODER: &[&str] = &["SerializationException", "ValidationException"];
 
@@ -44,7 +44,7 @@ pub(super) struct Counts {
 #[derive(Default)]
 struct Mutated {
     codes: BTreeMap<String, usize>,
-    /// Operations whose decoder rejected a body; `accepted` has those whose decoder passed one.
+    /// Operations for which decoding failed at least once; `accepted` is the same for success.
     refused: BTreeSet<String>,
     accepted: BTreeSet<String>,
 }

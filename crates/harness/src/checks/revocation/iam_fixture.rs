@@ -1,4 +1,4 @@
-//! The IAM users, groups, roles and policies of one lane.
+//! The IAM users, groups, roles and policies of one lane (a sequence of revocation races).
 
 use anyhow::{Context, Result};
 use serde_json::json;
@@ -9,30 +9,30 @@ use crate::client::AccessKey;
 use crate::node::ACCOUNT;
 use crate::query::element;
 
-/// The name of the inline policy that gives the right to a user, a group or a role.
+/// The name of the inline policy that allows a user, a group or a role to use the key.
 pub(super) const POLICY: &str = "racing";
 
 /// A KMS key whose policy delegates to IAM, and the IAM entities that use it.
 pub(super) struct IamFixture {
     /// The ARN of the key.
     pub(super) key: String,
-    /// A user that has no rights except those that a race gives it.
+    /// A user that has no permissions except those that a race gives it.
     pub(super) user: String,
     pub(super) user_key: AccessKey,
-    /// A user that always has the right.
+    /// A user that may always use the key.
     pub(super) entitled: String,
     /// The access key of `entitled` that races activate and deactivate.
     pub(super) toggled_key: AccessKey,
-    /// A group whose members have the right.
+    /// A group whose members may use the key.
     pub(super) group: String,
-    /// The ARN of a managed policy that gives the right.
+    /// The ARN of a managed policy that allows using the key.
     pub(super) policy: String,
-    /// A user without rights that assumes roles.
+    /// A user that has no permissions of its own and only assumes roles.
     pub(super) assumer: String,
     pub(super) assumer_key: AccessKey,
-    /// A role that `assumer` may assume. It has no rights except those that a race gives it.
+    /// A role that `assumer` may assume. It has no permissions except those that a race gives it.
     pub(super) role: String,
-    /// A role that `entitled` may assume. It always has the right.
+    /// A role that `entitled` may assume. The role may always use the key.
     pub(super) entitled_role: String,
 }
 
@@ -86,7 +86,7 @@ pub(super) fn document() -> String {
     json!({ "Version": "2012-10-17", "Statement": statement }).to_string()
 }
 
-/// Creates a user, with or without the right.
+/// Creates a user, with or without permission to use the key.
 ///
 /// # Errors
 /// The errors of [`Owner::iam`].

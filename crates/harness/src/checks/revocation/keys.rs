@@ -7,10 +7,10 @@ use serde_json::json;
 use super::owner::Owner;
 use crate::node::ACCOUNT;
 
-/// An account without keys. Its root needs only the right that a key's owner gives it.
+/// A second account, without keys. Its root user needs no permission but the key owner's.
 pub(super) const TENANT: &str = "444455556666";
 
-/// The actions that a right allows.
+/// The actions that the races allow and then revoke.
 pub(super) const ACTIONS: [&str; 5] =
     ["kms:Encrypt", "kms:Decrypt", "kms:GenerateDataKey", "kms:CreateGrant", "kms:TagResource"];
 
@@ -47,7 +47,7 @@ pub(super) async fn create_key(
     metadata.arn.context("CreateKey told no ARN")
 }
 
-/// Gives the tenant's root a grant and returns the grant id.
+/// Creates a grant for the root user of [`TENANT`] and returns the grant id.
 pub(super) async fn grant(owner: &mut Owner, key: &str) -> Result<String> {
     use kms::GrantOperation as Op;
     let operations = [Op::Encrypt, Op::Decrypt, Op::GenerateDataKey, Op::CreateGrant];

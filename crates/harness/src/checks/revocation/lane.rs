@@ -1,4 +1,4 @@
-//! A lane runs races one after the other. Several lanes run concurrently.
+//! A lane runs revocation races one after the other. Several lanes run concurrently.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use crate::kms::KmsClient;
 
 /// How long a user waits for a response: longer than most elections take.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
-/// How long it may take until the first use of a new right succeeds.
+/// How long to wait for the first successful use of a newly given right.
 const FIRST_USE: Duration = Duration::from_secs(30);
 /// The longest time from the first use to the revocation, in milliseconds.
 const MAX_REVOCATION_DELAY: u64 = 60;
@@ -47,7 +47,7 @@ pub(super) struct Results {
     pub(super) races: BTreeMap<Kind, usize>,
     pub(super) found: Findings,
     pub(super) unexpected: BTreeMap<String, usize>,
-    /// The number of retried revocations and other calls that found their target already gone.
+    /// The number of retries that found their grant or IAM entity already deleted.
     pub(super) gone: usize,
     /// The errors of the races that did not finish.
     pub(super) failed: Vec<String>,
@@ -66,7 +66,7 @@ impl Lane {
         let mut rng = worker_rng(seed, number);
         let wire = if number.is_multiple_of(2) { Wire::AwsJson } else { Wire::Proto };
         let owner = Owner::new(cluster, wire, clock, rng.fork());
-        // Users call over AWS JSON: rights belong to access keys, which gRPC does not use.
+        // Users call over AWS JSON, because the races need access keys, which gRPC does not use.
         let user = |node| {
             KmsClient::new(cluster.target(node, Wire::AwsJson), Wire::AwsJson, REQUEST_TIMEOUT)
         };
@@ -152,7 +152,7 @@ struct FirstUse {
     seen: UseLog,
 }
 
-/// Returns one worker per node that uses the right.
+/// Returns one worker per node. All workers use the key that `right` allows.
 fn workers<'a>(
     users: &'a mut [KmsClient],
     rng: &'a mut Rng,

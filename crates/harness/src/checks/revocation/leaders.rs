@@ -14,8 +14,8 @@ use crate::cluster::{Cluster, Leadership};
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The minimum and maximum time between two disruptions, in milliseconds.
 const REST: (u64, u64) = (600, 2000);
-/// Millisecond ranges for how long a leader stays killed (`DOWN`) or paused (`PAUSED`). A pause is
-/// longer than the longest election timeout, 400 ms.
+/// The ranges of how long a leader stays killed or paused, in milliseconds. A pause exceeds the
+/// longest election timeout, 400 ms.
 const DOWN: (u64, u64) = (0, 1000);
 const PAUSED: (u64, u64) = (600, 1500);
 /// How long to wait for a new term after a disruption.
@@ -52,7 +52,7 @@ pub(super) struct LeaderDisruptor<'a> {
 }
 
 impl LeaderDisruptor<'_> {
-    /// Disrupts leaders until the races end or the cluster fails to recover, then heals it.
+    /// Disrupts leaders until the races end or recovery fails, then heals the cluster.
     pub(super) async fn run(mut self, mut over: watch::Receiver<bool>) -> Changes {
         let mut changes = Changes::default();
         let mut result = self.disrupt_repeatedly(&mut changes, &mut over).await;
@@ -96,7 +96,7 @@ impl LeaderDisruptor<'_> {
         Ok(())
     }
 
-    /// Waits until all nodes serve in a new term, or in the old one after `NEW_TERM_TIMEOUT`.
+    /// Waits until all nodes serve in a new term. Accepts the old term after `NEW_TERM_TIMEOUT`.
     async fn wait_for_new_term(&mut self, before: Leadership) -> Result<Leadership> {
         let start = Instant::now();
         loop {

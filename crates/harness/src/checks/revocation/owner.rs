@@ -35,7 +35,7 @@ pub(super) struct Owner {
     iam: Vec<QueryClient>,
     sts: Vec<QueryClient>,
     admin_sockets: Vec<PathBuf>,
-    /// The number of retries that found their target already gone.
+    /// The number of retries that found their grant or IAM entity already deleted.
     pub(super) gone: usize,
 }
 
@@ -79,7 +79,7 @@ impl Owner {
         &mut self.rng
     }
 
-    /// Calls KMS, retrying until a response settles the outcome.
+    /// Calls KMS, retrying until there is a definite response.
     ///
     /// # Errors
     /// The request is rejected, or no attempt succeeds within `RETRY_TIMEOUT`.
@@ -197,7 +197,7 @@ pub(super) async fn revoke(socket: &Path, request: &proto::RevokeSessionsRequest
 }
 
 impl PendingCall<'_> {
-    /// Returns the acknowledgement if this attempt settles the call, or `None` to retry.
+    /// Returns the acknowledgement if the call has taken effect, or `None` to retry.
     fn outcome<O: Default>(
         &mut self,
         answer: Result<ApiResponse<O>>,
@@ -211,7 +211,7 @@ impl PendingCall<'_> {
             Ok(ApiResponse { result: Ok(output), index }) => {
                 return acknowledged(output, index);
             }
-            // An earlier attempt took effect, and this attempt saw the resulting state.
+            // The target is already deleted, so an earlier attempt took effect.
             Ok(ApiResponse { result: Err(refusal), index })
                 if self.uncertain && GONE.contains(&&*refusal.code) =>
             {

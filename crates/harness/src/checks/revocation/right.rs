@@ -1,4 +1,4 @@
-//! The kinds of rights, their holders, and how each is revoked.
+//! Rights (permissions to use a key), their holders, and how each kind is revoked.
 
 use anyhow::{Context, Result};
 use keystead_api::kms;
@@ -22,7 +22,7 @@ pub(super) enum Kind {
     UserPolicy,
     Membership,
     Attachment,
-    /// In this variant and the following ones, a session holds the right.
+    /// Deactivates the access key that issued a session. Sessions hold all later kinds too.
     InactiveIssuer,
     DeletedIssuer,
     DeletedUser,
@@ -57,7 +57,7 @@ pub(super) const KINDS: [Kind; 16] = [
 pub(super) struct Right {
     /// The ARN of the key that may be used.
     pub(super) key: String,
-    /// The mutation that the right allows.
+    /// The mutating operation that the holder may call.
     pub(super) mutation: Mutation,
     pub(super) holder: AccessKey,
     pub(super) revocation: Revocation,

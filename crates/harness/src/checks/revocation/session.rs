@@ -1,4 +1,4 @@
-//! Sets up rights that STS sessions hold, and the steps that revoke them.
+//! Gives STS sessions the right to use a key, and prepares the steps that revoke the right.
 
 use anyhow::{Context, Result};
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! Sets up the right that a race revokes.
+//! Gives a principal the right to use a key, and prepares the revocation for a race.
 
 use anyhow::Result;
 

@@ -27,7 +27,7 @@ const REFUSALS: [ErrorCode; 3] = [
     ErrorCode::UnrecognizedClientException,
 ];
 
-/// The mutation that a worker makes with its right.
+/// The mutating operation that a worker calls.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Mutation {
     /// Creates a grant for another principal.
@@ -69,7 +69,7 @@ impl Worker<'_> {
                 continue;
             }
             let pause = Duration::from_millis(self.rng.u64(..=PAUSE));
-            // Wake on the acknowledgement: an immediate use is most likely to find a stale node.
+            // Wake on the acknowledgement: an immediate request is most likely to see stale state.
             let _ = tokio::time::timeout(pause, revoked.changed()).await;
         }
         self.seen
