@@ -124,7 +124,7 @@ pub async fn run(command: AccountCommand) -> Result<()> {
 
 /// Prints the access key of a new account's root.
 pub fn show_access_key(account: AccountId, id: &str, secret: &str) -> Result<()> {
-    // Standard output has only what a shell can evaluate.
+    // The notice goes to standard error, so that a shell can evaluate standard output.
     eprint_line(&format!("The root access key of account {account}, which is shown only once:"));
     line(&format!("export AWS_ACCESS_KEY_ID='{id}'"))?;
     line(&format!("export AWS_SECRET_ACCESS_KEY='{secret}'"))

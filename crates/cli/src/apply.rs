@@ -49,7 +49,7 @@ pub struct ApplyArguments {
     deletions: Option<usize>,
 }
 
-/// A mass deletion removes at least this many entities, and at least 1/divisor of all entities.
+/// A mass deletion removes at least 5 entities, and at least a quarter of all entities.
 const MASS_DELETION_MIN: usize = 5;
 const MASS_DELETION_DIVISOR: usize = 4;
 
@@ -98,7 +98,7 @@ impl<E: Into<anyhow::Error>> From<E> for ApplyError {
 }
 
 impl ApplyArguments {
-    /// Returns the number of deleted entities for a mass deletion, which suggests a truncated file.
+    /// Returns the number of deletions if the plan is a mass deletion, a sign of a truncated file.
     fn mass_deletion(&self, plan: &PlanDeclaredResponse) -> Option<usize> {
         let is_whole =
             |step: &&PlannedStep| step.kind() == StepKind::Delete && step.what.is_empty();

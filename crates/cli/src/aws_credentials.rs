@@ -15,7 +15,7 @@ use crate::web_identity::RoleArguments;
 pub struct Credentials {
     pub access_key_id: String,
     pub secret_access_key: Zeroizing<String>,
-    /// The session token; none for the access key of a user or a root.
+    /// The session token. `None` for a long-term access key.
     pub session_token: Option<Zeroizing<String>>,
 }
 

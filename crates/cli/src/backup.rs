@@ -26,7 +26,7 @@ use crate::secret::{SecretArguments, confirmed, eprint_line};
 use crate::server::{ConfigArguments, ensure_join_secret, member};
 use crate::{logging, serve};
 
-/// The time limit of a test restore, during which the node makes no other backup.
+/// The timeout of a test restore. The node makes no other backup while one runs.
 const REHEARSAL_LIMIT: Duration = Duration::from_secs(3600);
 /// The number of bytes between two progress messages.
 const PROGRESS_BYTES: u64 = 64 << 20;
@@ -246,7 +246,7 @@ fn open(path: &Path) -> Result<Backup<BufReader<File>>> {
     Backup::open(opened).with_context(|| format!("read {}", path.display()))
 }
 
-/// Returns a backup and a seal that opens it.
+/// Opens a backup file, and finds a seal that unwraps its root key.
 fn open_with_seal(
     opening: &OpeningArguments,
     path: &Path,

@@ -37,7 +37,7 @@ impl Client {
         Ok(Self { endpoint, region, credentials })
     }
 
-    /// Signs for this Region, if one is given.
+    /// Overrides the Region that requests are signed for, unless `region` is `None`.
     #[must_use]
     pub fn in_region(self, region: Option<&str>) -> Self {
         Self { region: region.map_or(self.region, str::to_owned), ..self }

@@ -216,7 +216,7 @@ async fn init(
         bail!("no seal for the root key: set seal.path, or use --shares or --passphrase");
     }
     ensure_join_secret(&config)?;
-    // The shares are shown first, because a cluster could be lost if they were never handed out.
+    // Show the shares before creating the cluster, which could be lost without them.
     let texts: Vec<_> = divided.iter().map(shares::Share::to_text).collect();
     seal::show_shares(texts.iter().map(|text| text.as_str()))?;
     seal::confirm_shares(new.shares.map_or(0, |(needed, _)| needed), &divided)?;
@@ -234,7 +234,7 @@ async fn init(
     serve::shut_down(&regions, outcome).await
 }
 
-/// Fails if a seed already belongs to a cluster, which this node should join instead.
+/// Fails if a seed node belongs to a cluster, because this node should then join that cluster.
 async fn ensure_no_other_cluster(config: &Config) -> Result<()> {
     let path = config.cluster.join_secret.as_deref().filter(|path| path.exists());
     let own = path.map(ticket).transpose()?;
@@ -355,7 +355,7 @@ async fn status(node: &NodeArguments, shown: Output) -> Result<()> {
 
 /// The interval at which the progress of a CA rotation is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// A running member finishes a step within this time. Slower members are listed for the operator.
+/// A running member finishes a rotation step within this time. Slower members are reported.
 const SLOW_MEMBER_AFTER: Duration = Duration::from_secs(5);
 
 /// Replaces the CA of the members' certificates, and waits until all members have switched.

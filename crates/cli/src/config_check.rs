@@ -58,7 +58,7 @@ pub fn config(command: ConfigCommand) -> Result<()> {
     }
 }
 
-/// If run by root, re-executes as the data directory's owner, as whom the service reads its files.
+/// If run as root, re-executes as the data directory's owner, the user that the service runs as.
 fn switch_to_service_user(data_dir: &Path) {
     let Ok(folder) = std::fs::metadata(data_dir) else { return };
     let is_root = std::fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);

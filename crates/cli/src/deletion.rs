@@ -57,7 +57,7 @@ pub async fn schedule(
 async fn last_use(client: &Client, input: &Map<String, Value>) -> Result<Vec<String>> {
     let answer = match client.call("GetKeyLastUsage", &Value::Object(input.clone())).await {
         Ok(answer) => answer,
-        // A caller who may delete a key is not necessarily allowed GetKeyLastUsage.
+        // A caller who may delete a key may still lack permission for GetKeyLastUsage.
         Err(error) if is_denial(&error) => {
             return Ok(vec![format!("When the key was last used is not known: {error}")]);
         }

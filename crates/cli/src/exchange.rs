@@ -19,7 +19,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// The size limit of a response, which is more than any operation returns.
+/// The maximum size of a response. No operation returns this much.
 pub const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
 
 /// An error response from the service.

@@ -1,4 +1,4 @@
-//! `keystead explain`, `keystead who-can`, `keystead report`: who may do what, and why.
+//! `keystead explain`, `keystead who-can` and `keystead report`: analysis of access to keys.
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
@@ -211,7 +211,7 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
     section("Access keys of roots", &access_keys, &root)?;
     output::text("")?;
     section(CORRECTED, &CORRECTED_COLUMNS, &corrected)?;
-    // Older nodes report neither section, so printing "none" could be wrong.
+    // Omit these sections if empty: older nodes never report them, so "none" could be wrong.
     for (title, columns, rows) in [
         ("Published keys", &["KeyArn", "AliasName", "Since"][..], &published),
         ("Warning: these settings are not true on this node", &["Setting", "Risk"][..], &settings),

@@ -25,7 +25,7 @@ use crate::client::Client;
 use crate::exchange::text;
 use crate::output;
 
-/// Larger than any file with one key.
+/// The size limit of the input, which is more than any single key needs.
 const MAX_FILE_BYTES: usize = 16 * 1024;
 const STANDARD_INPUT: &str = "-";
 /// The first byte of PKCS#8 in DER and in BER.
@@ -103,7 +103,7 @@ pub async fn run(client: &Client, json: bool, arguments: &ImportArguments) -> Re
     if json { output::object(true, &answer) } else { output::text(text(&answer, "KeyId")) }
 }
 
-/// Reads a file without copying it through any buffer that is not erased.
+/// Reads a file into a zeroising buffer, without leaving copies in other buffers.
 fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
     let failed = || format!("read {}", path.display());
     let file = if path == Path::new(STANDARD_INPUT) {

@@ -140,13 +140,13 @@ mod exit {
     pub const REFUSED: u8 = 3;
 }
 
-/// The number of task polls after which a busy thread checks for I/O. With the default of 61, one
-/// account's request could go unnoticed during 61 requests of another.
+/// The number of task polls after which a busy thread checks for I/O. With Tokio's default of 61,
+/// one account's request could wait behind 61 requests of another account.
 const EVENT_INTERVAL: u32 = 8;
 
 /// Runs the command in the process's arguments. `commit` is the commit of this build.
 pub fn run(commit: &'static str) -> ExitCode {
-    // Files that a command or its libraries create are private to the user, whatever the umask was.
+    // Make all new files private to the user, including those that libraries create.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     // Only a node starts an HSM worker, so this command is not in the help or the completions.
     if std::env::args_os().nth(1).is_some_and(|first| first == keystead_hsm::WORKER_COMMAND) {
@@ -211,7 +211,7 @@ pub fn run(commit: &'static str) -> ExitCode {
     result.unwrap_or_else(|error| report(&error, failed))
 }
 
-/// Ends the process as clap does, but quotes no secret.
+/// Prints clap's error or help and exits, with secrets redacted from the message.
 fn refuse_arguments(error: &clap::Error) -> ! {
     let said = error.to_string();
     let redacted = redact::text(&said);

@@ -12,7 +12,7 @@ use crate::redact;
 const FILTER: &str =
     "info,openraft=error,openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
 
-/// Guards the thread that writes the log of a node. Dropping it waits for the last lines.
+/// The guard of the log writer thread. Dropping the guard flushes the remaining lines.
 static WRITER: Mutex<Option<WorkerGuard>> = Mutex::new(None);
 
 /// Installs the subscriber. `json` selects the machine-readable format.
@@ -24,7 +24,7 @@ pub fn install(json: bool) {
         .with_writer(|| redact::Stderr);
     // Installation fails only if a subscriber exists, which then stays in place.
     let _ = if json {
-        // If the log is not read, lines are dropped: a node must not wait for its reader.
+        // Drop lines if standard error is not being read, so that logging never blocks a node.
         let (writer, guard) = NonBlocking::new(redact::Stderr);
         if let Ok(mut kept) = WRITER.lock() {
             *kept = Some(guard);
@@ -35,7 +35,7 @@ pub fn install(json: bool) {
     };
 }
 
-/// Flushes the log, provided that its reader still reads.
+/// Flushes the log, provided that standard error is still being read.
 pub fn finish() {
     drop(WRITER.lock().ok().and_then(|mut writer| writer.take()));
 }

@@ -25,7 +25,7 @@ pub struct ManPagesArguments {
 
 /// Runs `keystead completions`.
 pub fn completions(arguments: &CompletionsArguments, mut program: Command) -> Result<()> {
-    // The library panics if it cannot write, as into a closed pipe.
+    // Generate into a buffer, because `clap_complete` panics on write errors such as a closed pipe.
     let mut script = Vec::new();
     clap_complete::generate(arguments.shell, &mut program, "keystead", &mut script);
     Ok(std::io::stdout().write_all(&script)?)

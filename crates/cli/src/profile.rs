@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 
 use crate::exchange::text;
 
-/// The first line of a profile that `keystead login` wrote.
+/// The line below the header that marks a profile as written by `keystead login`.
 const MARK: &str = "# written by keystead login";
 
 /// The name of each credential in a profile and in the output of `credential_process`.

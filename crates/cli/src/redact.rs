@@ -14,10 +14,10 @@ const ENCODED_PEM_BEGIN: &str = "LS0tLS1CRUdJT";
 /// Prefixes of PEM parser errors that go on to list the bytes of a line, possibly a whole key.
 const PEM_ERRORS: [&str; 2] = ["illegal section start: [", "missing section end marker: ["];
 
-/// 32 bytes have 43 characters in base64.
+/// The shortest run of base64 that counts as a key. A 32-byte key has 43 characters.
 const SHORTEST_KEY: usize = 40;
 
-/// The values that this process was given and must not show.
+/// The secret values that are redacted from errors and logs.
 static HIDDEN: RwLock<Vec<String>> = RwLock::new(Vec::new());
 
 /// Whether a text contains PEM, plain or in base64.
@@ -25,7 +25,8 @@ pub fn has_pem(text: &str) -> bool {
     text.contains(PEM_BEGIN) || text.contains(ENCODED_PEM_BEGIN)
 }
 
-/// Whether a text contains enough base64 for a key, and is no URL, ARN or path in a directory that exists.
+/// Whether a text looks like a base64 key. URLs, ARNs and paths below an existing directory do not
+/// count.
 pub fn has_key(text: &str) -> bool {
     let classes = [u8::is_ascii_uppercase, u8::is_ascii_lowercase, u8::is_ascii_digit];
     let is_key = |run: &str| {
@@ -49,7 +50,7 @@ fn is_base64(letter: char) -> bool {
 /// Removes a value from all later errors and log lines.
 pub fn hide(value: &str) {
     let mut hidden = HIDDEN.write().unwrap_or_else(PoisonError::into_inner);
-    // Errors quote values as they are or escaped, and a log line escapes them once more.
+    // Errors may quote a value plain or escaped, and a JSON log line escapes it once more.
     let escape = |text: &str| {
         let quoted = format!("{text:?}");
         quoted[1..quoted.len() - 1].to_owned()
@@ -58,7 +59,7 @@ pub fn hide(value: &str) {
     hidden.extend([escape(&once), once, value.to_owned()]);
 }
 
-/// Hides the arguments of this process that contain a key.
+/// Registers the command line arguments that look like keys for redaction.
 pub fn hide_arguments() {
     for argument in std::env::args_os().skip(1).filter_map(|text| text.into_string().ok()) {
         let flag = argument.split_once('=').filter(|(name, _)| name.starts_with("--"));
@@ -103,7 +104,7 @@ fn pem_length(text: &str) -> usize {
     dashes.unwrap_or(length)
 }
 
-/// Returns the length of the prefix that `belongs` accepts. A final backslash is left to the rest.
+/// Returns the length of the prefix that `belongs` accepts, less final backslashes and newlines.
 fn prefix_length(text: &str, belongs: impl Fn(char) -> bool) -> usize {
     let end = text.find(|letter| !belongs(letter)).unwrap_or(text.len());
     text[..end].trim_end_matches(['\\', '\n']).len()

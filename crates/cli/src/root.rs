@@ -81,7 +81,7 @@ async fn rotate(
     yes: bool,
 ) -> Result<()> {
     if !yes {
-        // Checked first, so that no shares are shown for a rotation that cannot be confirmed.
+        // Check first, so that no shares are shown for a rotation that cannot be confirmed.
         can_confirm()?;
     }
     let mut client = region.node.connect().await?;
@@ -101,7 +101,7 @@ async fn rotate(
     let question = if next.shares.is_empty() {
         "Replace the root key?"
     } else {
-        // If the shares were lost on their way to the terminal, the nodes could not be unsealed.
+        // Without the new shares the nodes could not be unsealed, so confirm that they arrived.
         "Does everybody have their share? From now on the old ones open nothing new."
     };
     if !yes && !confirmed(question)? {

@@ -101,7 +101,7 @@ pub fn parse_shares(text: &str) -> Result<(u8, u8), String> {
 impl NewSealArguments {
     fn read(self) -> Result<Kind> {
         Ok(match self {
-            // The node may have another working directory.
+            // Send an absolute path, because the node may have another working directory.
             Self { file: Some(path), .. } => Kind::File(absolute(path)?.display().to_string()),
             Self { pkcs11: true, .. } => Kind::Pkcs11(proto::Pkcs11 {}),
             Self { kms: true, .. } => Kind::Kms(proto::Kms {}),
@@ -167,7 +167,7 @@ pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
             }
         }
         given.push(ask("Passphrase or share: ")?);
-        // A person has one share; a file or a pipe may have several.
+        // A terminal user enters one share, but a file or a pipe may supply several.
         while !std::io::stdin().is_terminal()
             && let Some(more) = ask_optional("")?
         {
@@ -297,7 +297,7 @@ async fn remove(region: &RegionArguments, seals: Vec<String>) -> Result<()> {
                 "Only people could open the root key then. Enter the passphrase of a seal that \
                 stays, or as many shares as it needs; an empty line ends them.",
             ),
-            // The entered secrets are wrong, not the removal itself, so the operator may retry.
+            // The node rejected the entered secrets, so let the operator try again.
             Err(AdminClientError::Refused(why)) if !request.secrets.is_empty() => eprint_line(&why),
             Err(error) => return Err(error.into()),
         }
@@ -329,7 +329,7 @@ pub fn confirm_shares(needed: u8, shares: &[Share]) -> Result<()> {
     prompt_for_shares(needed, &shares).map(drop)
 }
 
-/// Prompts until `needed` different ones of `shares` are entered, and returns them.
+/// Prompts until the operator has entered `needed` distinct shares from `shares`. Returns those.
 fn prompt_for_shares(needed: u8, shares: &[String]) -> Result<Vec<String>> {
     let mut entered = BTreeMap::new();
     while entered.len() < usize::from(needed) {

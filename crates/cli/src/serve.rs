@@ -22,7 +22,7 @@ use tokio::task::JoinHandle;
 /// How long requests are still accepted after the node reports that it is not ready.
 const DRAIN_DELAY: Duration = Duration::from_millis(300);
 
-/// Prepares the process for holding secrets.
+/// Hardens the process to protect the secrets in its memory. Failures are only logged.
 pub fn harden() {
     for failure in keystead_server::process::harden_process() {
         tracing::warn!(%failure, "this process could not be hardened");
@@ -68,7 +68,7 @@ impl Signals {
         Ok(Self { terminate: watch(terminate)?, interrupt: watch(interrupt)?, stop_request: None })
     }
 
-    /// Also treats an operator's request on this channel as a signal.
+    /// Also treats a stop request on this channel as a signal.
     pub fn with_stop_request(self, stop_request: watch::Receiver<bool>) -> Self {
         Self { stop_request: Some(stop_request), ..self }
     }
@@ -141,7 +141,7 @@ impl Running {
     }
 }
 
-/// Waits until a current node stops, and returns the reason. Ignores nodes replaced by a reset.
+/// Waits until a Region's node stops, and returns the reason. Ignores nodes replaced by a reset.
 async fn wait_for_failure<R: Borrow<Running>>(mut running: watch::Receiver<Arc<R>>) -> String {
     loop {
         let watched = running.borrow_and_update().clone();
@@ -158,8 +158,8 @@ async fn wait_for_failure<R: Borrow<Running>>(mut running: watch::Receiver<Arc<R
     }
 }
 
-/// Serves until SIGTERM or SIGINT, or until a node fails permanently. `stopping` signals to other
-/// listeners that no more connections are accepted.
+/// Serves until SIGTERM or SIGINT, or until a node fails permanently. Then sets `stopping`, so that
+/// the other listeners stop accepting connections too.
 pub async fn until_stopped<R: Borrow<Running> + Send + Sync>(
     listener: Listener,
     service: Arc<impl Service>,

@@ -52,7 +52,7 @@ impl ConfigArguments {
 pub async fn run(arguments: ConfigArguments) -> Result<()> {
     logging::install(true);
     let signals = serve::Signals::watch()?;
-    // Catches signals that arrive while the node seals itself, when `signals` is no longer awaited.
+    // `late` catches signals that arrive during sealing, when `signals` is no longer awaited.
     let mut late = serve::Signals::watch()?;
     let hangups = serve::hangups()?;
     serve::harden();
@@ -304,11 +304,11 @@ struct Started {
 }
 
 impl StartingNode<'_> {
-    /// Ensures that the data directory belongs to a cluster. Returns whether this node bootstraps
-    /// it.
+    /// Ensures that the data directory belongs to a cluster. Returns whether this node must
+    /// bootstrap the cluster.
     async fn assemble(&mut self) -> Result<bool> {
         let config = self.config;
-        // A node that crashed while bootstrapping already has a format, and resumes from there.
+        // After a crash during bootstrap, the data directory is already formatted. Resume then.
         let founds = config.cluster.expect.is_some() && !cluster::has_identity(&config.data_dir);
         if boot::read_format(self.place)?.is_some() {
             return Ok(founds);
@@ -344,8 +344,8 @@ impl StartingNode<'_> {
         Ok(!joined?)
     }
 
-    /// Waits for a seal that opens the root key, while clients get an error that the node is
-    /// sealed. A node without a root key instead returns all the seals that will wrap the new one.
+    /// Waits for a seal that opens the root key, and meanwhile answers clients with a "sealed"
+    /// error. If there is no root key yet, returns all the seals that will wrap the new one.
     async fn unseal(
         &self,
         clients: Listener,
@@ -397,7 +397,7 @@ impl StartingNode<'_> {
         let node = region.clone();
         let taking_part = async {
             if peers.is_none() && config.regions.is_none() {
-                // A node that stays alone has no certificate for a new CA to sign.
+                // A single node has no member certificate, so a CA rotation need not wait for it.
                 region.node().set_authority_step(u64::MAX);
                 return Ok(Started { exchange, peers: None, region_listener: None });
             }
@@ -420,7 +420,7 @@ impl StartingNode<'_> {
             };
             let audit = config.cluster.unseal_members.then_some(audit);
             let host = MemberHost::new(region.clone(), config.name.clone()).with_unsealing(audit);
-            // The token that admitted this node admits no other.
+            // A join token is single-use, so only a join secret is kept to admit other nodes.
             let secret = ticket.map(|ticket| ticket.secret).filter(|secret| !secret.is_of_token());
             let serving = listener.serve(identity, region.node().inbox(), (secret, Arc::new(host)));
             Ok(Started { exchange, peers: Some(tokio::spawn(serving)), region_listener })

@@ -13,7 +13,7 @@ use crate::config::{Config, LOCAL_FILE, SYSTEM_FILE, path_exists};
 use crate::output::{self, Output};
 use crate::secret::eprint_line;
 
-/// Where `keystead dev` puts its data.
+/// The default data directory of `keystead dev`.
 const DEFAULT_DATA_DIR: &str = "keystead-data";
 
 /// Arguments that name a node: one on this machine by its data folder, any by its address.
@@ -54,7 +54,7 @@ impl NodeArguments {
         Ok(AdminClient::connect(&self.data_dir()?.join(AdminSocket::NAME)).await?)
     }
 
-    /// Returns the node of --address, which requires --ca, --cert and --key.
+    /// Returns the remote node given by --address, --ca, --cert and --key, if any.
     fn remote(&self) -> Option<RemoteNode> {
         Some(RemoteNode {
             address: self.address.clone()?,
@@ -125,7 +125,7 @@ fn as_json(status: &StatusResponse) -> Value {
     })
 }
 
-/// Nodes before version 0.3.0 do not report their commit.
+/// Returns the node's build commit. Nodes before version 0.3.0 do not report one.
 fn commit(status: &StatusResponse) -> Option<&str> {
     Some(status.commit.as_str()).filter(|commit| !commit.is_empty())
 }

@@ -13,7 +13,7 @@ use crate::exchange::text;
 use crate::secret::eprint_line;
 use crate::{output, web_identity};
 
-/// How long to wait for a node if its answer decides only the form of the token.
+/// The timeout for asking a node whether the token needs a proof.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Arguments of `keystead token`.

@@ -12,7 +12,6 @@ use zeroize::Zeroizing;
 
 use crate::exchange::{ServiceError, form, response_to};
 
-/// The default role session name.
 const SESSION_NAME: &str = "keystead";
 
 /// A role to assume.

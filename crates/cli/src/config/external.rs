@@ -24,7 +24,7 @@ const SECTIONS: [&str; 3] = ["xks_proxy", "hsm", "attestation"];
 const PROXY_TIMEOUT: Duration = Duration::from_millis(250);
 const HSM_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The unparsed settings. Only a node reads the files that they name.
+/// The unparsed settings. The files that they name are read later, and only by a node.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ExternalConfig {
     proxies: Vec<Table>,
@@ -41,7 +41,7 @@ impl ExternalConfig {
         })
     }
 
-    /// Reads environment variables and an optional file that contains only these sections.
+    /// Loads the settings from environment variables and an optional file with only `SECTIONS`.
     pub fn load(path: Option<&Path>) -> Result<Self> {
         let own = |keys: &[Key]| -> Vec<Key> {
             keys.iter().filter(|(section, ..)| SECTIONS.contains(section)).copied().collect()
@@ -134,7 +134,7 @@ fn ensure_unique<'a>(setting: &str, values: impl Iterator<Item = &'a String>) ->
     Ok(())
 }
 
-/// The name of an array of tables, and one of its tables.
+/// One table of a TOML array of tables, with the array's name for error messages.
 struct Entry<'a>(&'static str, &'a Table);
 
 impl Entry<'_> {

@@ -35,9 +35,9 @@ pub use external::ExternalConfig;
 pub use read::{duration, is_path};
 pub use redacted::Redacted;
 
-/// Where commands look for the configuration first.
+/// The configuration file that commands look for first.
 pub const LOCAL_FILE: &str = "keystead.toml";
-/// Where packages install the configuration.
+/// The configuration file that packages install.
 pub const SYSTEM_FILE: &str = "/etc/keystead/keystead.toml";
 
 const DEFAULT_GRACE: Duration = Duration::from_secs(10);
@@ -50,28 +50,25 @@ const DEFAULT_READ_BOUND: Duration = Duration::from_millis(100);
 /// A validated configuration.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Config {
-    /// The Region this node serves.
     pub region: Region,
-    /// Directory for the data.
     pub data_dir: PathBuf,
-    /// The name of this node.
     pub name: String,
-    /// How long requests may take to finish at SIGTERM.
+    /// How long running requests may take to finish after SIGTERM.
     pub shutdown_grace: Duration,
-    /// Address for clients.
+    /// The listen address for clients.
     pub clients: SocketAddr,
-    /// Address for health, readiness and metrics.
+    /// The listen address for health, readiness and metrics.
     pub operations: SocketAddr,
-    /// Address for other members; none for a single-node cluster.
+    /// The listen address for other members. `None` for a single-node cluster.
     pub peers: Option<SocketAddr>,
-    /// Address for other Regions; none if no other Region connects.
+    /// The listen address for other Regions. `None` if no other Region connects.
     pub regions: Option<SocketAddr>,
     pub cluster: ClusterConfig,
     /// The consistency of reads: strict or bounded.
     pub reads: Reads,
     /// The trusted proxies in front of the node.
     pub proxies: ProxyOptions,
-    /// Certificate chain and private key; none for plain HTTP.
+    /// The certificate chain and private key files. `None` for plain HTTP.
     pub tls: Option<(PathBuf, PathBuf)>,
     /// The CAs of gRPC callers, and the accounts that each CA may authenticate.
     pub client_authorities: Vec<ClientAuthority>,
@@ -83,11 +80,11 @@ pub struct Config {
     pub backups: Option<BackupConfig>,
     /// The file of the audit trail.
     pub audit: PathBuf,
-    /// How often key usage is reported to the state.
+    /// The interval at which the last use of keys is written to the replicated state.
     pub use_interval: Duration,
     /// The time within which deleted key material is erased from the disk.
     pub erase_within: Duration,
-    /// Free bytes below which changes are refused; none for the default.
+    /// The free disk space in bytes below which writes are rejected. `None` for the default.
     pub min_free: Option<u64>,
     /// Resource quotas and request quotas.
     pub quotas: Quotas,
@@ -106,9 +103,7 @@ pub struct Config {
 /// The settings of scheduled backups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupConfig {
-    /// The directory for the backups.
     pub folder: PathBuf,
-    /// The interval between backups.
     pub every: Duration,
     /// The number of backups to keep.
     pub keep: usize,
@@ -129,17 +124,17 @@ pub struct AdminConfig {
 /// How a node finds other members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterConfig {
-    /// Host and port at which other members reach the node; none for its listening address.
+    /// The host and port at which other members reach this node. Default: its listen address.
     pub advertise: Option<String>,
-    /// Hosts and ports at which members may be found.
+    /// The hosts and ports to contact to find the cluster's members.
     pub seeds: Vec<String>,
     /// The file with the join secret.
     pub join_secret: Option<PathBuf>,
-    /// The number of new nodes that bootstrap a cluster automatically.
+    /// The number of new nodes to wait for before a cluster is bootstrapped automatically.
     pub expect: Option<usize>,
-    /// Join without a vote.
+    /// Whether to join as a learner, which does not vote.
     pub learner: bool,
-    /// Allow operators to unseal other members with tokens of this node.
+    /// Whether operators may unseal other members with tokens that this node issues.
     pub unseal_members: bool,
 }
 
@@ -227,7 +222,7 @@ impl Config {
     }
 }
 
-/// Whether a default path exists. A broken link counts, since the next default may be another node.
+/// Whether a path exists. A broken link counts: the fallback path may belong to another node.
 pub fn path_exists(path: &str) -> bool {
     std::fs::symlink_metadata(path).is_ok()
 }

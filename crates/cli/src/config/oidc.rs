@@ -15,7 +15,7 @@ const LIST: &str = "oidc.issuer";
 /// The default issuer URLs of the Kubernetes API server.
 const KUBERNETES: [&str; 2] =
     ["https://kubernetes.default.svc.cluster.local", "https://kubernetes.default.svc"];
-/// The API server's key set. Its discovery document may name an address that pods cannot reach.
+/// The API server's JWKS URL. The one in its discovery document may be unreachable from pods.
 const KUBERNETES_KEYS: &str = "https://kubernetes.default.svc/openid/v1/jwks";
 /// The directory with a pod's `token` and `ca.crt`.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";

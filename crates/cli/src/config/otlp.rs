@@ -34,7 +34,7 @@ pub fn otlp(read: &Reader) -> Result<Option<Otlp>> {
         headers_file.is_none() || secure_url(endpoint).is_some(),
         "otlp.headers_file requires an otlp.endpoint with https, or http on the loopback address"
     );
-    // Other programs take the URL of one signal, so that form is accepted too.
+    // Also accept the URL for traces or for metrics alone, as other programs do.
     let endpoint = endpoint.trim_end_matches("/v1/traces").trim_end_matches("/v1/metrics").into();
     Ok(Some(Otlp { endpoint, ca_file, headers_file, interval, trace_one_in }))
 }

@@ -20,7 +20,7 @@ pub const SECRET_FILES: [&str; 7] = [
     "tls.key",
 ];
 
-/// A shorter value of such a setting counts as a file name: hiding it could garble other messages.
+/// Shorter values of `SECRET_FILES` count as file names: redacting them could garble messages.
 const MIN_PASTED_SECRET_LEN: usize = 16;
 const LONGEST_EXTENSION: usize = 8;
 
@@ -32,7 +32,7 @@ pub struct Reader(Table);
 
 impl Reader {
     /// Parses a file's text and applies the environment variables. `lists` are the settings in
-    /// arrays of tables, which variables cannot set.
+    /// arrays of tables, which environment variables cannot set.
     pub fn new(
         text: &str,
         keys: &[Key],
@@ -50,7 +50,6 @@ impl Reader {
         if section.is_empty() { self.0.get(name) } else { self.0.get(section)?.get(name) }
     }
 
-    /// Returns an optional string.
     pub fn text(&self, section: &str, name: &str) -> Result<Option<String>> {
         match self.get(section, name) {
             None => Ok(None),
@@ -61,7 +60,6 @@ impl Reader {
         }
     }
 
-    /// Returns a required string.
     pub fn required(&self, section: &str, name: &str) -> Result<String> {
         self.text(section, name)?
             .with_context(|| format!("{} is missing", full_name(section, name)))
@@ -112,7 +110,7 @@ impl Reader {
         }
     }
 
-    /// Returns a list of strings: an array or, in a variable, comma-separated values.
+    /// Returns a list of strings, from an array or from comma-separated values.
     pub fn texts(&self, section: &str, name: &str) -> Result<Vec<String>> {
         match self.get(section, name) {
             None => Ok(Vec::new()),
@@ -132,7 +130,7 @@ impl Reader {
 pub fn table(text: &str) -> Result<Table> {
     let text = text.trim_start_matches('\u{feff}');
     text.parse().map_err(|error: toml::de::Error| {
-        // The error itself would quote the line, which may have a secret.
+        // Report only the position. The full error quotes the line, which may contain a secret.
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
         let line = before.split('\n').count();
         let column = before.chars().rev().take_while(|letter| *letter != '\n').count() + 1;
@@ -176,7 +174,7 @@ fn looks_secret(setting: &str, text: &str) -> bool {
             && !is_file_name())
 }
 
-/// Whether a text names a file, or a missing one in a directory that exists.
+/// Whether `text` is a path that exists, or that lies below an existing directory.
 pub fn is_path(text: &str) -> bool {
     expand_home(text).is_ok_and(|path| redact::is_in_directory(&path))
 }
@@ -189,7 +187,7 @@ pub fn expand_home(text: &str) -> Result<PathBuf> {
     Ok(PathBuf::from(home).join(rest))
 }
 
-/// Returns a variable without the quotes that some tools leave around it, or `None` if it is empty.
+/// Returns an environment variable, unless empty. Strips the quotes that some tools leave on it.
 pub fn from_environment(name: &str) -> Option<String> {
     let value = std::env::var(name).ok()?;
     let value = value.trim();
@@ -200,7 +198,7 @@ pub fn from_environment(name: &str) -> Option<String> {
     (!inner.is_empty()).then(|| inner.to_owned())
 }
 
-/// Returns the variables that look like misspelt settings, each with the correct name.
+/// Returns the environment variables that look misspelt, each with the correct name.
 pub fn misspelt(keys: &[Key], names: impl Iterator<Item = String>) -> Vec<(String, String)> {
     let known: Vec<_> = keys.iter().map(|(section, name, _)| variable(section, name)).collect();
     let nearest = |name: &String| {
@@ -248,7 +246,7 @@ fn check_section(section: &str, table: &Table, lists: &[Key], known: &[String]) 
         }
         match value {
             Value::Table(inner) => check_section(&path, inner, lists, known)?,
-            // The code that reads a known setting checks the tables within it.
+            // Tables inside a known setting are validated by the code that reads the setting.
             Value::Array(items) if items.iter().all(Value::is_table) && !known.contains(&path) => {
                 let mut tables = items.iter().filter_map(Value::as_table);
                 tables.try_for_each(|inner| check_section(&path, inner, lists, known))?;
@@ -269,7 +267,7 @@ fn check_name(name: &str, known: &[String]) -> Result<()> {
     }
 }
 
-/// Replaces settings by the values of their variables.
+/// Overrides settings with the values of their environment variables.
 pub fn overlay(table: &mut Table, keys: &[Key], value: impl Fn(&str) -> Option<String>) {
     for (section, name, _) in keys {
         let Some(value) = value(&variable(section, name)) else { continue };

@@ -13,7 +13,7 @@ use crate::redact::{self, REDACTED};
 /// Shorter values are not removed from messages, because they would match too much other text.
 const SHORTEST_SECRET: usize = 4;
 
-/// The settings from a file and from variables, whether they are valid or not.
+/// The settings from a file and from environment variables, which need not be valid.
 #[derive(Default)]
 pub struct Redacted {
     /// The settings, with possible secrets redacted.
@@ -62,7 +62,7 @@ fn redact(setting: &str, value: &mut Value, removed: &mut Vec<String>) {
 fn may_be_secret(setting: &str, value: &str) -> bool {
     let is_known =
         KEYS.iter().chain(LISTS).any(|(section, name, _)| full_name(section, name) == setting);
-    // URLs have passwords before `@` and tokens after `?`.
+    // A URL may have a password before `@` or a token after `?`.
     !is_known
         || value.contains(['@', '?'])
         || redact::has_pem(value)

@@ -2,7 +2,7 @@
 
 use super::read::Key;
 
-/// All settings: section, name, description. `scripts/reference` makes the manual's page of them.
+/// All settings: section, name, description. `scripts/reference` generates the manual from them.
 pub const KEYS: &[Key] = &[
     ("", "region", "Region that this node serves; required"),
     ("", "data_dir", "data directory; required"),
@@ -108,7 +108,7 @@ pub const KEYS: &[Key] = &[
     ("quotas", "policy_size", "bytes per key policy; default and maximum: 32768"),
 ];
 
-/// Settings in lists of tables, which variables cannot set.
+/// The settings in arrays of tables, which environment variables cannot set.
 pub const LISTS: &[Key] = &[
     ("client_ca", "file", "PEM file with a CA of gRPC callers' certificates; required"),
     ("client_ca", "accounts", "accounts of these callers; required"),

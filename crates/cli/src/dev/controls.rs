@@ -44,7 +44,7 @@ impl Service for DevNode {
                 let front = self.current().running.front.clone();
                 return front.answer(request, caller).await;
             }
-            // These routes take no credentials, so web pages and persistent nodes are excluded.
+            // These routes are unauthenticated, so reject web pages and persistent nodes.
             if is_from_page(request.headers()) {
                 return refusal(StatusCode::FORBIDDEN, "requests from web pages are refused");
             }

@@ -1,7 +1,7 @@
-//! Keeps a development node, with its well-known credentials, out of the data of a server.
+//! Prevents a development node, whose credentials are well known, from opening a server's data.
 //!
-//! A server has its database directly in its data directory. A development node has a subdirectory for
-//! each Region, with the database and the seal file, and its admin socket above these.
+//! A server's database is directly in its data directory. A development node's data directory has
+//! the admin socket and, for each Region, a subdirectory with the database and the seal file.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use keystead_types::Region;
 
 /// The name of the seal file in a Region's directory.
 pub const SEAL: &str = "seal.key";
-/// Only a server has these beside its database: the lock of its admin socket, and its certificates.
+/// Files that only a server has beside its database: the admin socket lock and the certificates.
 const SERVER_ONLY_FILES: [&str; 2] = ["admin.lock", "peer"];
 
 /// Rejects a directory that is, is inside, or contains a server's data directory.

@@ -51,7 +51,8 @@ pub fn list(faults: &Faults) -> String {
     json!({ "faults": faults.list().iter().map(written).collect::<Vec<_>>() }).to_string()
 }
 
-/// Returns `None` for `*`. Rejects unknown names, which would let a test pass for the wrong reason.
+/// Parses an operation name; `*` gives `None`. Rejects unknown names, so that a typo cannot make a
+/// test pass.
 pub fn operation(name: &str) -> Result<Option<&'static str>> {
     let all = operations().iter().chain(iam_operations()).chain(sts_operations());
     let found = all.map(|operation| operation.name).find(|known| *known == name);

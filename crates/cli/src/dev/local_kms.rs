@@ -13,7 +13,7 @@ use super::seed::{KeySeed, Seed};
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "PascalCase")]
 struct File {
-    /// Keys by kind, such as `Symmetric` and then `Aes`. The key material also implies the kind.
+    /// Keys by kind, such as `Symmetric` / `Aes`. The kind is ignored: the key material implies it.
     keys: BTreeMap<String, BTreeMap<String, Vec<Key>>>,
     aliases: Vec<Alias>,
 }
@@ -70,7 +70,8 @@ pub fn parse(text: &str) -> Result<Seed> {
     Ok(seed)
 }
 
-/// Uses only the last backing key. Older ones decrypt only ciphertexts in the format of local-kms.
+/// Returns the key material. Ignores all but the last backing key, because older ones decrypt only
+/// ciphertexts in the format of local-kms.
 fn material(key: &Key) -> Result<String> {
     match (key.backing_keys.last(), &key.private_key_pem) {
         (Some(digits), None) => {

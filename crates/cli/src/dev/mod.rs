@@ -1,4 +1,4 @@
-//! `keystead dev`: one process, no setup, well-known credentials, this machine only.
+//! `keystead dev`: a local development node that needs no setup and has well-known credentials.
 
 mod controls;
 mod directory;
@@ -137,14 +137,14 @@ fn check_address(arguments: &DevArguments) -> Result<()> {
     Ok(())
 }
 
-/// Prints the variables that direct a shell's AWS calls to this node, so none leaves the machine.
+/// Prints shell exports that send AWS calls to this node, so that no call leaves the machine.
 fn announce(
     account: &NewAccount,
     region: &Region,
     mut address: SocketAddr,
     operations: SocketAddr,
 ) -> Result<()> {
-    // In a container the node listens on 0.0.0.0, to which not every system can connect.
+    // Print the loopback address for 0.0.0.0 (as in containers): some systems cannot connect to it.
     if address.ip() == Ipv4Addr::UNSPECIFIED {
         address.set_ip(Ipv4Addr::LOCALHOST.into());
     }

@@ -22,7 +22,7 @@ use crate::serve::{self, Running};
 
 /// The node's initial state. The files are read once, so each reset gives the same state.
 pub struct DevConfig {
-    /// `None` for an ephemeral node.
+    /// The data directory. `None` for an ephemeral node.
     pub folder: Option<PathBuf>,
     pub regions: Vec<Region>,
     pub accounts: Vec<NewAccount>,
@@ -31,7 +31,7 @@ pub struct DevConfig {
     pub external: ExternalConfig,
 }
 
-/// Everything that a reset replaces. A request from before a reset cannot affect the new Regions.
+/// The state that a reset replaces, so that earlier requests cannot affect the new Regions.
 pub struct Regions {
     pub running: Running,
     pub calls: Arc<Recent>,
@@ -99,7 +99,7 @@ impl DevConfig {
         for region in regions.iter() {
             self.seed_region(region, &audit).await?;
         }
-        // The steps of --apply must not appear among a test's calls.
+        // Do not report the steps of --apply among the calls that a test made.
         calls.clear();
         let readiness = Arc::new(Readiness::new(regions.clone()));
         let jwks_account = self.accounts.first().map(|first| first.account);

@@ -14,17 +14,13 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
 use serde::Deserialize;
 
-/// The default secret access key.
 const DEFAULT_SECRET: &str = "test";
 
-/// A seed file.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Seed {
-    /// `[[account]]`
     #[serde(default, rename = "account")]
     pub accounts: Vec<AccountSeed>,
-    /// `[[key]]`
     #[serde(default, rename = "key")]
     pub keys: Vec<KeySeed>,
 }
@@ -54,7 +50,7 @@ pub struct KeySeed {
     pub aliases: Vec<String>,
 }
 
-/// Reads `ID` or `ID:ACCESS_KEY:SECRET`.
+/// Parses an account given as `ID` or `ID:ACCESS_KEY:SECRET`.
 pub fn account(text: &str) -> Result<AccountSeed, String> {
     let mut parts = text.splitn(3, ':').map(str::to_owned);
     let seed = AccountSeed {
@@ -94,7 +90,8 @@ impl Seed {
     /// Parses TOML.
     pub fn parse(text: &str) -> Result<Self> {
         toml::from_str(text).map_err(|error| {
-            // The error itself would quote the line, which may hold key material.
+            // Report only the line number. The full error quotes the line, which may hold key
+            // material.
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             anyhow!("line {}: {}", before.split('\n').count(), error.message())
         })

@@ -21,7 +21,7 @@ const PANIC: &str = "thread '";
 /// Prefixes of the non-JSON lines to keep: fatal errors, panics and systemd's messages.
 const PLAIN_LINE_PREFIXES: [&str; 3] = ["keystead: ", PANIC, "keystead.service: "];
 
-/// A word of this length may be a secret.
+/// A word of at least this length may be a secret.
 const LONG_WORD: usize = 24;
 
 /// Reads the log from a file, or from standard input for `-`.
@@ -76,7 +76,7 @@ fn without_prefix(line: &str) -> &str {
     rests.max_by_key(|rest| rest.len()).unwrap_or(line)
 }
 
-/// Redacts long words: an earlier start may have quoted a secret that is no longer configured.
+/// Redacts long words: an earlier run may have logged a secret that is no longer configured.
 fn without_long_words(line: &str) -> String {
     let is_plain = |word: &str| {
         word.len() < LONG_WORD || word.contains(".rs:") || is_path(word.trim_end_matches(':'))

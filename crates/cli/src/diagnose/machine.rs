@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::config::Config;
 
-/// The most files that are listed per directory.
+/// The maximum number of files listed per directory.
 const MAX_FILES: usize = 200;
 
 /// Describes the operating system, processors, memory and clock.

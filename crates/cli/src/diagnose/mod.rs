@@ -87,7 +87,7 @@ async fn node(config: &Config) -> Value {
     })
 }
 
-/// Runs another `keystead` command for its JSON, so that the report has the familiar format.
+/// Runs another `keystead` command and returns its JSON, so that the report uses the same format.
 async fn command_json(command: &str, data_dir: &Path) -> Result<Value> {
     let mut own = Command::new("/proc/self/exe");
     own.args(command.split(' ')).args(["--output", "json", "--data-dir"]).arg(data_dir);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use tokio::process::Command;
 
-/// How long one part of a report may take.
+/// The timeout for each part of a report.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns a command's standard output. Fails if the command fails or times out.

@@ -1,4 +1,4 @@
-//! One call to one node, with an access key or with a certificate.
+//! Calls a single node, authenticated by an access key or a client certificate.
 //!
 //! An API server makes only a few calls a minute, so each call reads its files and opens its own
 //! connection. Renewed credentials, new addresses and dead connections thus need no handling.
@@ -24,7 +24,7 @@ use crate::client::Client;
 use crate::exchange::{ServiceError, connect_tls, tls_config};
 
 pub enum Identity {
-    /// An access key, found as AWS tools find it. The Region comes from the key's ARN, if given.
+    /// An access key, found as AWS tools find it. `region` is set if `--key` is an ARN.
     AccessKey { region: Option<Region> },
     /// A client certificate, which nodes accept only with gRPC.
     Certificate { chain: PathBuf, key: PathBuf },
@@ -58,7 +58,7 @@ async fn call_grpc<I: Message, O: Message>(
     let own = tls::load_certified_key(chain, key, &tls::provider())?;
     config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(own));
     config.alpn_protocols = vec![b"h2".to_vec()];
-    // In TLS 1.3 a client learns only after its handshake that its certificate was refused.
+    // In TLS 1.3, the rejection of a client certificate arrives only after the handshake.
     let broken = |error: &(dyn std::error::Error + 'static)| {
         let cause = root_cause(error).unwrap_or_else(|| error.to_string());
         let chain = chain.display();

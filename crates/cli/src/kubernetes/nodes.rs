@@ -13,7 +13,7 @@ use tonic::Status;
 use super::identity::Identity;
 use crate::exchange::ServiceError;
 
-/// The wait before the next node is also called. The earlier attempt keeps running.
+/// The delay before a hedged request to the next node. The earlier attempt keeps running.
 const HEDGE_DELAY: Duration = Duration::from_millis(400);
 /// The pause after all nodes have failed.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -21,17 +21,17 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub struct Nodes {
     urls: Vec<Uri>,
     identity: Identity,
-    /// The node that answered last.
+    /// The index of the node that answered last, which is tried first.
     preferred: AtomicUsize,
 }
 
 impl Nodes {
-    /// There must be at least one URL.
+    /// `urls` must not be empty.
     pub fn new(urls: Vec<Uri>, identity: Identity) -> Self {
         Self { urls, identity, preferred: AtomicUsize::new(0) }
     }
 
-    /// Calls an operation that changes nothing, until it succeeds, fails permanently or times out.
+    /// Calls a read-only operation, and retries until success, a permanent error or the deadline.
     pub async fn call<I: Message + Clone, O: Message>(
         &self,
         input: &I,
@@ -78,7 +78,7 @@ impl Nodes {
     }
 }
 
-/// Returns the status for an error that every node would return.
+/// Returns the gRPC status if the error is permanent, so that trying another node is pointless.
 fn non_retryable_error(error: &anyhow::Error) -> Option<Status> {
     let ServiceError { code, message } = error.downcast_ref()?;
     let code = ErrorCode::ALL.iter().find(|known| known.as_str() == code && !known.retryable())?;

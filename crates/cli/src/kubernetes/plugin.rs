@@ -20,11 +20,11 @@ mod v2 {
 
 /// Kubernetes' limit for a ciphertext and for a key id.
 const MAX_FIELD: usize = 1024;
-/// Keeps the ciphertext of every kind of key below `MAX_FIELD`. API servers send 32 bytes.
+/// Keeps ciphertexts below `MAX_FIELD_BYTES` for every kind of key. API servers send 32 bytes.
 const MAX_PLAINTEXT: usize = 768;
-/// Leaves room for the 32 kB of annotations that Kubernetes allows.
+/// The size limit of a request, with room for the 32 kB of annotations that Kubernetes allows.
 const MAX_REQUEST: usize = 64 * 1024;
-/// The encryption context key that stops the socket from decrypting other applications' data.
+/// The encryption context key that prevents the plugin from decrypting other applications' data.
 const CLUSTER: &str = "kubernetes-cluster";
 /// Separates the key's ARN from the key material id in a Kubernetes key id.
 const SEPARATOR: char = '#';
@@ -98,7 +98,8 @@ impl Plugin {
         Ok(v2::EncryptResponse { ciphertext: output.ciphertext_blob().to_vec(), key_id })
     }
 
-    /// The ciphertext selects the key, so objects stay readable after `--key` or its alias has changed.
+    /// Decrypts with the key that the ciphertext names, so that objects stay readable after `--key`
+    /// or its alias has changed.
     async fn unwrap_key(
         &self,
         v2::DecryptRequest { ciphertext, key_id, uid }: v2::DecryptRequest,
@@ -158,7 +159,7 @@ fn check_length(what: &str, length: usize, most: usize) -> Result<(), Status> {
     Err(Status::invalid_argument(format!("the {what} has {length} bytes; expected 1 to {most}")))
 }
 
-/// Logs a failure, and names the permission and the key for the log of the API server.
+/// Logs a failure, and returns a status that names the action and key for the API server's log.
 fn failed(action: &str, key: &str, uid: &str, cause: &Status) -> Status {
     let hint = match cause.code() {
         Code::PermissionDenied => " (a key that does not exist gives the same error)",

@@ -1,4 +1,4 @@
-//! The plugin's Unix socket. Every client of it can decrypt the cluster's data keys.
+//! The plugin's Unix socket. Any process that can connect can decrypt the cluster's data keys.
 
 use std::fs::{self, Permissions};
 use std::io::ErrorKind;
@@ -41,7 +41,7 @@ pub async fn listen(path: &Path) -> Result<UnixListener> {
     path.parent().map(fs::create_dir_all).transpose().context("create its directory")?;
     let socket = UnixSocket::new_stream()?;
     socket.bind(path)?;
-    // The socket refuses connections until `listen`, so the mode applies to all clients.
+    // No client can connect before `listen`, so setting the mode here leaves no race.
     fs::set_permissions(path, Permissions::from_mode(0o600))?;
     Ok(socket.listen(128)?)
 }
@@ -56,7 +56,7 @@ pub async fn serve(
     let incoming = stream::unfold(listener, |listener| async {
         let accepted = listener.accept().await.map(|(stream, _)| stream);
         if accepted.is_err() {
-            // Out of file descriptors, most likely.
+            // Back off: the process has most likely run out of file descriptors.
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         Some((accepted, listener))

@@ -98,11 +98,11 @@ impl RegionArguments {
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
 struct Card {
     region: String,
-    /// 32 hexadecimal digits.
+    /// The cluster id, as 32 hexadecimal digits.
     cluster_id: String,
-    /// Base64.
+    /// The keys that verify the Region's signatures, in base64.
     identity: String,
-    /// Base64 of DER.
+    /// The CA certificate, as DER in base64.
     authority: String,
 }
 

@@ -8,7 +8,7 @@ use keystead_server::clock;
 use keystead_server::sigv4::{self, ExpectedScope, SigningKey};
 use zeroize::Zeroizing;
 
-/// An access key id and a secret. During a rotation, one id may have two.
+/// An access key id and a secret. During a rotation, the same id may appear with two secrets.
 type Credential = (String, Zeroizing<String>);
 
 pub struct Credentials {
@@ -43,7 +43,8 @@ impl Credentials {
         let Ok(claim) = sigv4::parse(request) else { return false };
         let regions = [claim.region];
         let expect = ExpectedScope::new(&regions, &[keystead_xks::SERVICE]);
-        // Unlike in IAM, the prefix of an access key id does not indicate a session.
+        // Clear the access key id, because its prefix does not indicate a session as it does in
+        // IAM.
         let without_id = sigv4::Authorization { access_key_id: "", ..claim };
         let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
         known.iter().filter(|(id, _)| id == claim.access_key_id).any(|(_, secret)| {
@@ -53,7 +54,7 @@ impl Credentials {
     }
 }
 
-/// Errors show neither the path nor a line, because either may be a misplaced secret.
+/// Reads the credentials. Errors quote neither the path nor a line, as either may be a secret.
 fn read(path: &Path) -> Result<Vec<Credential>> {
     let text =
         Zeroizing::new(std::fs::read_to_string(path).context("read the file of --credentials")?);

@@ -41,7 +41,7 @@ impl Service for Front {
 
     fn answer(self: Arc<Self>, request: Request<Incoming>, peer: IpAddr) -> ResponseFuture {
         Box::pin(async move {
-            // For load balancers, which cannot sign.
+            // The health check needs no signature, because load balancers cannot sign requests.
             if request.uri().path() == "/healthz" {
                 return respond(200, &json!({}));
             }

@@ -1,7 +1,7 @@
 //! The four calls of the XKS API.
 //!
-//! A ciphertext may be no longer than its plaintext, and its metadata has 20 bytes: too few for a wrapped
-//! data key. So the metadata is a salt, and the AES key of each message is the MAC of that salt.
+//! XKS allows a ciphertext no longer than its plaintext, plus 20 bytes of metadata: too few for a
+//! wrapped data key. So the metadata is a salt, and each message's AES key is the MAC of that salt.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use crate::exchange::text;
 
 const SPEC: &str = "HMAC_256";
 const LABEL: &[u8] = b"keystead.v1.xks\0";
-/// The first byte of the metadata.
+/// The format version, which is the first byte of the ciphertext metadata.
 const VERSION: u8 = 1;
 
 type XksResult<T> = Result<T, ErrorResponse>;
@@ -33,7 +33,8 @@ pub struct Keys {
 }
 
 impl Keys {
-    /// Rejects keys of the wrong spec. An outage or a revoked key must not prevent startup.
+    /// Rejects keys of the wrong spec. Ignores failed calls, so that an outage or a revoked key
+    /// does not prevent startup.
     pub async fn check(&self) -> Result<()> {
         for key in self.names.values() {
             match self.describe(key).await {
@@ -55,7 +56,7 @@ impl Keys {
         Ok(self.names.get(name).ok_or(KeyNotFoundException)?)
     }
 
-    /// Any answer about a key shows that the cluster has a quorum and accepts the proxy's credentials.
+    /// Checks health with DescribeKey, which needs a quorum and valid credentials of the proxy.
     pub async fn health(&self) -> xks::Health {
         let key = self.names.values().next().map_or("", String::as_str);
         let health_status = match self.describe(key).await.map_err(|error| error.error_name) {
@@ -104,7 +105,8 @@ impl Keys {
             initialization_vector: Blob(iv),
             authentication_tag: Blob(tag),
         };
-        // Decrypt last: the integrity value promises that the data it covers can be decrypted.
+        // Test decryption after computing the integrity value, which vouches that the data
+        // decrypts.
         let integrity = integrity.map(|_| Blob(parts.integrity_value(&aad).into()));
         open(&aes, &aad, &parts).filter(|opened| *opened == plaintext).ok_or(InternalException)?;
         Ok(xks::Encrypted { parts, ciphertext_data_integrity_value: integrity })

@@ -12,9 +12,10 @@ use tokio::sync::Mutex;
 use crate::client::Client;
 use crate::exchange::{ServiceError, tls_config};
 
-/// AWS gives up after 250 ms. A slower call still leaves a connection or a session for the next one.
+/// Longer than AWS's 250 ms timeout, so that a slow call can finish and the next call can reuse its
+/// connection and credentials.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// The errors for credentials that no longer work.
+/// The error codes for credentials that no longer work.
 const STALE_CREDENTIALS: [&str; 3] =
     ["ExpiredTokenException", "UnrecognizedClientException", "InvalidSignatureException"];
 
@@ -30,7 +31,7 @@ impl Kms {
         Ok(Self { endpoint, client, pool: PooledClient::new(tls_config()?, None) })
     }
 
-    /// Calls an operation that changes nothing. Reloads stale credentials and retries once.
+    /// Calls a read-only operation. If the credentials are stale, reloads them and retries once.
     pub async fn call(&self, operation: &str, input: Value) -> Result<Value> {
         let calling = async {
             let client = self.client.lock().await.clone();

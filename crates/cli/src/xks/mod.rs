@@ -1,7 +1,7 @@
 //! `keystead xks`: an XKS proxy, so that keys held here protect data in AWS.
 //!
-//! It faces AWS, so it is a process of its own and an ordinary client of the cluster. It holds no key
-//! material, and policies, key states and the audit trail apply to each of its calls.
+//! AWS connects to the proxy, so it runs as a separate process and an ordinary client of the
+//! cluster. It holds no key material. Policies, key states and auditing apply to all its calls.
 
 mod credentials;
 mod front;
