@@ -1,5 +1,5 @@
 //! Features of AWS IAM and STS that Keystead does not support. Lists are empty, single items are
-//! not found, and creation fails with the feature's name. Tools that only read can thus continue.
+//! not found, and creation fails with the feature's name. This keeps read-only tools working.
 
 use futures::future::BoxFuture;
 use keystead_access::record::Record;

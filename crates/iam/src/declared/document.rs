@@ -1,4 +1,4 @@
-//! Comparison of policy documents by meaning.
+//! The canonical form of policy documents, which makes equivalent documents compare equal.
 
 use serde_json::Value;
 

@@ -215,7 +215,7 @@ impl AccountPlanner<'_, '_, '_> {
             let step = self.change(entity, Box::new(request)).about("description and sessions");
             self.push(step.before(shown(old)).after(shown((wanted.description.as_str(), most))));
         }
-        // A principal that was deleted and created again is a new one, which the policy does not name.
+        // Use current names: a deleted and recreated principal is not the one in the policy.
         let old =
             document::canonical(&naming::policy_with_current_names(self.view, &found.trust_policy));
         let new = document::canonical(&wanted.trust_policy);

@@ -1,12 +1,12 @@
-//! Declared state: plans and applies the steps that make accounts and IAM entities as declared.
+//! Declared state: plans and applies the steps that make accounts and IAM match a declaration.
 //!
 //! ```text
 //! DeclaredState ─ planner ─► what differs ─ trial on a copy of the View ─► Plan ─ run ─► commands
 //! ```
 //!
-//! Each step is one IAM request or the creation of an account. A plan is tried on a copy of the
-//! View before it is shown, so a plan that the state machine would reject changes nothing. Each
-//! kind of entity has a planning function in `entities` or `providers`. `requests` builds the
+//! Each step is one IAM request or the creation of an account. Before a plan is shown, a dry run
+//! applies it to a copy of the View, so a plan that the state machine would reject changes nothing.
+//! Each kind of entity has a planning function in `entities` or `providers`. `requests` builds the
 //! requests, and `prune` finds the undeclared entities.
 
 mod checks;
@@ -51,13 +51,13 @@ pub use keystead_admin_api::proto::DeclaredRole;
 pub use keystead_admin_api::proto::DeclaredState;
 pub use keystead_admin_api::proto::DeclaredUser;
 
-/// The most problems in one error, so that the error fits in a header.
+/// The maximum number of problems in one error, so that the error fits in a header.
 const MAX_REPORTED_PROBLEMS: usize = 20;
 
-/// The most characters that are reported for one problem.
+/// The maximum number of characters reported for one problem.
 const MAX_PROBLEM_CHARS: usize = 300;
 
-/// Timeout for the barrier that gets the latest View.
+/// The timeout of the read barrier that waits for the latest state.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Problems found in declared state. Nothing was changed.
@@ -83,10 +83,10 @@ impl fmt::Display for Problems {
 
 impl std::error::Error for Problems {}
 
-/// The steps that lead from a View to the declared state.
+/// The steps that turn the current state into the declared state.
 pub struct Plan {
     steps: Vec<Step>,
-    /// Log index of the View.
+    /// The log index of the state that the plan was computed from.
     index: u64,
     /// The number of entities in the declared accounts before the plan is applied.
     entities: usize,

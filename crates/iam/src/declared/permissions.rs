@@ -11,7 +11,7 @@ use super::step::{Entity, Kind, Step};
 use super::{document, requests};
 use crate::iam::documents;
 
-/// Returns a managed policy's name in declarations: the ARN for an AWS managed policy.
+/// Returns the name by which declarations refer to a policy: its ARN if AWS manages it.
 fn declared_name(policy: &ManagedPolicy) -> String {
     match policy.account {
         AccountId::AWS => policy.arn().to_string(),

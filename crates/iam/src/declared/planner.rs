@@ -1,4 +1,4 @@
-//! Finds the differences between a View and the declared state.
+//! Finds the differences between the current state and the declared state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -35,7 +35,7 @@ impl<'v> Planner<'v> {
         Self { view, prune, steps: Vec::new(), problems: Vec::new() }
     }
 
-    /// Returns the steps in a provisional order (see `trial`), or the problems found.
+    /// Returns the steps or the problems found. The dry run may still reorder the steps.
     pub(super) fn plan(mut self, wanted: &DeclaredState) -> Result<Vec<Step>, Vec<String>> {
         let mut seen = BTreeSet::new();
         for declared in &wanted.accounts {
@@ -158,7 +158,7 @@ impl AccountPlanner<'_, '_, '_> {
         Step::new(StepKind::Delete, self.account, entity, request)
     }
 
-    /// Returns the ARN of a managed policy, which must be declared, or exist and be kept.
+    /// Returns a managed policy's ARN. The policy must be declared, or exist and not be pruned.
     pub(super) fn policy_arn(&mut self, entity: &Entity, name: &str) -> Option<String> {
         if name.parse::<IamArn>().is_ok_and(|arn| arn.account == AccountId::AWS) {
             let found = name.parse().ok().and_then(|arn| self.view.managed_policy_at(&arn));

@@ -25,7 +25,8 @@ pub enum StepError {
     /// An entity of the step has changed since the plan was made.
     #[error("{0}: not done: it has changed meanwhile; apply again to go on")]
     Changed(String),
-    /// The state machine rejected the step, although the trial accepted it.
+    /// The step could not be built or was rejected, although it passed the dry run. Also covers
+    /// every failure to create an account.
     #[error("{0}: not done: {1}; apply again to go on")]
     Refused(String, String),
     /// The outcome is unknown: the step may still be applied.
@@ -123,8 +124,8 @@ impl Run {
         }
     }
 
-    /// Returns the log index up to which the plan knows the step's entities: the index of the
-    /// plan's View, or of the plan's own latest change to them.
+    /// Returns the log index after which a change to the step's entities makes the step stale: the
+    /// index that the plan was computed at, or that of the plan's own last change to them.
     fn known_index(&self, step: &Step) -> u64 {
         let entities = std::iter::once(&step.entity).chain(&step.dependency);
         let changed_at =

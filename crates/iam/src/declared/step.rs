@@ -56,7 +56,7 @@ pub(super) enum Action {
     Request(Box<dyn Proposal>),
 }
 
-/// One step of a plan: its action and its description for operators.
+/// One step of a plan: its action and the description that operators see.
 pub(super) struct Step {
     kind: StepKind,
     pub(super) account: AccountId,

@@ -18,7 +18,7 @@ use super::{
 
 const ACCOUNT: &str = "111122223333";
 
-/// Two users, each with an inline policy that allows an action.
+/// Declares two users, each with an inline policy that allows `action`.
 fn declared(action: &str) -> DeclaredState {
     let document = format!(
         r#"{{"Version":"2012-10-17","Statement":{{"Effect":"Allow","Action":"{action}","Resource":"*"}}}}"#
@@ -59,7 +59,7 @@ impl World {
         Run::new(plan, self.region.clone(), self.audit.clone(), Operator::this_process())
     }
 
-    /// Changes a user outside the plan.
+    /// Tags a user, as a concurrent change outside the plan.
     async fn tag(&self, name: &str) {
         let account = ACCOUNT.parse::<AccountId>().unwrap().number();
         let entity = EntityRef { kind: EntityKind::User.into(), account, name: name.into() };

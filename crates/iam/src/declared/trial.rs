@@ -1,4 +1,4 @@
-//! Tries a plan on a copy of the View, with the real state machine.
+//! The dry run of a plan: the real state machine applies the steps to a copy of the state.
 
 use keystead_access::author::Operation;
 use keystead_region::access_key;

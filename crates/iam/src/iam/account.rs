@@ -88,7 +88,7 @@ enum Detail<'v> {
     Policy(&'v Arc<ManagedPolicy>),
 }
 
-/// The kind (one of `KINDS`, which is in list order) and the name of a page's last entity.
+/// A page's last entity: its kind and its name. Kinds are listed in the order of `KINDS`.
 struct PageCursor(char, String);
 
 const KINDS: [char; 4] = ['u', 'g', 'r', 'p'];
@@ -103,7 +103,7 @@ impl FromStr for PageCursor {
 }
 
 impl PageCursor {
-    /// Returns where listing of `kind` resumes: after a name, at the start, or (`None`) not at all.
+    /// Returns the name after which to list `kind`: `Some(None)` to list all, `None` to skip it.
     fn resume_at<T: FromStr>(after: Option<&Self>, kind: char) -> Option<Option<T>> {
         let place = |of: char| KINDS.iter().position(|known| *known == of);
         match after {
@@ -114,12 +114,12 @@ impl PageCursor {
     }
 }
 
-/// The most bytes of inline policies that are shown for one entity. The quotas do not count white
-/// space, so a role can have more than 20 MiB of them.
+/// The maximum size of one entity's inline policies in a response. The quotas do not count white
+/// space, so a role's inline policies can exceed 20 MiB.
 const MAX_INLINE_BYTES: usize = 4 * 1024 * 1024;
 
 impl Detail<'_> {
-    /// Rejects an entity whose inline policies are too large: a page cannot end within an entity.
+    /// Rejects an entity whose inline policies are too large, because it cannot span pages.
     fn check_size(&self) -> Result<(), Fault> {
         let (arn, permissions) = match self {
             Self::User(user) => (user.arn().to_string(), &user.permissions),

@@ -108,7 +108,7 @@ impl<'a> Call<'a> {
         if parsed.account != self.account() {
             return None;
         }
-        // Commands have no path, so it is checked here. The state machine reports missing policies.
+        // Check the path here, as commands carry none. The state machine reports missing policies.
         let named = self.view.managed_policy_named(parsed.account, name);
         named.is_none_or(|policy| policy.path == parsed.path).then(|| name.to_string())
     }
@@ -256,12 +256,12 @@ impl<'a> Call<'a> {
         Ok(Resource { owner: Some(parsed.account), ..resource })
     }
 
-    /// Returns the resource for an entity to be created, or for all entities under a path.
+    /// Returns the resource for an entity to be created or, with an empty name, for a path prefix.
     pub(super) fn on_new(&self, kind: &str, path: &str, name: &str) -> Resource<'a> {
         self.resource(self.arn(kind, path, name), None, Vec::new())
     }
 
-    /// Returns the resource that an entity becomes with its new name and path.
+    /// Returns a renamed entity as a resource, under its new name and path.
     pub(super) fn on_renamed(
         &self,
         kind: &str,
@@ -278,7 +278,7 @@ impl<'a> Call<'a> {
         self.resource("*".to_owned(), None, Vec::new())
     }
 
-    /// Returns a policy's stored ARN for condition keys. The request may have used another case.
+    /// Returns a policy's ARN as stored, for condition keys. The request's ARN may differ in case.
     pub(super) fn canonical_policy_arn(&self, arn: &str) -> String {
         self.find_policy(arn).map_or_else(|| arn.to_owned(), |policy| policy.arn().to_string())
     }
@@ -287,7 +287,7 @@ impl<'a> Call<'a> {
         format!("arn:{PARTITION}:iam::{}:{kind}{path}{name}", self.account())
     }
 
-    /// Builds a resource. Denials quote only `shown`, so they reveal nothing that is stored.
+    /// Builds a resource. Access denied errors quote only `shown`, so they leak no stored data.
     fn resource(
         &self,
         shown: String,

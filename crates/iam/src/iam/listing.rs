@@ -18,7 +18,7 @@ pub(super) struct Listing<'a> {
 }
 
 impl<'a> Listing<'a> {
-    /// Binds markers to an operation and to the unique id of an entity, which may be empty.
+    /// Creates a listing. Its markers are valid only for `operation` and `entity` (an id, or "").
     pub(super) fn new(
         call: Call<'a>,
         operation: &str,

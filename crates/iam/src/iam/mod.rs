@@ -37,14 +37,14 @@ use crate::query_call::Handler;
 pub use self::proposal::Proposal;
 pub use self::run::{authorise, authorise_by_parameters};
 
-/// The parts that all IAM operations have.
+/// The interface that all IAM operations implement.
 trait Operation: Message {
     /// The response message.
     type Output: Message;
 
-    /// The name on the wire.
+    /// The operation's name in the API.
     const OPERATION: &'static str;
-    /// The action that must be allowed.
+    /// The policy action that the caller needs permission for.
     const ACTION: &'static str;
 
     /// Returns the resource on which the action must be allowed.
@@ -56,7 +56,7 @@ trait Operation: Message {
     }
 }
 
-/// An operation that changes nothing.
+/// A read-only operation.
 trait Query: Operation {
     /// Builds the response.
     fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault>;
@@ -64,8 +64,8 @@ trait Query: Operation {
 
 /// An operation that changes the state.
 trait Change: Operation {
-    /// Builds the command to propose. The state machine checks whether entities exist, because it
-    /// remembers the outcome of a repeated request.
+    /// Builds the command to propose. Existence checks are left to the state machine, so that a
+    /// retried request gets the outcome of its first attempt.
     fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault>;
 
     /// Builds the response from a View that includes the change.

@@ -10,7 +10,6 @@ use keystead_types::{Issuer, OidcProviderArn, OidcProviderId};
 use super::call::{Call, ResourceExt};
 use super::{Change, Query, entities, operation, tags};
 
-/// The most thumbprints per provider.
 const MAX_THUMBPRINTS: usize = 5;
 
 operation!(

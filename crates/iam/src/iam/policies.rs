@@ -156,7 +156,7 @@ impl Query for iam::ListEntitiesForPolicyRequest {
             Listing::new(call, Self::OPERATION, policy.id, self.marker.as_deref(), self.max_items);
         let uses = call.view.entities_in(call.account(), &policy.id);
         let uses = uses.filter(|used| matches_filter(*used, self.policy_usage_filter()));
-        // A user or a role is one entity, even if the policy is its boundary too.
+        // The map lists a user or role once, even if the policy is both attached and its boundary.
         let holders: BTreeMap<_, _> =
             uses.filter_map(|used| self.matching_entity(call, used)).collect();
         let page =
@@ -178,7 +178,7 @@ impl Query for iam::ListEntitiesForPolicyRequest {
 }
 
 trait EntityFilter {
-    /// Returns the unique id and the entity behind `used`, if it passes the request's filters.
+    /// Returns the entity that uses the policy, with its id, if it passes the request's filters.
     fn matching_entity(&self, call: Call<'_>, used: PolicyUse) -> Option<(String, PolicyEntity)>;
 }
 

@@ -181,7 +181,7 @@ impl Change for iam::DeleteRolePermissionsBoundaryRequest {
     }
 }
 
-/// Converts a duration that has already passed the request's constraints.
+/// Converts a session duration that request validation has already checked.
 fn seconds(given: Option<i32>) -> Option<u32> {
     given.and_then(|seconds| u32::try_from(seconds).ok())
 }

@@ -17,7 +17,7 @@ use super::call::Call;
 use super::{Change, Operation, Query, refusals};
 use crate::query_call::{AttemptResult, QueryCall};
 
-/// Answers a query.
+/// Executes a read-only operation.
 pub(super) fn query<'a, O: Query>(
     request: &'a QueryCall<'a>,
     record: &'a mut Record,
@@ -29,7 +29,7 @@ pub(super) fn query<'a, O: Query>(
     })
 }
 
-/// Proposes a change and answers when it is applied.
+/// Proposes a change, and responds once it is applied.
 pub(super) fn change<'a, O: Change>(
     request: &'a QueryCall<'a>,
     record: &'a mut Record,
@@ -77,7 +77,7 @@ fn decode_and_authorise<O: Operation>(
     Ok(input)
 }
 
-/// Checks that the caller may perform `action` on each resource, or the resource's own action.
+/// Authorises the caller on each resource, for `action` unless the resource names another action.
 pub fn authorise(
     request: &QueryCall<'_>,
     resources: &mut [Resource<'_>],

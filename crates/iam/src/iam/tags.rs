@@ -130,9 +130,9 @@ fn sort_key(key: &str) -> String {
 /// Whether an entity's tag keys are case-sensitive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Case {
-    /// For users and roles.
+    /// Case-insensitive, for users and roles.
     Ignored,
-    /// For policies and OIDC providers.
+    /// Case-sensitive, for policies and OIDC providers.
     Sensitive,
 }
 

@@ -133,7 +133,7 @@ impl AssumeRoleCall<'_> {
             account: role.account,
             chained: self.call.caller.principal.role_id().is_some(),
             source_identity: self.source_identity.clone(),
-            // Whatever revokes the caller's session also revokes the new one.
+            // Inherit the provider and subject, so that revoking the caller revokes this session.
             provider: from.and_then(|session| session.provider.clone()),
             subject: from.map(|session| session.subject.clone()).unwrap_or_default(),
             policy: policy(self.request)?,

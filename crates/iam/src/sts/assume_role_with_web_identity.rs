@@ -14,7 +14,7 @@ use keystead_types::IamArn;
 use super::{issue, without_secrets};
 use crate::query_call::{AttemptResult, UnsignedCall};
 
-/// The name on the wire.
+/// The operation's name in the API.
 pub(super) const OPERATION: &str = "AssumeRoleWithWebIdentity";
 
 pub(super) fn handle<'a>(
@@ -23,7 +23,7 @@ pub(super) fn handle<'a>(
 ) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
         let mut input: sts::AssumeRoleWithWebIdentityRequest = wire::decode(call.form)?;
-        // SDKs send the line break at the end of a token file, too.
+        // SDKs send a token file's trailing newline as part of the token.
         input.web_identity_token = input.web_identity_token.map(|token| token.trim().to_owned());
         record.parameters(Parameters::of(&sts::AssumeRoleWithWebIdentityRequest {
             web_identity_token: None,
@@ -49,7 +49,7 @@ fn answer(
     let at = WebIdentityContext { region: call.region, view: &call.view, request: call.request };
     let identity = WebIdentity::verify(&at, input.web_identity_token(), &arn)?;
     record.web_identity(&identity.provider.arn(), &identity.audience, &identity.claims.subject);
-    // The account to charge for the work is known only from here on.
+    // Throttle only here, because the account to charge is unknown until the token is verified.
     call.region.throttle.charge(arn.account, Class::Iam)?;
     let _admitted = call.region.throttle.admit(arn.account)?;
     let (session, principal) =

@@ -1,5 +1,5 @@
-//! GetFederationToken: temporary credentials for a federated user. They allow what both the policies of
-//! the requesting user and those of the request allow.
+//! GetFederationToken: temporary credentials for a federated user. Their permissions are the
+//! intersection of the requesting user's policies and the session policies in the request.
 
 use keystead_access::facts::Facts;
 use keystead_access::record::Record;

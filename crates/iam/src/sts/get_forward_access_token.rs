@@ -1,7 +1,7 @@
 //! GetForwardAccessToken: credentials with which a service uses keys on behalf of a user who sent
 //! it a signed request.
 //!
-//! The user's signature is the only authority. The credentials expire 15 minutes after the signing
+//! Only the user's signature authorises this. The credentials expire 15 minutes after the signing
 //! time, and a request older than the allowed clock skew is rejected. The service may forward one
 //! signature twice, because two requests in the same second can have the same signature. But each
 //! call of the service is accepted only once, so an eavesdropper cannot replay it.
@@ -33,7 +33,7 @@ const LIFETIME_MS: u64 = 15 * 60 * 1000;
 
 const OPERATION: &str = "GetForwardAccessToken";
 
-/// The parameters of a presigned URL that let others use it, in Signature Versions 4 and 2.
+/// The query parameters that are credentials in a presigned URL (Signature Versions 4 and 2).
 const SECRET_PARAMETERS: [&str; 3] = ["X-Amz-Signature", "X-Amz-Security-Token", "Signature"];
 
 /// No policy is checked here: the user's rights are checked when the service uses a key.
@@ -160,8 +160,8 @@ fn headers(given: &[sts::Header]) -> Result<HeaderMap, Fault> {
     Ok(headers)
 }
 
-/// Creates the session in which a service acts for a user. Whatever revokes or restricts the user's
-/// own session also applies to the new one.
+/// Creates the session in which a service acts for a user. Revocations and restrictions of the
+/// user's own session also apply to the new one.
 fn forwarded_session(
     call: &QueryCall<'_>,
     service: &ServiceName,

@@ -48,7 +48,7 @@ trait Operation: Message {
     /// The response message.
     type Output: Message;
 
-    /// The name on the wire.
+    /// The operation's name in the API.
     const OPERATION: &'static str;
 
     /// Returns the request parameters for the audit trail.
@@ -97,7 +97,7 @@ struct IssuedCredentials {
     utilization: Option<i32>,
 }
 
-/// Issues a session's credentials. The token is padded to at least `least` bytes.
+/// Issues a session's credentials. The token is padded to at least `min_token_size` bytes.
 fn issue(
     region: &RegionServer,
     session: &Session,
@@ -125,7 +125,7 @@ fn issue(
     Ok(IssuedCredentials { credentials, size, utilization })
 }
 
-/// Whether members of release 0.1.0 would reject the session, or read its policy as one that denies all.
+/// Whether nodes of release 0.1.0 would reject the session, or treat its policy as deny-all.
 fn is_unknown_to_version8(session: &Session, view: &View) -> bool {
     let is_of_aws = |id| view.managed_policy(id).is_some_and(|one| one.account == AccountId::AWS);
     matches!(session.holder, Holder::Federated { .. })
@@ -159,7 +159,7 @@ fn begin_session<'a>(call: &'a QueryCall<'_>) -> SessionBuilder<'a> {
     begin_session_for(call, &call.caller)
 }
 
-/// Begins a session for `by`, who may differ from the caller.
+/// Begins a session for the principal `by`, which need not be the caller.
 fn begin_session_for<'a>(call: &'a QueryCall<'_>, by: &Caller) -> SessionBuilder<'a> {
     let now = call.request.now(&call.view);
     let (account, issuer) = (by.principal.account(), issuer_of(by, &call.view));
