@@ -6,7 +6,7 @@ use std::process::Command;
 use std::{env, fs};
 
 const ROOT: &str = "../..";
-/// The length of the abbreviated commit. It is fixed, because Git's own depends on the clone.
+/// The length of the abbreviated commit. Fixed, because Git's default varies between clones.
 const DIGITS: usize = 12;
 
 fn main() {
@@ -24,20 +24,20 @@ fn main() {
     println!("cargo:rustc-env=KEYSTEAD_BUILT_FROM={}", commit.as_deref().unwrap_or("unknown"));
 }
 
-/// `git archive` writes the commit into this file; see `.gitattributes`.
+/// Reads the file `commit`, which `git archive` fills in (see `.gitattributes`).
 fn commit_from_archive() -> Option<String> {
     abbreviate(fs::read_to_string("commit").ok()?.trim())
 }
 
 fn commit_from_checkout() -> Option<String> {
-    // Git would also find a repository that only surrounds these sources.
+    // Without this check, Git could find an unrelated repository in a parent directory.
     if !Path::new(ROOT).join(".git").exists() {
         return None;
     }
     let branch = git(&["symbolic-ref", "--quiet", "HEAD"]);
     watch("HEAD");
     watch("reftable");
-    // A packed branch has no file until its next commit.
+    // A branch in `packed-refs` has no file until its next commit, so watch the directory.
     if branch.is_some_and(|branch| !watch(&branch)) {
         watch("refs/heads");
     }

@@ -1,4 +1,4 @@
-//! The `keystead` binary. Link-time optimisation takes its level from this crate, so the commands,
+//! The `keystead` binary. This crate sets the level of link-time optimisation, so the commands,
 //! which are optimised for size, are in a separate crate.
 
 use keystead_crypto::allocator::ZeroingAllocator;
