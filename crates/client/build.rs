@@ -1,4 +1,4 @@
-//! Generates the clients of both services.
+//! Generates the gRPC clients of KMS and STS.
 
 const INCLUDE: &str = "../../proto/client";
 

@@ -13,24 +13,24 @@ use crate::sts::AssumeRoleWithWebIdentityRequest;
 use crate::sts::security_token_service_client::SecurityTokenServiceClient;
 use crate::token::{TokenMetadata, bearer_token};
 
-/// How long a token from `keystead token` is used. The token must be valid for longer.
+/// The interval for renewing a token from `keystead token`. The token must be valid for longer.
 const COMMAND_INTERVAL: Duration = Duration::from_secs(900);
-/// How long to wait after a failure.
+/// The delay before a failed renewal is retried.
 const RETRY: Duration = Duration::from_secs(10);
 
 /// The credentials with which a client authenticates.
 #[derive(Clone)]
 pub enum Credentials {
-    /// A token from `keystead token` or [`bearer_token`], until it expires.
+    /// A fixed token from `keystead token` or [`bearer_token`]. It is not renewed.
     Token(String),
     /// A role that is assumed with an OIDC token, such as that of a Kubernetes service account.
     WebIdentity {
         /// The ARN of the role.
         role_arn: String,
-        /// The file with the token, which is read each time.
+        /// The file with the OIDC token. It is read again at each renewal.
         token_file: PathBuf,
     },
-    /// The token that `keystead token` prints for the credentials of AWS's tools.
+    /// Runs `keystead token`, which finds credentials as AWS tools do, and uses its output.
     Command,
 }
 
@@ -65,7 +65,7 @@ pub enum CredentialsError {
     Malformed,
 }
 
-/// Sends the newest token with each call.
+/// An interceptor that adds the current bearer token to each call.
 #[derive(Clone)]
 pub struct Bearer(Arc<RwLock<TokenMetadata>>);
 

@@ -1,6 +1,6 @@
 //! A client for Keystead's gRPC services, with automatic renewal of credentials.
 //!
-//! [`Connection`] reaches all nodes of a Region. Each clone of a client shares its connections.
+//! A [`Connection`] connects to all nodes of a Region. Clones of a client share the connections.
 
 mod credentials;
 mod nodes;

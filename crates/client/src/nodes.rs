@@ -14,9 +14,9 @@ use tonic::codegen::Service;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-/// The most attempts per node.
+/// The maximum number of attempts per node.
 const ROUNDS: usize = 4;
-/// The pause after the first round. It doubles after each further round.
+/// The backoff after all nodes have failed once. It doubles after each further round.
 const PAUSE: Duration = Duration::from_millis(200);
 /// The header that makes the retries of a call idempotent.
 const REQUEST_ID: &str = "keystead-request-id";
