@@ -13,7 +13,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     prost_build::Config::new()
         .btree_map(["."])
         .skip_debug(secret)
-        // The others are much smaller.
+        // Boxed because the other outcomes are much smaller.
         .boxed(".keystead.state.v1.Outcome.result.messages_received")
         .compile_fds(descriptors)?;
     Ok(())

@@ -4,8 +4,8 @@
 //! loaded a snapshot has the same digest as one that applied the log. Records are hashed as this program
 //! encodes them, not as an earlier release stored them.
 //!
-//! Members of different releases compare their digests, so the computation is a permanent format. It
-//! detects faults. It is no defence against a member that lies.
+//! Members of different releases compare their digests, so the computation must never change. The
+//! digest detects faults; it does not protect against a malicious member.
 
 use std::fmt;
 
@@ -41,7 +41,7 @@ impl fmt::Display for StateDigest {
     }
 }
 
-/// The first byte of a row key determines its length, so no two rows give the same input.
+/// Hashes a row. A row key's first byte fixes its length, so the concatenation is unambiguous.
 fn hash(row: &[u8], record: &[u8]) -> u128 {
     let mut half = [0; 16];
     half.copy_from_slice(&sha256(&[row, record].concat())[..16]);

@@ -1,4 +1,4 @@
-//! Tracks which keys lost key material, and how far each node has erased it from disk.
+//! Tracks deleted or expired ("lost") key material, and how far each node has erased it from disk.
 //!
 //! The state drops key material at once, but a node's log, snapshot and table files keep the
 //! wrapped bytes until the node rewrites them. Each node reports when it has done so, so any node
@@ -25,7 +25,7 @@ pub struct LostMaterial {
     pub at: UnixMillis,
 }
 
-/// A node's report that its disk has no key material that was lost up to log index `through`.
+/// A node's report that it has erased all key material deleted up to log index `through`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ErasureReport {
     pub(crate) node: NodeId,
@@ -47,14 +47,14 @@ impl Erasures {
         self.lost.get(key)
     }
 
-    /// Returns the losses after a log index, earliest first.
+    /// Returns the records of key material lost after a log index, earliest first.
     pub fn after(&self, index: u64) -> impl Iterator<Item = &LostMaterial> {
         let start = index.saturating_add(1);
         let range = (Bound::Included((start, KeyId::new([0; 16], false))), Bound::Unbounded);
         self.by_index.range(range).filter_map(|(_, key)| self.lost.get(key))
     }
 
-    /// Returns the log index of the most recent loss, or 0 if there is none.
+    /// Returns the log index at which any key last lost key material, or 0 if none has.
     pub fn latest(&self) -> u64 {
         self.by_index.last().map_or(0, |(index, _)| *index)
     }

@@ -19,7 +19,7 @@ pub struct KeyStore {
     pub created: UnixMillis,
     /// The name, unique in the account.
     pub name: String,
-    /// The PIN of the token, or the secret access key for the proxy, sealed.
+    /// The encrypted (sealed) PIN of the HSM token, or secret access key of the XKS proxy.
     pub sealed_secret: Vec<u8>,
     /// The HSM or XKS proxy that holds the keys.
     pub backend: Backend,

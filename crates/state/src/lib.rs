@@ -54,7 +54,7 @@ pub use records::CorruptRecord;
 pub use rows::{ROW_KEYS, RowChange};
 pub use view::{NamedPolicy, PolicyUse, PrincipalPolicies, View};
 
-/// Limits that only the state can enforce.
+/// Limits that depend on stored data, so that only the state machine can enforce them.
 pub mod limits {
     /// The maximum number of keys per account, in any key state.
     pub const KEYS_PER_ACCOUNT: usize = 100_000;

@@ -30,7 +30,7 @@ impl Default for Quotas {
 }
 
 impl Quotas {
-    /// Adds the quotas to a command that they limit. Leaves other commands unchanged.
+    /// Adds the quotas to the command, if its operation is subject to a quota.
     pub fn put_into(self, command: &mut Command) {
         let counted = matches!(
             command.operation,

@@ -15,7 +15,7 @@ pub(crate) fn chunk_number(index: u64) -> u64 {
     index / CHUNK_ENTRIES
 }
 
-/// The first result of a request.
+/// The result of a request's first execution, which is returned for retries.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RequestResult {
     pub(crate) id: [u8; 32],
@@ -58,7 +58,7 @@ impl RequestChunk {
     /// Appends a request, which must be later than all others in the chunk.
     pub(crate) fn push(&mut self, request: &RequestResult) {
         self.newest = self.newest.max(request.at);
-        // Concatenated protobuf messages decode as one message with the elements of all.
+        // Concatenating protobuf messages concatenates their repeated fields.
         let more = RequestChunkRecord { requests: vec![request.record()] };
         self.record.extend_from_slice(&more.encode_to_vec());
     }

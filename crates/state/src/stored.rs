@@ -30,7 +30,7 @@ struct RecordKind {
     load: fn(&mut Transition<'_>, &[u8], &[u8]) -> Option<()>,
 }
 
-/// Ordered by tag, so that policies are loaded before the records that refer to them.
+/// All record kinds, ordered by tag, so that policies load before the records that refer to them.
 const KINDS: [RecordKind; 25] = [
     RecordKind {
         tag: rows::CLUSTER,

@@ -62,8 +62,8 @@ pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteAlias
     Ok(done())
 }
 
-/// Returns the key that an alias points to. Changing the alias also needs a right on that key, so
-/// the key gets the same staleness check as a key that the command names.
+/// Returns the key that an alias points to. Changing the alias also needs a permission on that key,
+/// so the key gets the same staleness check as a key that the command names.
 fn target_of(next: &Transition<'_>, at: u64, alias: &Alias) -> Result<Key, Refusal> {
     let id = alias.target;
     let reference = proto::KeyRef { id: id.bytes().to_vec(), multi_region: id.multi_region() };
@@ -90,8 +90,8 @@ fn target(
     Ok(key)
 }
 
-/// Makes earlier authorisations on `key` stale. Policies can allow or deny by alias, so gaining or
-/// losing one may remove a right. This also stops requests authorised on an alias's old target.
+/// Makes earlier authorisations on `key` stale. Policies can match aliases, so any alias change may
+/// remove a permission. This also stops requests authorised on an alias's old target.
 fn mark_rights_removed(next: &mut Transition<'_>, key: Key) {
     next.put_key(Key { rights_removed_at: next.index(), ..key });
 }

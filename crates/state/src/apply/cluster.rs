@@ -8,7 +8,7 @@ use crate::proto::{self, Reason};
 use crate::records;
 use crate::transition::Transition;
 
-/// The first command sets the cluster version, so that every release computes the same one.
+/// Takes the cluster version from the command, so that every release computes the same state.
 pub(super) fn initialise(
     next: &mut Transition<'_>,
     version: u32,
@@ -84,7 +84,7 @@ pub(super) fn rotate_authority(next: &mut Transition<'_>, op: &proto::RotateAuth
     Ok(done())
 }
 
-/// Takes the next step of the replacement, unless another leader has already taken it.
+/// Takes the next step of the CA replacement, unless another leader has already taken it.
 pub(super) fn advance_authority(
     next: &mut Transition<'_>,
     op: &proto::AdvanceAuthority,

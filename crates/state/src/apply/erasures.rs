@@ -8,10 +8,10 @@ use crate::limits::LOST_MATERIAL_RETENTION_MS;
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
-/// Bounds the cost of one command.
+/// The maximum number of records that one command prunes, which bounds the command's cost.
 const MAX_PRUNED_PER_COMMAND: usize = 1_000;
 
-/// Records a node's erasure report. Needs no rights and removes none.
+/// Records a node's erasure report. Needs no permission, and makes no request stale.
 pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordErased) -> OpResult {
     if op.through > next.index() {
         return Err(Reason::Malformed.into());
@@ -25,7 +25,7 @@ pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordErased) -> OpR
     Ok(done())
 }
 
-/// Removes expired records of lost key material, and the reports that only cover those.
+/// Removes expired records of lost key material, and reports that cover no remaining record.
 fn prune_expired(next: &mut Transition<'_>) {
     let clock = next.view.clock;
     let lost = next.view.erasures().after(0);

@@ -32,7 +32,7 @@ impl From<Reason> for Refusal {
 
 pub(super) type OpResult = Result<OutcomeResult, Refusal>;
 
-/// Returns the key that a command names, or `Stale` if it lost a right after authorisation.
+/// Returns the named key, or `Stale` if a permission on it was removed after authorisation.
 pub(super) fn fresh_key(
     next: &Transition<'_>,
     authorised_at: u64,
@@ -45,7 +45,7 @@ pub(super) fn fresh_key(
     Ok(Key::clone(&key))
 }
 
-/// Like [`fresh_key`], but rejects AWS managed keys. Those are fixed at creation, and their key
+/// Like [`key_unless_stale`], but rejects AWS managed keys. They cannot be changed, and their key
 /// policy should already have denied the request.
 pub(super) fn fresh_customer_key(
     next: &Transition<'_>,

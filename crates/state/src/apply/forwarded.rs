@@ -8,7 +8,7 @@ use crate::limits::{FORWARDED_RETENTION_MS, MAX_FORWARDED_CALLS};
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
-/// More than the one entry that a command adds, so that expired entries do not pile up.
+/// A command adds one entry and prunes up to this many, so that expired entries do not pile up.
 const MAX_PRUNED_PER_COMMAND: usize = 4;
 
 /// Records a call, and rejects a replay. Also rejects a call that is old enough to have been

@@ -28,7 +28,7 @@ pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMater
         ImportIntent::Existing => false,
     };
     if new && key.has_successor() {
-        // The next primary would not know about the new key material.
+        // The Region that is taking over as the primary would not receive the new key material.
         return Err(Reason::KeyUpdating.into());
     }
     if new && key.as_replica().is_some() {
@@ -121,7 +121,7 @@ fn read(op: &proto::ImportMaterial, created: UnixMillis) -> Option<Material> {
     })
 }
 
-/// Restores key material that the key already knows, or updates its expiry or description.
+/// Restores previously imported key material, or updates its expiry or description.
 fn reimport(known: &mut Material, again: Material, described: bool) {
     (known.wrapped, known.expires) = (again.wrapped, again.expires);
     if described {
@@ -129,7 +129,7 @@ fn reimport(known: &mut Material, again: Material, described: bool) {
     }
 }
 
-/// Adds new key material. The first becomes current at once; later ones wait for a rotation.
+/// Adds key material. A key's first material is current at once; later ones await a rotation.
 fn add(key: &mut Key, material: Material) -> Result<(), Reason> {
     let mut materials = key.materials.to_vec();
     if materials.is_empty() {

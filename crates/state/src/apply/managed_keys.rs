@@ -15,7 +15,7 @@ use crate::proto::{self, Reason};
 use crate::records::read_material;
 use crate::transition::Transition;
 
-/// The rotation period.
+/// The period of automatic rotation.
 const PERIOD_DAYS: u32 = 365;
 
 pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedKey) -> OpResult {

@@ -61,7 +61,7 @@ fn bind_principals(
     make: impl Fn(BTreeMap<String, String>) -> Policy,
 ) -> Result<Policy, Reason> {
     let unbound = make(BTreeMap::new());
-    // A Region of a later version may offer a replica with a policy that version 8 cannot read.
+    // A peer Region with a newer version may offer a replica whose policy version 8 cannot parse.
     let is_too_new = rules(view) == Rules::Version8
         && Document::parse_by(Rules::Version8, kind, &unbound.text).is_err();
     if unbound.error.is_some() || unbound.document.kind() != kind || is_too_new {

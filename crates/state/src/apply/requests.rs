@@ -18,8 +18,8 @@ pub(super) fn remember(next: &mut Transition<'_>, command: &Command, outcome: &O
     next.put_request(&RequestResult { id, at, index, outcome: outcome.encode_to_vec() });
 }
 
-/// Removes the oldest chunk if all its results have expired, or if there are too many results. One
-/// chunk per command is enough, as a command adds one result at most, and keeps commands fast.
+/// Removes the oldest chunk of results if all have expired, or if too many are stored. Removing one
+/// chunk per command is fast, and enough because a command adds at most one result.
 pub(super) fn prune_expired(next: &mut Transition<'_>) {
     let Some((&number, chunk)) = next.view.request_chunks.first() else { return };
     let newest = chunk.newest();
@@ -28,8 +28,8 @@ pub(super) fn prune_expired(next: &mut Transition<'_>) {
     }
 }
 
-/// Returns a tag that distinguishes commands, taken from the request id. Commands without a request
-/// id get 0; they start no messages of their own to other Regions.
+/// Returns the first 8 bytes of the request id, which identify the command in revisions and peer
+/// messages. A command without a request id gets 0; it initiates no messages to other Regions.
 pub(super) fn tag(command: &Command) -> u64 {
     command.request_id.first_chunk().map_or(0, |first| u64::from_be_bytes(*first))
 }

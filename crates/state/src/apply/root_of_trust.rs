@@ -30,7 +30,7 @@ pub(super) fn change_seals(next: &mut Transition<'_>, op: &proto::ChangeSeals) -
     Ok(done())
 }
 
-/// Switches to a new root key, unless the seals or domain keys changed after it was prepared.
+/// Switches to a new root key, unless seals or domain keys changed since the command was built.
 pub(super) fn rotate_root(next: &mut Transition<'_>, op: &proto::RotateRoot) -> OpResult {
     let cluster = next.view.cluster.as_deref().ok_or(Reason::NotInitialised)?.clone();
     let sealed_roots: Vec<SealedRoot> = op.sealed_roots.iter().cloned().map(Into::into).collect();
@@ -104,7 +104,7 @@ pub(super) fn begin_incarnation(
     Ok(done())
 }
 
-/// Starts the next domain key epoch. Earlier domain keys stay, for data in flight that they wrap.
+/// Starts the next domain key epoch. Earlier domain keys are kept to unwrap data in flight.
 pub(super) fn rotate_domain_key(
     next: &mut Transition<'_>,
     op: &proto::RotateDomainKey,

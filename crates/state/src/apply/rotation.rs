@@ -137,7 +137,7 @@ pub(super) fn schedule_from_now(next: &Transition<'_>, period_days: u32) -> Rota
 }
 
 /// Makes new key material current; the old stays for decryption. If the key has replicas, the new
-/// key material is only `Spreading` until they all have it.
+/// key material stays in the state `Spreading` until every replica has it.
 fn add_current(
     key: &mut Key,
     material: Option<&proto::MaterialRecord>,
@@ -163,7 +163,7 @@ fn add_current(
     Ok(())
 }
 
-/// Makes the imported key material that is pending rotation current.
+/// Rotates the key to its pending imported key material.
 fn make_pending_current(key: &mut Key, rotation: MaterialRotation) -> Result<(), Reason> {
     let pending = key.materials.iter().position(|material| {
         material.state == MaterialState::PendingRotation && material.is_present()

@@ -1,4 +1,4 @@
-//! Commands for key tags. Policies can refer to tags, so every change may remove a right.
+//! Commands for key tags. Policies can match tags, so every change may remove a permission.
 
 use super::{OpResult, done, fresh_customer_key, refuse_pending_deletion};
 use crate::proto::{self, Reason};

@@ -8,7 +8,7 @@ use crate::model::{IdentityUse, KeyUse};
 use crate::proto::{self, Reason};
 use crate::transition::Transition;
 
-/// Records a batch of uses. Needs no rights and removes none, so it makes no request stale.
+/// Records a batch of uses. Needs no permission, and makes no request stale.
 pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordKeyUses) -> OpResult {
     if op.uses.len().max(op.identities.len()) > KEY_USES_PER_COMMAND {
         return Err(Reason::Malformed.into());

@@ -8,15 +8,15 @@ use crate::proto::command::Operation;
 /// The greatest version of commands and records that this software understands. Release 0.1.0 has
 /// version 8, and 0.2.0 has version 9.
 pub const CLUSTER_VERSION: u32 = 10;
-/// The cluster version from which policies are evaluated as AWS documents them, also in `apply`. It
-/// also adds AWS managed policies and federated users, and makes the tag keys of policies and OIDC
-/// providers case-sensitive.
+/// From this cluster version, policy evaluation follows the AWS documentation, including in the
+/// state machine. The version also adds AWS managed policies and federated users, and makes the tag
+/// keys of policies and OIDC providers case-sensitive.
 pub const AWS_POLICY_VERSION: u32 = 9;
 /// The cluster version from which sessions stay invalid after their access key is reactivated or
 /// their suspended account is resumed.
 pub(super) const SESSION_END_VERSION: u32 = 9;
-/// The cluster version from which an operator can fail over from a lost Region. A Region that is
-/// connected again is asked for a full sync, and no key waits for the answer.
+/// From this cluster version, an operator can fail over from a lost Region. Connecting a Region
+/// then also requests a full sync from it, which does not block any key.
 pub(super) const FAILOVER_VERSION: u32 = 9;
 /// The cluster version from which the members' certificate authority can be replaced.
 const CA_ROTATION_VERSION: u32 = 9;
@@ -29,7 +29,7 @@ const KEY_STORES_VERSION: u32 = 9;
 pub const FIRST_VERSION: u32 = 1;
 
 /// Returns the cluster version that a command requires. Older members would stop at the command or
-/// apply it differently. List here whatever a release adds to commands, with its cluster version.
+/// apply it differently. Every new command or command field must be listed here.
 pub fn required_version(operation: &Operation) -> u32 {
     match operation {
         Operation::RaiseVersion(op) => op.version,

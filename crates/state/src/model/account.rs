@@ -2,7 +2,7 @@
 
 use keystead_types::{AccessKeyId, AccountId, Principal, ServiceName, UnixMillis, UserId};
 
-/// An account in this Region. It belongs to people or to a service.
+/// An account in this Region, owned by a customer or by a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Account {
     /// The account id.
@@ -15,7 +15,7 @@ pub struct Account {
     pub rights_removed_at: u64,
     /// Sessions of the account root issued before this time are revoked; zero if none are.
     pub sessions_valid_after: UnixMillis,
-    /// All sessions in the account issued before this time were ended by a suspension.
+    /// The cutoff of the last suspension: all sessions issued before this time are invalid.
     pub ended_until: UnixMillis,
     /// The service that owns the account, if any. That service is then the account root.
     pub service: Option<ServiceName>,
@@ -46,7 +46,7 @@ pub struct Credential {
     pub created: UnixMillis,
     /// Whether the access key may sign requests.
     pub active: bool,
-    /// The log index of the last change that removed a right.
+    /// The log index of the last change that removed a permission.
     pub rights_removed_at: u64,
     /// The log index of creation or last deactivation; part of every cache key for the secret.
     pub version: u64,

@@ -12,7 +12,7 @@ use crate::model::{ManagedPolicy, Policy, PolicyVersion};
 struct Published {
     name: &'static str,
     id: &'static str,
-    /// In seconds since 1970.
+    /// The creation time, in seconds since 1970.
     created: u64,
     updated: u64,
     version: u32,
@@ -20,7 +20,7 @@ struct Published {
     document: &'static str,
 }
 
-/// Ordered by name.
+/// The supported policies, ordered by name.
 const PUBLISHED: &[Published] = &[
     Published {
         name: "AdministratorAccess",

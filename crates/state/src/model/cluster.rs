@@ -40,7 +40,7 @@ pub struct Authority {
     pub sealed_key: Vec<u8>,
     /// The creation time.
     pub created: UnixMillis,
-    /// A counter that increases with each step of a replacement.
+    /// A counter that increases with each step of a CA replacement.
     pub step: u64,
     /// The certificate and sealed private key of the next CA, which members already trust.
     pub next: Option<(Vec<u8>, Vec<u8>)>,

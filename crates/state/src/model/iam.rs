@@ -47,7 +47,7 @@ pub struct User {
     pub boundary: Option<PolicyId>,
     /// The groups that the user belongs to.
     pub groups: BTreeSet<GroupId>,
-    /// The log index of the last change that may have removed a right.
+    /// The log index of the last change that may have removed a permission.
     pub rights_removed_at: u64,
     /// The user's sessions issued before this time are revoked; zero if none are.
     pub sessions_valid_after: UnixMillis,
@@ -86,7 +86,7 @@ pub struct Role {
     pub permissions: Permissions,
     /// The permissions boundary.
     pub boundary: Option<PolicyId>,
-    /// The log index of the last change that may have removed a right.
+    /// The log index of the last change that may have removed a permission.
     pub rights_removed_at: u64,
     /// The role's sessions issued before this time are revoked; zero if none are.
     pub sessions_valid_after: UnixMillis,
@@ -117,7 +117,7 @@ pub struct OidcProvider {
     pub tags: BTreeMap<String, String>,
     /// The creation time.
     pub created: UnixMillis,
-    /// The log index of the last change that may have removed a right.
+    /// The log index of the last change that may have removed a permission.
     pub rights_removed_at: u64,
 }
 
@@ -143,7 +143,7 @@ pub struct Group {
     pub created: UnixMillis,
     /// The policies that apply to the group's members.
     pub permissions: Permissions,
-    /// The log index of the last change that may have removed a right.
+    /// The log index of the last change that may have removed a permission.
     pub rights_removed_at: u64,
 }
 
@@ -180,7 +180,7 @@ pub struct ManagedPolicy {
     pub latest_version: u32,
     /// The tags. Tag keys are case-sensitive from cluster version 9.
     pub tags: BTreeMap<String, String>,
-    /// The log index of the last change that may have removed a right.
+    /// The log index of the last change that may have removed a permission.
     pub rights_removed_at: u64,
 }
 

@@ -11,7 +11,7 @@ use keystead_types::{
 use crate::model::{MultiRegion, Policy};
 use crate::proto::StoredKey;
 
-/// The state of one key material of a key.
+/// The state of one version of a key's material.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MaterialState {
     /// Encrypts and decrypts.
@@ -20,17 +20,17 @@ pub enum MaterialState {
     NonCurrent,
     /// Imported, and waiting for a rotation to become current.
     PendingRotation,
-    /// New in a multi-Region key, and waiting until every replica has it. Then it becomes `Current`
-    /// if a rotation created it, or `PendingRotation` if it was imported.
+    /// Added to a multi-Region key, but not yet on every replica. Once replicated, it becomes
+    /// `Current` if a rotation created it, or `PendingRotation` if it was imported.
     Spreading,
 }
 
-/// One key material of a key.
+/// One version of a key's material.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Material {
     /// The key material id.
     pub id: MaterialId,
-    /// Wrapped under a domain key; empty when imported material was deleted or expired.
+    /// The bytes, wrapped under a domain key; empty if imported material was deleted or expired.
     pub wrapped: Box<[u8]>,
     /// The origin of the key material.
     pub origin: Origin,
@@ -111,7 +111,7 @@ pub struct Key {
     pub tags: BTreeMap<String, String>,
     /// The end of the deletion window, while the key is pending deletion.
     pub deletion: Option<UnixMillis>,
-    /// The deletion window that starts when the last replica is deleted; 0 unless waiting for that.
+    /// In `PendingReplicaDeletion`, the window that starts once no replica is left; otherwise 0.
     pub pending_window_days: u32,
     /// The related keys, if this is a multi-Region key.
     pub multi_region: Option<Box<MultiRegion>>,
@@ -119,7 +119,7 @@ pub struct Key {
     pub stored: Option<Box<StoredKey>>,
     /// The rotation schedule, while automatic rotation is enabled.
     pub rotation: Option<Box<Rotation>>,
-    /// The log index of the last change that removed a right.
+    /// The log index of the last change that removed a permission.
     pub rights_removed_at: u64,
 }
 
@@ -215,7 +215,7 @@ impl Key {
         rotations.filter(|rotation| rotation.on_demand).count()
     }
 
-    /// Returns whether the key supports rotation, which needs ciphertexts that name their material.
+    /// Returns whether the key can rotate. Only symmetric ciphertexts identify their key material.
     pub fn can_rotate(&self) -> bool {
         self.spec == KeySpec::SymmetricDefault
             && matches!(self.origin, Origin::AwsKms | Origin::External)

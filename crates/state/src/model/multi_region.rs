@@ -58,7 +58,7 @@ impl Key {
         self.materials.iter().any(|material| material.state == MaterialState::Spreading)
     }
 
-    /// Ends the state `Updating` of a new primary, once its predecessor has become a replica.
+    /// Ends the state `Updating` of a new primary, once the old primary has become a replica.
     pub(crate) fn finish_take_over(&mut self) {
         let Some(relatives) = self.as_primary().filter(|primary| primary.successor.is_none())
         else {

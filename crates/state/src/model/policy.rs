@@ -28,7 +28,7 @@ impl Policy {
         Self::compiled(Kind::Key, parsed, text, principals)
     }
 
-    /// Parses a role's trust policy. The same text would mean something else as a key policy.
+    /// Parses a role's trust policy, which gets a different id from a key policy with equal text.
     pub(crate) fn trust(text: &str, principals: BTreeMap<String, String>) -> Self {
         let parsed = Document::parse(Kind::Trust, text);
         Self::compiled(Kind::Trust, parsed, text, principals)

@@ -37,7 +37,7 @@ pub struct RegionStream {
     pub outgoing: [u8; 16],
     /// The sequence number of the last outgoing message; 0 if there is none.
     pub sent: u64,
-    /// Tag of the last message that the peer has confirmed.
+    /// The tag ([`Revision::tag`](crate::Revision::tag)) of the last confirmed outgoing message.
     pub confirmed_tag: u64,
     /// The name of the stream from the peer, once there is one.
     pub incoming: Option<[u8; 16]>,
@@ -75,7 +75,7 @@ impl RegionStream {
     }
 }
 
-/// Returns the generation in a stream name. A Region numbers the streams that it starts to a peer.
+/// Returns a stream name's generation, which increases with each new stream to the same peer.
 pub(crate) fn generation(name: &[u8; 16]) -> u64 {
     let (generation, _) = name.split_first_chunk().unwrap_or((&[0; 8], &[]));
     u64::from_be_bytes(*generation)

@@ -16,7 +16,7 @@ pub struct Revision {
     pub epoch: u64,
     /// Counts the changes within the epoch.
     pub number: u64,
-    /// Differs for each change, because a Region that was rolled back may reuse a number.
+    /// Identifies the command that made the change, as a rolled-back Region may reuse a number.
     pub tag: u64,
 }
 
@@ -37,12 +37,12 @@ impl Revision {
     }
 }
 
-/// The number of epochs that a failover advances. The lost primary may have advanced by two, by
-/// cancelling a takeover that its successor had started.
+/// A failover advances by three epochs to overtake the lost primary, which may have advanced by two
+/// by cancelling a takeover.
 const FAILOVER_EPOCHS: u64 = 3;
 
 impl Revision {
-    /// Returns the first revision after a failover from the primary of this revision.
+    /// Returns the first revision of the new primary after a failover.
     #[must_use]
     pub(crate) fn failed_over(self, tag: u64) -> Self {
         self.first_after(FAILOVER_EPOCHS, tag)
@@ -54,13 +54,13 @@ impl Revision {
     }
 }
 
-/// A secret that only related keys share; a Region uses it to prove that it has such a key. Keys
-/// that a development node was seeded with have none.
+/// A secret that only related keys share; a Region uses it to prove that it has such a key. The
+/// seeded keys of a development node have no secret.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 pub struct Family(Option<[u8; 16]>);
 
 impl Family {
-    /// Parses 16 bytes, or an empty slice for no family. Returns `None` for any other length.
+    /// Parses 16 bytes, or an empty slice for no secret. Returns `None` for any other length.
     pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
         read_optional_id(bytes).map(Self)
     }
@@ -76,7 +76,7 @@ impl Family {
         Some(sha256(&[&b"keystead.v1.family"[..], &family, &id.bytes()[..], requester].concat()))
     }
 
-    /// Returns whether the key has a family. Without one, a matching family proves nothing.
+    /// Returns whether there is a secret. Two keys without a secret are not provably related.
     pub(crate) fn is_known(self) -> bool {
         self.0.is_some()
     }
@@ -88,7 +88,7 @@ impl fmt::Debug for Family {
     }
 }
 
-/// A replica, as the primary knows it.
+/// The primary's record of one replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Replica {
     /// The replica's Region.
@@ -137,7 +137,7 @@ pub struct MultiRegion {
     pub refused: Vec<RefusedOffer>,
 }
 
-/// The discarded changes of one of two competing primaries. Each Region records those it has seen.
+/// The changes discarded in a conflict between two primaries, as far as this Region saw them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GivenUp {
     /// The Region that had the other primary.

@@ -47,7 +47,7 @@ pub(crate) fn read_revision(record: proto::RevisionRecord) -> Revision {
     Revision { epoch: record.epoch, number: record.number, tag: record.tag }
 }
 
-/// Returns the replica's record for messages to peers, without its progress.
+/// Returns the replica's record for messages to peers, without `holds` and `imported`.
 pub(crate) fn shared_replica_record(replica: &Replica) -> proto::ReplicaRecord {
     let (region, since) = (replica.region.to_string(), Some(revision(replica.since)));
     proto::ReplicaRecord { region, since, holds: None, imported: Vec::new() }

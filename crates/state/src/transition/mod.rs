@@ -30,7 +30,7 @@ pub(crate) use regions::change_message;
 pub(crate) struct Transition<'v> {
     pub(crate) view: &'v mut View,
     changes: Vec<RowChange>,
-    /// Differs for each command, even after the Region was rolled back.
+    /// Identifies the command in revisions and peer messages; unique even after a rollback.
     pub(crate) tag: u64,
 }
 
@@ -85,7 +85,7 @@ impl<'v> Transition<'v> {
         self.view.clock = time;
     }
 
-    /// Records that key usage is tracked from this time on, unless it already is.
+    /// Records the current time as the start of key usage tracking, unless tracking has started.
     pub(crate) fn start_usage_tracking(&mut self) {
         let Some(cluster) = self.view.cluster.as_deref() else { return };
         if cluster.uses_known_since.is_none() {
@@ -394,8 +394,8 @@ impl<'v> Transition<'v> {
         self.view.grants.remove_mut(&id);
     }
 
-    /// Stores a request that is later than all others. The digest covers each request, not their
-    /// shared row; otherwise every command would hash its whole chunk again.
+    /// Appends a request result. The digest covers each result instead of the chunk's row;
+    /// otherwise every command would hash its whole chunk again.
     pub(crate) fn put_request(&mut self, request: &RequestResult) {
         let number = chunk_number(request.index);
         if !self.view.request_chunks.contains_key(&number) {

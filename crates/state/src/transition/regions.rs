@@ -131,7 +131,7 @@ impl Transition<'_> {
     }
 
     /// Gives a primary its next revision and notifies its existing replicas. `starts_spreading`
-    /// says that this revision introduces the newest key material.
+    /// means that this revision adds key material that the replicas must receive.
     pub(crate) fn bump_revision(&mut self, key: &mut Key, starts_spreading: bool) {
         let tag = self.tag;
         let Some(relatives) = key.multi_region.as_deref_mut() else { return };
@@ -143,7 +143,7 @@ impl Transition<'_> {
             relatives.spreads = Some(relatives.revision);
         }
         self.notify_replicas(key);
-        // There may be no replica to wait for.
+        // Finish at once if there is no replica to wait for.
         self.update_spreading(key);
     }
 
@@ -177,7 +177,7 @@ impl Transition<'_> {
     }
 }
 
-/// Builds the message that the shared properties have changed.
+/// Builds the message that announces a key's current revision to a peer.
 pub(crate) fn change_message(relatives: &MultiRegion) -> Kind {
     let revisions = (Some(revision(relatives.revision)), relatives.since.map(revision));
     let (revision, since) = revisions;
@@ -185,7 +185,7 @@ pub(crate) fn change_message(relatives: &MultiRegion) -> Kind {
 }
 
 impl Key {
-    /// Makes the key material that was spreading current.
+    /// Makes the newest key material current, now that every replica has it.
     fn finish_spreading(&mut self) {
         if let Some(relatives) = self.multi_region.as_deref_mut() {
             relatives.spreads = None;

@@ -1,4 +1,4 @@
-//! The stream positions that Regions exchange, and how a Region detects its rollback from them.
+//! The stream positions that Regions exchange. A Region detects its own rollback from them.
 
 use keystead_types::Region;
 
@@ -18,7 +18,7 @@ pub(crate) struct Cursors {
 }
 
 impl Cursors {
-    /// Returns `None` if the positions are malformed.
+    /// Validates a peer's stream positions. Returns `None` if they are malformed.
     pub(crate) fn read(cursors: &StreamCursors) -> Option<Self> {
         let outgoing = cursors.outgoing.as_slice().try_into().ok()?;
         let incoming = read_optional_id(&cursors.incoming)?;

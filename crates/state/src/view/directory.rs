@@ -101,7 +101,7 @@ pub(crate) trait Entity {
 
     fn id(&self) -> Self::Id;
     fn account(&self) -> AccountId;
-    /// Returns the name in the form for case-insensitive comparison.
+    /// Returns the case-folded name, for case-insensitive comparison.
     fn folded_name(&self) -> Arc<str>;
 }
 
@@ -193,7 +193,6 @@ impl<E: Entity> Table<E> {
             .map(|(_, entity)| entity)
     }
 
-    /// Returns the number of entities in an account.
     pub(crate) fn count(&self, account: AccountId) -> usize {
         self.counts.get(&account).copied().unwrap_or_default()
     }

@@ -228,7 +228,7 @@ impl View {
         list
     }
 
-    /// Returns the permissions boundary for the `boundary` field of a user or role.
+    /// Looks up a permissions boundary by the id in a user's or role's `boundary` field.
     pub fn boundary(&self, id: Option<PolicyId>) -> Option<NamedPolicy> {
         id.and_then(|id| self.managed_policy(&id)).map(|policy| default_document(policy))
     }

@@ -81,8 +81,8 @@ pub(crate) struct SharedPolicy {
     pub(crate) uses: u64,
 }
 
-/// The branching factor of `requests`, the largest map, whose keys are random. An insert copies the
-/// nodes on its path, so fewer branches are cheaper, although the path is longer.
+/// The branching factor of the `requests` trie, the largest map, whose keys are random. An insert
+/// copies every node on its path, so narrow nodes are cheaper despite the longer path.
 const REQUEST_BRANCHES: u8 = 8;
 
 impl Default for View {

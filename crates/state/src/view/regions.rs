@@ -69,7 +69,8 @@ impl View {
                 offer.shared = shared.map(|shared| SharedKeyRecord { materials, ..shared });
             }
             Some(Kind::Change(change)) => {
-                // The key's `since` may have changed after the message was queued.
+                // The key may have changed between primary and replica since the message was
+                // queued.
                 change.since = key.and_then(|key| key.as_replica()?.since).map(revision);
                 change.shared = shared;
                 let imported = key.and_then(|key| key.pending_import());
@@ -93,8 +94,8 @@ impl View {
         first.or(self.region_stream(region).map(|stream| stream.sent)).unwrap_or_default()
     }
 
-    /// Returns whether this Region was rolled back and awaits a full sync from a related key's
-    /// Region.
+    /// Returns whether this Region was rolled back and awaits a full sync from a peer that has a
+    /// key related to `key`.
     pub fn is_behind(&self, key: &Key) -> bool {
         let Some(relatives) = key.multi_region.as_deref() else { return false };
         let mut waits = self.regions.streams.iter().filter(|(_, stream)| stream.is_behind());

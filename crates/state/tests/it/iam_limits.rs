@@ -1,4 +1,4 @@
-//! Tests for the IAM limits. Deleting an entity frees its share of a limit.
+//! Tests for the IAM limits. Deleted entities do not count towards a limit.
 
 use crate::common::iam::*;
 use crate::common::*;

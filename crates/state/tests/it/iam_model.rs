@@ -247,7 +247,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 proptest! {
-    // `scripts/long properties` runs more.
+    // `scripts/long properties` runs more cases.
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]

@@ -1,5 +1,5 @@
-//! If a principal may have lost a right, its commands that were authorised earlier are stale. The
-//! commands of other principals are not affected.
+//! If a principal may have lost a permission, its commands that were authorised earlier are stale.
+//! The commands of other principals are not affected.
 
 use crate::common::iam::*;
 use crate::common::*;
@@ -7,8 +7,8 @@ use keystead_state::proto::command::Operation;
 use keystead_state::proto::outcome::Result as OutcomeResult;
 use keystead_state::{Command, View};
 
-/// Alice is in "devs", bounded by "all", and has key AKIA0; "devs" has "read", alice has "write".
-/// Bob is in "ops", bounded by "bound", and has key AKIA1; "ops" has "look", bob has "touch".
+/// Creates alice (access key AKIA0, policy "write", boundary "all", group "devs" with "read") and
+/// bob (access key AKIA1, policy "touch", boundary "bound", group "ops" with "look").
 fn two_teams() -> Replica {
     let mut replica = Replica::initialised();
     let operations = [

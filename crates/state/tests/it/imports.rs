@@ -181,7 +181,7 @@ fn what_is_deleted_is_gone_and_remembered() {
     // Requests that were authorised before the deletion are stale.
     assert_eq!(replica.run_authorised_at(before, describe(1, "late")), stale());
     let rights = key(&replica).rights_removed_at;
-    // Deleting the key material again removes no right.
+    // Deleting the key material again makes no request stale.
     assert_eq!(replica.run(delete(1, Some(FIRST))), deleted(FIRST));
     assert_eq!(key(&replica).rights_removed_at, rights);
     refused(&mut replica, delete(1, Some(THIRD)), Reason::MaterialNotFound);

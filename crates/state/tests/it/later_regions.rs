@@ -1,5 +1,5 @@
-//! A connected Region may have a later cluster version. This program must apply that Region's
-//! messages with the same result as a member of the first release.
+//! A peer Region may have a newer cluster version. A cluster at version 8 must apply that peer's
+//! messages exactly as the first release does.
 
 use crate::common::*;
 use crate::regions::{HERE, KEY, Regions, THERE, replicate};

@@ -9,7 +9,7 @@ use keystead_types::{KeyManager, KeySpec, KeyState, KeyUsage, Origin, UnixMillis
 const MINE: u64 = ACCOUNTS[0];
 const OTHER: u64 = ACCOUNTS[1];
 
-/// Key 1 is AWS-managed, key 3 is not and has "alias/a".
+/// Returns a state with the AWS managed key 1, and the customer key 3 with "alias/a".
 fn with_keys() -> Replica {
     let mut replica = Replica::initialised();
     assert_eq!(replica.run(create_managed_key(1, "s3")), created(1));

@@ -32,7 +32,7 @@ struct ModelKey {
     rights_removed_at: u64,
 }
 
-/// The number, the creation time and, if a rotation added it, whether that was on demand.
+/// A key material's number, creation time and, if a rotation added it, whether on demand.
 type ModelMaterial = (u8, u64, Option<bool>);
 
 #[derive(Debug, Clone, PartialEq)]
@@ -46,7 +46,7 @@ struct ModelAlias {
 struct Model {
     index: u64,
     clock: u64,
-    /// The number that the CA was created from, and its creation time.
+    /// The filler byte of the CA certificate, and the CA's creation time.
     authority: Option<(u8, u64)>,
     accounts: BTreeMap<u64, u64>,
     /// The log index at which each access key's secret was set.
@@ -62,7 +62,7 @@ struct Model {
 type Answer = Result<OutcomeResult, OutcomeResult>;
 
 impl Model {
-    /// The model of `Replica::initialised`.
+    /// Returns the model state that matches `Replica::initialised`.
     fn initialised() -> Self {
         Self {
             index: 3,
@@ -541,7 +541,7 @@ fn a_key_has_fifty_aliases_at_most() {
     assert_eq!(replica.run(create_alias(ACCOUNTS[0], "alias/more", 0)), limit);
     assert_eq!(replica.run(create_alias(ACCOUNTS[0], "alias/more", 1)), done());
     assert_eq!(replica.run(update_alias(ACCOUNTS[0], "alias/more", 0)), limit);
-    // An alias that is already counted may be pointed at its key again.
+    // Updating an alias to its current target does not count towards the limit.
     assert_eq!(replica.run(update_alias(ACCOUNTS[0], "alias/0", 0)), done());
     assert_eq!(replica.run(delete_alias(ACCOUNTS[0], "alias/0")), done());
     assert_eq!(replica.run(update_alias(ACCOUNTS[0], "alias/more", 0)), done());

@@ -13,7 +13,7 @@ const ROOT: &str = "arn:aws:iam::111122223333:root";
 const OTHER_ROOT: &str = "arn:aws:iam::444455556666:root";
 const ALICE: &str = "arn:aws:iam::111122223333:user/alice";
 
-/// Key 1, and the users alice and BOB.
+/// Returns a state with key 1 and the users alice and BOB.
 fn with_key() -> Replica {
     let mut replica = Replica::initialised();
     for operation in [create_key(1), create_user(0, "alice"), create_user(1, "BOB")] {

@@ -25,7 +25,7 @@ struct World {
     regions: Vec<Replica>,
     /// The earlier Views of each Region, to roll back to.
     earlier: Vec<Vec<View>>,
-    /// The peers that each Region has heard from since its rollback. See `may_change`.
+    /// The peers that each Region has contacted since its last rollback. See `may_change`.
     heard: Vec<BTreeSet<usize>>,
     history: Vec<String>,
 }
@@ -34,7 +34,7 @@ fn name(region: usize) -> Region {
     REGIONS[region].parse().unwrap()
 }
 
-/// Simulates receiving a message: a Region cannot wrap the key material of a key that it lacks.
+/// Simulates receiving a message: drops its key material if the receiver does not have the key.
 fn wrapped(at: &View, mut message: RegionMessage) -> RegionMessage {
     let id = message.key_id.as_slice().try_into().ok();
     let is_here = id.is_some_and(|id| at.key(&keystead_types::KeyId::new(id, true)).is_some());

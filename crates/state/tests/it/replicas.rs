@@ -1,4 +1,4 @@
-//! Replicas agree byte for byte, however they reached a state.
+//! Replicas of the state machine have identical rows, regardless of restarts or insertion order.
 
 use std::collections::BTreeMap;
 
@@ -52,7 +52,7 @@ enum Planned<'a> {
 }
 
 proptest! {
-    // `scripts/long properties` runs more.
+    // `scripts/long properties` runs more cases.
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]

@@ -113,7 +113,7 @@ fn a_forgotten_request_that_comes_again_is_remembered_anew() {
     let mut replica = with_key();
     ask(&mut replica, 1, describe(1, "first"));
     replica.wait(9 * MINUTE);
-    // Keeps the row of the first request for another nine minutes.
+    // This request shares a row with the first, and keeps the row for another nine minutes.
     ask(&mut replica, 2, describe(1, "second"));
     replica.wait(MINUTE + 1);
     for _ in 0..64 {

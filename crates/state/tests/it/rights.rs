@@ -1,5 +1,5 @@
-//! A command that was authorised on an older View is not executed once the right is removed. This
-//! file also tests scheduled deletion and the replicated clock.
+//! A command is not executed if a permission was removed after its authorisation. This file also
+//! tests scheduled deletion and the replicated clock.
 
 use crate::common::*;
 use keystead_state::proto::command::Operation;
@@ -62,7 +62,7 @@ fn what_touches_a_key_is_stale_after_the_key_lost_a_right() {
             let outcome = replica.run_authorised_at(before, operation.clone());
             assert_eq!(outcome, stale(), "{what}: {operation:?}");
             assert_eq!(replica.rows(), rows);
-            // The command is not stale if it was authorised on a View that includes the loss.
+            // The command is not stale if it was authorised after the change.
             let loss_at = before + 1;
             assert_ne!(replica.run_authorised_at(loss_at, operation), stale(), "{what}");
         }

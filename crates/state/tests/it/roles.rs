@@ -15,8 +15,8 @@ const ISSUED: u64 = START - 1;
 const APP: Author = Author::Session(OWNER, 0, ISSUED);
 const DEPLOY: Author = Author::Session(OWNER, 1, ISSUED);
 
-/// Role "app" has "read" attached, the inline policy "in" and the boundary "all"; "deploy" has
-/// "look".
+/// Returns a state with the roles "app" (attached policy "read", inline policy "in", boundary
+/// "all") and "deploy" (attached policy "look").
 fn two_roles() -> Replica {
     let mut replica = Replica::initialised();
     let operations = [
@@ -151,7 +151,7 @@ fn a_trust_policy_names_only_those_who_exist_and_is_nothing_else() {
         let outcome = replica.run(put_trust("app", text));
         assert_eq!(outcome, rejected(Reason::PolicyMalformed), "{text}");
     }
-    // The same text means something else on a key.
+    // The same text is stored as a separate policy when it is used as a key policy.
     let text = trust("*");
     let put = proto::PutKeyPolicy { key: key_ref(1), policy: text.clone(), lockout_check: None };
     assert_eq!(replica.run(Operation::PutKeyPolicy(put)), done());
@@ -281,7 +281,7 @@ fn what_narrows_a_session_narrows_what_it_can_put_again() {
     for (inline, managed) in [(lists, &[][..]), ("", &[4]), (lists, &[4]), ("no policy", &[3])] {
         assert_eq!(by(&to(bare), inline, managed), lockout, "{inline} {managed:?}");
     }
-    // Session policies do not limit a key policy that names the session itself.
+    // Session policies do not restrict a session that the key policy names directly.
     let session = "arn:aws:sts::111122223333:assumed-role/bare/session";
     assert_eq!(by(&to(session), lists, &[4]), done());
 }

@@ -76,7 +76,7 @@ fn a_report_leaves_keys_and_requests_on_them_alone() {
     replica.run(record_uses(vec![use_of(1, START, ENCRYPT)]));
     let tags: Vec<_> = replica.changes.iter().map(|change| change.key[0]).collect();
     assert!(tags.contains(&KEY_USE) && !tags.contains(&0x15), "{tags:x?}");
-    // Authorised before the report, and not stale.
+    // A command that was authorised before the report is not stale.
     assert_eq!(replica.run_authorised_at(before, describe(1, "x")), done());
     // A report without a newer use writes no row.
     replica.run(record_uses(vec![use_of(1, START, ENCRYPT)]));

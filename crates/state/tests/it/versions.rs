@@ -11,9 +11,9 @@ use keystead_state::{CLUSTER_VERSION, Command, MaterialRotation, RowChange, View
 use keystead_types::{KeyState, UnixMillis};
 use prost::Message;
 
-/// Commands of every kind, their outcomes and digests of their changes, for several regions.
+/// Recorded commands of every kind, with their outcomes and the digests of their row changes.
 const COMMANDS: &str = include_str!("../data/commands.hex");
-/// Rows: key and record per line.
+/// Recorded rows, with one row key and record per line.
 const ROWS: &str = include_str!("../data/rows.hex");
 const MORE_ROWS: &str = include_str!("../data/more-rows.hex");
 const IAM_ROWS: &str = include_str!("../data/iam-rows.hex");
@@ -69,7 +69,7 @@ fn an_operation_that_is_not_known_stops_the_node() {
     let mut replica = Replica::initialised();
     let none = Command { operation: None, ..command(START, tick()) };
     assert!(apply(&mut replica.view, 4, &none).is_err());
-    // Field 1000 of the operations is a message that only a newer version has.
+    // Append an operation with field number 1000, which only a newer version could define.
     let mut encoded = none.encode_to_vec();
     encoded.extend([0xC2, 0x3E, 0x00]);
     let unknown = Command::decode(encoded.as_slice()).unwrap();
@@ -116,7 +116,7 @@ fn rows_of_the_first_release_load_and_are_written_the_same() {
     }
 }
 
-/// Members of different releases compare these digests. They were computed without Keystead.
+/// Members of different releases compare digests. The expected values were computed independently.
 #[test]
 fn digests_of_rows_never_change() {
     for (fixture, expected) in [

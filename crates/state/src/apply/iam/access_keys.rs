@@ -40,7 +40,7 @@ pub(crate) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateAcces
     if key.active != op.active {
         if !op.active {
             key.rights_removed_at = next.index();
-            // Sessions contain the version, so a new one keeps them invalid after reactivation.
+            // Sessions contain `version`; changing it keeps them invalid after reactivation.
             if next.view.cluster_version() >= SESSION_END_VERSION {
                 key.version = next.index();
             }

@@ -15,7 +15,7 @@ pub(crate) fn set_suspended(
     let mut account = next.view.account(id).ok_or(Reason::AccountNotFound)?.clone();
     if account.suspended != op.suspended {
         if !op.suspended {
-            // New sessions must begin later than the ended ones, even if a clock was wrong.
+            // New sessions must be issued after the suspension cutoff, even if a clock was wrong.
             next.advance_clock(account.ended_until);
         } else {
             account.rights_removed_at = next.index();

@@ -18,7 +18,7 @@ pub(super) fn parse<T: FromStr>(text: &str) -> Result<T, Reason> {
     text.parse().map_err(|_| Reason::Malformed)
 }
 
-/// Returns `Stale` if a right was removed after the request was authorised.
+/// Returns `Stale` if a permission was removed after the request was authorised.
 pub(super) fn refuse_stale(rights_removed_at: u64, authorised_at: u64) -> Result<(), Refusal> {
     if rights_removed_at > authorised_at { Err(Refusal::Stale) } else { Ok(()) }
 }

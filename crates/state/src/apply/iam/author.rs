@@ -1,4 +1,4 @@
-//! Checks that the author of a command has lost no right since authorisation.
+//! Checks that a command's author (the calling principal) lost no permission since authorisation.
 
 use std::str::FromStr;
 
@@ -12,8 +12,8 @@ use crate::model::{Role, User};
 use crate::proto::{Command, Reason};
 use crate::transition::Transition;
 
-/// Returns `Stale` if the command's author lost a right after the request was authorised. The check
-/// covers the access key, the user or role, the session with its managed session policies and its
+/// Returns `Stale` if the command's author lost a permission after the request was authorised.
+/// Checks the access key, the user or role, the session with its managed session policies and its
 /// OIDC provider, and the accounts of all these.
 pub(in crate::apply) fn check_author(
     next: &Transition<'_>,
@@ -68,7 +68,7 @@ fn check_credential(
     let key = next.view.credential(&id).ok_or(Refusal::Stale)?;
     // A role session may have been issued to the access key of any principal.
     let owned = key.user == user || !command.role_id.is_empty();
-    // An access key id can be reused; the new key must not cover the old one's requests.
+    // Ids can be reused, so reject a request that was authorised before this access key's version.
     if !key.active || !owned || key.version > command.authorised_at {
         return Err(Refusal::Stale);
     }

@@ -1,5 +1,5 @@
 //! Looks up the IAM entities that a command names. A lookup returns `Stale` if the entity lost a
-//! right after the command was authorised.
+//! permission after the command was authorised.
 
 use keystead_types::{
     AccountId, GroupName, IamArn, Issuer, PolicyId, PolicyName, RoleName, UserName,

@@ -1,6 +1,6 @@
-//! IAM commands, and the check of every command's author. Commands name entities as the request
-//! did. Every change to an entity updates its `rights_removed_at`: adding, removing or changing a
-//! policy may remove a right, and so may changing a tag, name or path that policies refer to.
+//! IAM commands, and the staleness check of a command's author. Commands refer to entities by name,
+//! as requests do. Every change to an entity updates its `rights_removed_at`, because changing a
+//! policy, or a tag, name or path that policies match, may remove a permission.
 
 pub(super) mod access_keys;
 pub(super) mod accounts;

@@ -1,4 +1,4 @@
-//! Commands for managed policy versions. Only the default version affects rights.
+//! Commands for managed policy versions. Only the default version affects permissions.
 
 use super::entity::{self, put_managed_policy};
 use super::{OpResult, done};

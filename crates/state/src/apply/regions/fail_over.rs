@@ -50,7 +50,7 @@ fn promote(next: &mut Transition<'_>, key: &Key, own: &Region, lost: &Region) ->
     relatives.primary = own.clone();
     (relatives.since, relatives.spreads, relatives.successor) = (None, None, None);
     relatives.replicas.retain(|replica| replica.region != *own && replica.region != *lost);
-    // The other replicas will report which revision they hold.
+    // Reset the known revisions: the other replicas will report theirs.
     let holds = Some(Revision::default());
     relatives.replicas.iter_mut().for_each(|replica| replica.holds = holds);
     relatives.replicas.push(Replica::offered(lost.clone(), relatives.revision));
@@ -67,7 +67,7 @@ fn stop_waiting_for(next: &mut Transition<'_>, key: &Key, lost: &Region) {
     let mut new = key.clone();
     let Some(relatives) = new.multi_region.as_deref_mut() else { return };
     let moves = relatives.successor.as_ref() == Some(lost);
-    // If the Region has not accepted the offer yet, the primary waits only for that answer.
+    // Nothing to do if the lost Region has not accepted the replica offer yet.
     let Some(replica) = relatives.replica_mut(lost).filter(|replica| replica.holds.is_some())
     else {
         return;
@@ -77,7 +77,7 @@ fn stop_waiting_for(next: &mut Transition<'_>, key: &Key, lost: &Region) {
         cancel_take_over(&mut new, next.tag);
         next.notify_replicas(&new);
     } else if !new.has_successor() {
-        // A new primary would otherwise keep waiting for its predecessor.
+        // After a takeover, stop waiting for the old primary, which may be in the lost Region.
         new.end_update();
     }
     next.update_spreading(&mut new);

@@ -39,8 +39,8 @@ pub(in crate::apply) fn receive(
             (stream.received, stream.received_tag) = (sequence, message.tag);
         }
         match &message.kind {
-            // A change gets its contents when it is sent, so a peer that was rolled back may repeat
-            // it with other contents. Apply repeated changes, and let the revisions decide.
+            // Skip duplicates, except `Change`: it is filled in when sent, so a rolled-back peer
+            // may resend it with other contents. The greater revision then wins.
             Some(kind) if is_known && !matches!(kind, Kind::Change(_)) => {}
             Some(Kind::AllTold(sync)) => {
                 stream.wanted = stream.wanted.filter(|wanted| sync.wanted != *wanted);
@@ -144,7 +144,7 @@ pub(in crate::apply) fn confirm(
     Ok(done())
 }
 
-/// Records that a replica holds `revision`. Once all do, new key material can become current.
+/// Records a replica's revision. New key material becomes current once all replicas have it.
 pub(super) fn record_replica_revision(
     next: &mut Transition<'_>,
     id: KeyId,
@@ -156,7 +156,7 @@ pub(super) fn record_replica_revision(
     let Some(relatives) = key.multi_region.as_deref_mut() else { return };
     let newest = relatives.revision;
     let Some(replica) = relatives.replica_mut(region) else { return };
-    // While its Region counted as lost, the replica was sent no changes.
+    // While its Region was declared lost, the replica was sent no changes.
     let is_back = replica.holds.is_none() && next.view.cluster_version() >= FAILOVER_VERSION;
     replica.holds = replica.holds.max(Some(revision));
     if is_back && revision < newest {

@@ -67,8 +67,8 @@ pub(super) fn add_peer(next: &mut Transition<'_>, op: &proto::AddRegionPeer) -> 
     Ok(done())
 }
 
-/// Disconnects a Region. Its replicas remain related keys, but no primary waits for them. A primary
-/// that was moving to that Region stays here.
+/// Disconnects a Region. Its replicas remain related keys, but no primary waits for them. A pending
+/// takeover by that Region is cancelled (before version 9, the command is rejected).
 pub(super) fn remove_peer(next: &mut Transition<'_>, op: &proto::RemoveRegionPeer) -> OpResult {
     let region: Region = op.region.parse().map_err(|_| Reason::Malformed)?;
     if next.view.region_peer(&region).is_none() {

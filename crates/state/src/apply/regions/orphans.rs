@@ -1,5 +1,5 @@
 //! Replicas that lost their primary, because its Region was rolled back to before the key existed.
-//! They all know the same Regions, so they pick the same new primary without a vote.
+//! All replicas have the same list of Regions, so they pick the same new primary without a vote.
 
 use keystead_types::{KeyId, Region};
 
@@ -39,7 +39,7 @@ pub(super) fn handle_primary_end(
     relatives.replicas.retain(|replica| replica.region != *from && replica.region != heir);
     if heir == own {
         relatives.since = None;
-        // The replicas will report which revision they hold.
+        // Reset the known revisions: the replicas will report theirs.
         let holds = Some(Revision::default());
         relatives.replicas.iter_mut().for_each(|replica| replica.holds = holds);
         let spreads = new.is_spreading();

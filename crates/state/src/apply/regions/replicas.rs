@@ -70,7 +70,7 @@ pub(super) fn handle_offer(
 ) -> bool {
     let known = next.key(&id).filter(|key| matches_offer(key, from, offer));
     let new = match &known {
-        // One of the two Regions was rolled back; the reply with this key's revision shows which.
+        // The key exists, so one Region was rolled back. The revision in the reply shows which.
         Some(known) => Ok(Key::clone(known)),
         None => replica(next, Quotas::of(command), from, id, offer),
     };
@@ -207,7 +207,7 @@ fn drop_replica(next: &mut Transition<'_>, mut key: Key, region: &Region) {
     let Some(relatives) = key.multi_region.as_deref_mut() else { return };
     relatives.replicas.retain(|replica| replica.region != *region);
     if relatives.successor.as_ref() == Some(region) {
-        // The successor was deleted, so it can no longer answer the takeover request.
+        // The replica that was to become the primary is gone, and cannot answer the takeover.
         cancel_take_over(&mut key, next.tag);
         next.notify_replicas(&key);
     }
@@ -243,7 +243,7 @@ pub(super) fn forget_peer(next: &mut Transition<'_>, region: &Region) {
         }
         next.update_spreading(&mut new);
         if !new.has_successor() {
-            // A new primary would otherwise keep waiting for its predecessor.
+            // After a takeover, stop waiting for the old primary, which may be in this peer.
             new.end_update();
         }
         if new != *key {

@@ -24,7 +24,7 @@ pub(in crate::apply) fn resynchronise(
     let wanted = op.wanted.as_slice().try_into().map_err(|_| Reason::Malformed)?;
     let peer = op.peer.as_ref().and_then(Cursors::read).ok_or(Reason::Malformed)?;
     if next.view.is_rolled_back(&region, &peer) && stream(next, &op.region)?.1.joining {
-        // The peer was connected before, and this Region no longer knows the old streams.
+        // Not a rollback: the peer was reconnected, and still has streams from the old connection.
         restart_stream(next, &region, &peer, random);
         if let Some(stream) = next.view.region_stream(&region).copied() {
             next.put_region_stream(&region, RegionStream { wanted: Some(wanted), ..stream });
@@ -32,7 +32,7 @@ pub(in crate::apply) fn resynchronise(
         enqueue_inquiries(next, &region);
     } else if next.view.is_rolled_back(&region, &peer) {
         restart_stream(next, &region, &peer, random);
-        // If one peer knows more than this Region, the others may too.
+        // This peer has seen changes that the rollback lost, so other peers may have too.
         let all: Vec<Region> = next.view.region_peers().map(|peer| peer.region.clone()).collect();
         for region in &all {
             let Some(stream) = next.view.region_stream(region).copied() else { continue };
@@ -75,7 +75,7 @@ fn restart_stream(next: &mut Transition<'_>, region: &Region, peer: &Cursors, ra
     enqueue_full_sync(next, region);
 }
 
-/// Asks a peer for related keys, for each key that has no known related key there.
+/// Queues an inquiry for each key that has no known related key in `region`.
 fn enqueue_inquiries(next: &mut Transition<'_>, region: &Region) {
     let Some(own) = next.view.region().cloned() else { return };
     let keys: Vec<KeyId> = next.view.multi_region_keys().collect();
@@ -98,7 +98,7 @@ pub(super) fn enqueue_full_sync(next: &mut Transition<'_>, region: &Region) {
     let keys: Vec<KeyId> = next.view.multi_region_keys().collect();
     for id in keys {
         let Some(key) = next.key(&id) else { continue };
-        // Repeat an open offer: a replica gets no key material before the peer accepts it.
+        // Resend an unconfirmed offer: a replica gets no key material until the peer accepts it.
         if let Some(offer) = offers.get(&id.bytes()[..]) {
             next.requeue(region, offer);
         } else if let Some(kind) = sync_message(next, &key, region) {

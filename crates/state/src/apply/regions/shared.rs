@@ -42,7 +42,7 @@ pub(super) fn handle_change(
     } else if received.revision != relatives.revision {
         next.enqueue(from, id, transition::change_message(relatives));
     } else if relatives.revision == Revision::default() {
-        // Neither key has a revision. This one may be a rolled-back primary: record the sender.
+        // Neither key has a revision. The local key may be a rolled-back primary: note the sender.
         let mut new = Key::clone(&key);
         if let Some(relatives) = new.multi_region.as_deref_mut() {
             note_replica(relatives, replica);
@@ -78,15 +78,15 @@ fn report_missing_key(
         let revision = shared.revision;
         next.enqueue(from, id, Kind::PrimaryEnd(proto::PrimaryEnd { revision }));
     } else if let Some(since) = replica.map(|replica| replica.since)
-        // Only answer the primary: another replica may list a replica whose offer is still open.
+        // Reply only to the primary: another replica may list an offer that has not arrived yet.
         && shared.primary_region == from.as_str()
     {
         next.enqueue(from, id, Kind::End(proto::ReplicaEnd { since }));
     }
 }
 
-/// Makes this key the primary because a newer revision says so, which means that this Region was
-/// rolled back. The key continues from that revision.
+/// Makes the local key the primary, because a newer revision names this Region as the primary. That
+/// means that this Region was rolled back. The key continues from the newer revision.
 fn become_primary(
     next: &mut Transition<'_>,
     key: &Key,
@@ -142,7 +142,7 @@ fn become_replica(
     new.end_update();
     update_key_state(next, &mut new);
     next.put_key(new);
-    // After a failover, the new primary may believe that this replica does not exist yet.
+    // After a failover, the new primary may not know that this replica exists.
     let primary_changed =
         next.view.cluster_version() >= FAILOVER_VERSION && before.primary != received.primary;
     if lacks || known.is_none() || primary_changed {
@@ -189,8 +189,8 @@ fn given_up(
     (given_up != nothing).then(|| Box::new(given_up))
 }
 
-/// Handles a message that is not adopted by a primary: records an unknown replica and missing key
-/// material, and replies with the current shared properties if the sender's differ.
+/// Handles a change that the local primary does not adopt: records an unknown replica and missing
+/// key material, and replies with the current shared properties if the sender's differ.
 fn answer_as_primary(
     next: &mut Transition<'_>,
     from: &Region,
@@ -202,7 +202,7 @@ fn answer_as_primary(
     let added = received.add_missing_to(&mut new);
     let Some(relatives) = new.multi_region.as_deref_mut() else { return };
     if !added.is_empty() && next.view.cluster_version() >= FAILOVER_VERSION {
-        // Another Region rotated to this key material: one that was failed over from, or unknown.
+        // A former or unknown primary rotated to this key material. Record the conflict.
         let nothing = || Box::new(GivenUp::empty(from.clone(), next.view.clock));
         relatives.given_up.get_or_insert_with(nothing).materials.extend(added);
     }
@@ -271,8 +271,8 @@ impl<'a> ReceivedProperties<'a> {
         })
     }
 
-    /// Returns whether these properties can belong to `key`: spec, usage, origin and family must
-    /// match. A key without a family accepts them only from Regions with a known related key.
+    /// Returns whether these properties can belong to `key`: spec, usage, origin and family secret
+    /// must match. Without a secret, the sender must also be known to have a related key.
     pub(super) fn matches_key(&self, key: &Key, from: &Region) -> bool {
         let Some(relatives) = key.multi_region.as_deref() else { return false };
         let is_trusted = relatives.family.is_known() || relatives.is_related(from);
@@ -323,7 +323,7 @@ impl<'a> ReceivedProperties<'a> {
         }
     }
 
-    /// Adds the key material that `key` lacks, as it may have been used. Returns the added ids.
+    /// Adds received key material that `key` lacks, as ciphertexts may need it. Returns the ids.
     fn add_missing_to(&self, key: &mut Key) -> Vec<MaterialId> {
         let is_known = |received: &Material| key.materials.iter().any(|own| own.id == received.id);
         let missing =

@@ -28,7 +28,7 @@ pub(in crate::apply) fn update_primary(
     refuse_unusable(&key)?;
     refuse_unknown_relatives(next, &key)?;
     relatives.replica(&region).ok_or(Reason::ReplicaNotFound)?;
-    // A replica that is still being created only knows the primary that offered it.
+    // A replica that is still being created would not accept a new primary.
     if relatives.replicas.iter().any(Replica::is_creating) {
         return Err(Reason::KeyCreating.into());
     }
@@ -44,7 +44,7 @@ pub(in crate::apply) fn update_primary(
     Ok(done())
 }
 
-/// Builds the takeover request that a primary sends to its successor.
+/// Builds the takeover request that a primary sends to the replica that is to succeed it.
 pub(super) fn take_over_request(relatives: &MultiRegion, successor: &Region, tag: u64) -> Kind {
     let since = relatives.revision.first_after(1, tag);
     let holds = Some(revision(Revision::default()));
@@ -70,7 +70,7 @@ pub(super) fn handle_take_over(
     let key = next.key(&id);
     let relatives = key.as_deref().and_then(|key| key.multi_region.as_deref());
     if let Some(relatives) = relatives.filter(|own| own.revision.epoch >= first.epoch) {
-        // The request was already answered, but the sender does not know the answer.
+        // A duplicate request: the sender missed the answer, so send the current revision.
         if relatives.is_related(from) {
             next.enqueue(from, id, transition::change_message(relatives));
         }
@@ -125,8 +125,8 @@ fn promoted_key(
     Some(new)
 }
 
-/// Handles the successor's refusal. The old primary continues in a later epoch, in which the
-/// refused request can no longer be accepted.
+/// Handles a refused takeover. The old primary continues in a later epoch, in which the refused
+/// request can no longer be accepted.
 pub(super) fn handle_refusal(
     next: &mut Transition<'_>,
     from: &Region,

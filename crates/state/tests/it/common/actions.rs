@@ -10,9 +10,9 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// Key numbers are below this.
+/// The number of distinct keys.
 pub const KEYS: u8 = 6;
-/// Key material numbers are below this. A key's first key material has the key's number.
+/// The number of distinct key materials. A key's first key material has the key's number.
 pub const MATERIALS: u8 = 30;
 /// Alias names. The last two belong to AWS managed keys.
 pub const NAMES: [&str; 6] =
@@ -22,7 +22,7 @@ pub const MANAGED: [&str; 2] = ["alias/aws/ebs", "alias/aws/s3"];
 pub const ANY_ACCOUNT: [u64; 3] = [ACCOUNTS[0], ACCOUNTS[1], 0];
 pub const ANY_ACCESS_KEY: [&str; 3] = [ACCESS_KEYS[0], ACCESS_KEYS[1], "ACCESS2"];
 pub const POLICIES: [&str; 3] = ["", "{}", "{\"Version\":\"2012-10-17\"}"];
-/// Spec, usage and the class within which an alias may move.
+/// Key spec, key usage and key type. An alias can only move between keys of one type.
 pub const KINDS: [(KeySpec, KeyUsage, u8); 4] = [
     (KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt, 0),
     (KeySpec::Hmac256, KeyUsage::GenerateVerifyMac, 1),
@@ -36,7 +36,7 @@ pub enum Action {
     CreateAccount(u64, &'static str),
     CreateAuthority(u8),
     CreateKey(NewKey),
-    /// Account, alias and number.
+    /// The account, the alias and the key number.
     CreateManagedKey(u64, &'static str, u8),
     Enable(u8),
     Disable(u8),
@@ -76,7 +76,7 @@ pub struct Step {
     pub action: Action,
     /// The proposer's time relative to the replicated clock, in milliseconds.
     pub time: i64,
-    /// How many entries ago the action was authorised.
+    /// The number of log entries between authorisation and execution.
     pub lag: u64,
     pub request: Option<u32>,
     pub access_key: Option<&'static str>,
@@ -260,12 +260,12 @@ fn new_key() -> impl Strategy<Value = NewKey> {
         })
 }
 
-/// Generates mostly the same account, so that keys and aliases often share one.
+/// Generates an account, usually the first, so that keys and aliases often share an account.
 fn owner() -> impl Strategy<Value = u64> {
     prop_oneof![4 => Just(ACCOUNTS[0]), 1 => proptest::sample::select(&ANY_ACCOUNT[..])]
 }
 
-/// Generates a few tags, or a number just below, at or above the limit.
+/// Generates a few tags, or a number of tags just below, at or above the limit.
 fn tags() -> impl Strategy<Value = BTreeMap<String, String>> {
     let many = |count: usize| (0..count).map(|n| (format!("many{n:02}"), "x".into())).collect();
     prop_oneof![

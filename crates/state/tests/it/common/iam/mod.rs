@@ -20,7 +20,7 @@ pub const USERS: [&str; 4] = ["alice", "Alice", "BOB", "carol"];
 pub const GROUPS: [&str; 3] = ["devs", "DEVS", "ops"];
 pub const ROLES: [&str; 3] = ["app", "App", "deploy"];
 pub const POLICIES: [&str; 4] = ["read", "Read", "write", "all"];
-/// Entities of each kind are numbered below this.
+/// The number of distinct ids for each kind of entity.
 pub const NUMBERS: u8 = 4;
 /// Access key ids: those of the two account roots, and some that commands create.
 pub const KEYS: [&str; 6] = [ACCESS_KEYS[0], ACCESS_KEYS[1], "AKIA0", "AKIA1", "AKIA2", "AKIA3"];

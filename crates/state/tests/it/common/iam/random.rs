@@ -104,7 +104,7 @@ fn creation() -> BoxedStrategy<Operation> {
     prop_oneof![
         (0..=NUMBERS, owner(), path(), name(&USERS), tags(), boundary).prop_map(
             |(number, account, path, name, tags, boundary)| {
-                // The extra number stands for a malformed id.
+                // The out-of-range number selects a malformed id.
                 let user_id = if number == NUMBERS { "AIDA".into() } else { user_id(number) };
                 let user = proto::CreateUser { user_id, account, path, name, tags, boundary };
                 Operation::CreateUser(user)

@@ -257,7 +257,7 @@ impl Model {
         };
         ensure(sound, Reason::Malformed)?;
         if let Some(new_name) = new_name {
-            // An entity may be renamed to its own name, in any case.
+            // An entity may be renamed to its own name, even with different capitalisation.
             if !same(new_name, name) {
                 self.check_name_free(account, new_name, kind)?;
             }
@@ -301,7 +301,7 @@ impl Model {
                 let role = self.role(at, account, name)?.clone();
                 no_policies(&role.permissions)?;
                 self.roles.remove(&role.id);
-                // A later role with this number is a different role.
+                // A new role that reuses this id must not inherit the revocation.
                 self.valid_after.remove(&role.id);
             }
             EntityKind::ManagedPolicy => {

@@ -1,5 +1,5 @@
 //! A naive model of IAM without indices: entities are in plain maps that are scanned, and one map
-//! records when each entity last lost a right.
+//! records when each entity last lost a permission.
 
 mod commands;
 mod roles;
@@ -101,7 +101,7 @@ pub struct Model {
     pub valid_after: BTreeMap<String, u64>,
     pub policies: BTreeMap<String, ModelPolicy>,
     pub keys: BTreeMap<String, ModelKey>,
-    /// When an entity or account last lost a right, by its id.
+    /// The log index at which each entity or account last lost a permission, by id.
     lost: BTreeMap<String, u64>,
 }
 
@@ -113,7 +113,7 @@ impl ModelPolicy {
 }
 
 impl Model {
-    /// The model of `Replica::initialised`.
+    /// Returns the model state that matches `Replica::initialised`.
     pub fn initialised() -> Self {
         let root = |(account, set_at)| ModelKey {
             account,
@@ -207,7 +207,7 @@ impl Model {
         self.act(at, operation).unwrap_or_else(|refusal| refusal)
     }
 
-    /// Returns whether the author's rights are unchanged since log index `at`.
+    /// Returns whether the author's permissions are unchanged since log index `at`.
     fn is_author_fresh(&self, at: u64, author: &Author) -> bool {
         let (account, user, key) = match author {
             Author::System => return true,
