@@ -4,8 +4,8 @@
 //! ( last (1) ‖ u32 length ‖ envelope )*
 //! ```
 //!
-//! Each chunk is an envelope with up to 64 KiB under one purpose key. It is bound to the stream's
-//! binding, to its own number and to whether it is the last chunk (STREAM in Hoang and others,
+//! Each chunk is an envelope with up to 64 KiB under one purpose key. A chunk authenticates the
+//! stream's associated data, its own index and whether it is the last (STREAM in Hoang and others,
 //! "Online Authenticated-Encryption and its Nonce-Reuse Misuse-Resistance", 2015, section 7).
 //! Decryption fails if chunks are missing, reordered, altered or taken from another stream.
 
@@ -20,7 +20,7 @@ use crate::keyring::{Keyring, Purpose};
 const CHUNK_LEN: usize = 64 * 1024;
 const HEAD_LEN: usize = 5;
 
-/// The keys and the binding that all chunks of a stream share.
+/// The keys and the associated data that all chunks of a stream share.
 #[derive(Debug, Clone, Copy)]
 pub struct StreamContext<'a> {
     /// The keyring that holds the purpose key.

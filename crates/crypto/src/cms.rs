@@ -1,7 +1,7 @@
 //! CMS EnvelopedData (RFC 5652) for an attested recipient: RSAES-OAEP with SHA-256, and AES-256-CBC.
 //!
-//! AWS's enclave SDK reads only the mix of definite and indefinite lengths that AWS KMS writes. Libraries
-//! for CMS write DER, so the few elements are written here.
+//! AWS's enclave SDK reads only the mix of definite and indefinite lengths that AWS KMS writes. CMS
+//! libraries write only definite lengths (DER), so this module encodes the elements by hand.
 
 use aws_lc_rs::cipher::{AES_256, PaddedBlockEncryptingKey, UnboundCipherKey};
 use keystead_types::{EncryptionAlgorithm, KeySpec};

@@ -4,7 +4,7 @@
 //!
 //! AES-256-GCM alone commits to neither key nor associated data: a ciphertext can be crafted that
 //! decrypts under two keys. So each message has its own key, derived together with a commitment to
-//! the long-lived key, the header, the salt and the message's binding.
+//! the long-lived key, the header, the salt and the caller's associated data.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, Nonce, RandomizedNonceKey};
 use zeroize::Zeroizing;
@@ -20,8 +20,8 @@ const IV_LEN: usize = 12;
 const TAG_LEN: usize = 16;
 const KEY_LEN: usize = 32;
 
-/// Encrypts `plaintext` under `key`. Authenticates `header`, which is part of the output, and
-/// `bound`, which is not.
+/// Encrypts `plaintext` under `key`. Authenticates `header`, which is part of the output, and the
+/// associated data `bound`, which is not.
 ///
 /// # Errors
 /// The random generator or the library failed.
@@ -50,7 +50,7 @@ pub(crate) fn seal(
     Ok(sealed)
 }
 
-/// Decrypts the output of [`seal`], given the same key, label, binding and header length.
+/// Decrypts the output of [`seal`], given the same key, label, associated data and header length.
 pub(crate) fn open(
     key: &[u8; KEY_LEN],
     label: &str,

@@ -133,7 +133,7 @@ mod tests {
     }
 
     proptest! {
-        /// An encoding that can be decoded is injective.
+        /// A round trip proves that no two contexts have the same encoding.
         #[test]
         fn the_form_is_injective(pairs: BTreeMap<String, String>) {
             let context = CanonicalContext::from_map(&pairs);

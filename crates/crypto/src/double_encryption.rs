@@ -1,8 +1,8 @@
 //! Ciphertexts of keys in a custom key store: suite `0x02`, laid out in `docs/cryptography.md`.
 //!
-//! The key's own material encrypts the plaintext, and the store encrypts the result. A MAC covers both
-//! layers, so a forged ciphertext never reaches the store, and a ciphertext that the store cannot decrypt
-//! is the store's fault.
+//! Keystead encrypts the plaintext with the key's own material, and the store encrypts the result.
+//! A MAC covers both layers, so a forged ciphertext never reaches the store, and any failure to
+//! decrypt the outer layer is the store's fault.
 
 use keystead_types::{KeyId, MaterialId};
 use zeroize::Zeroizing;
@@ -105,7 +105,7 @@ impl<'a> DoubleEncryption<'a> {
         committing::open(self.key.expose(), LABEL, self.header.len(), self.context.bytes(), &sealed)
     }
 
-    /// The additional data for the store. A hash, because a context may be longer than a proxy accepts.
+    /// Returns the AAD for the store. It is hashed, as a context may exceed an XKS proxy's limit.
     pub fn aad(&self) -> [u8; 32] {
         sha256(&[&self.header[..], self.context.bytes()].concat())
     }

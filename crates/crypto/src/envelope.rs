@@ -12,7 +12,7 @@
 //! | 76 | n | ciphertext |
 //! | 76+n | 16 | tag |
 //!
-//! An envelope does not contain its binding, such as where it is stored. The caller supplies it.
+//! The caller supplies the binding (associated data, such as the location). It is not stored.
 
 use zeroize::Zeroizing;
 
@@ -35,7 +35,7 @@ pub enum Label {
     DomainKey,
     /// Key material under a domain key.
     Material,
-    /// Anything else, under a purpose key.
+    /// Any other value, under a purpose key.
     Value,
 }
 

@@ -1,11 +1,11 @@
-//! Plain AES-256-GCM, where a protocol prescribes it. Keystead's own formats also commit to the key.
+//! Plain AES-256-GCM without key commitment, for protocols that prescribe it.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
 use crate::error::{CryptoError, OpenError};
 use crate::random;
 
-/// Bytes of a tag.
+/// The length of an authentication tag, in bytes.
 pub const TAG_LEN: usize = 16;
 
 /// Encrypts in place. Returns the random IV and the tag.

@@ -34,7 +34,7 @@ impl WrappingAlgorithm {
     /// All wrapping algorithms.
     pub const ALL: [Self; 4] = [Self::OaepSha1, Self::OaepSha256, Self::AesSha1, Self::AesSha256];
 
-    /// AWS's name.
+    /// Returns AWS's name of the algorithm.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::OaepSha1 => "RSAES_OAEP_SHA_1",
@@ -44,8 +44,8 @@ impl WrappingAlgorithm {
         }
     }
 
-    /// Whether this algorithm and wrapping key spec can wrap key material of a spec. OAEP alone
-    /// cannot wrap RSA keys, nor P-521 keys under an RSA-2048 wrapping key.
+    /// Whether this algorithm, with a `wrapping` key, can wrap key material of spec `material`.
+    /// OAEP alone cannot wrap RSA keys, nor P-521 keys under an RSA-2048 wrapping key.
     pub fn can_wrap(self, wrapping: KeySpec, material: KeySpec) -> bool {
         match (self, material) {
             (Self::AesSha1 | Self::AesSha256, _) => true,

@@ -1,5 +1,5 @@
 //! Public keys of token issuers, which verify the RSA and ECDSA signatures of JSON Web Algorithms
-//! (RFC 7518). There, an ECDSA signature is `r ‖ s` at fixed width.
+//! (RFC 7518). In that RFC, an ECDSA signature is `r ‖ s` at fixed width.
 
 use std::fmt;
 
@@ -7,9 +7,9 @@ use aws_lc_rs::signature::{
     self, EcdsaVerificationAlgorithm, ParsedPublicKey, RsaParameters, RsaPublicKeyComponents,
 };
 
-/// The modulus lengths that the library accepts, in bytes: 2048 to 8192 bits.
+/// The accepted modulus lengths, in bytes. The library verifies with 2048 to 8192 bits.
 const MODULUS: std::ops::RangeInclusive<usize> = 256..=1024;
-/// The maximum length of a public exponent, in bytes. Larger exponents only cost time.
+/// The maximum length of a public exponent, in bytes. A larger one would only slow verification.
 const EXPONENT: usize = 4;
 /// The first byte of an uncompressed point.
 const UNCOMPRESSED: u8 = 4;
@@ -63,7 +63,7 @@ enum Kind {
 
 impl JwsKey {
     /// Creates an RSA key from its big-endian modulus and public exponent. Returns `None` if the
-    /// key is shorter than 2048 bits, longer than 8192, or has an invalid exponent.
+    /// modulus is even or not 256 to 1024 bytes long, or if the exponent is invalid.
     pub fn rsa(modulus: &[u8], exponent: &[u8]) -> Option<Self> {
         let (modulus, exponent) = (without_zeros(modulus), without_zeros(exponent));
         let odd = |number: &[u8]| number.last().is_some_and(|byte| byte & 1 == 1);

@@ -8,9 +8,9 @@ use crate::public::PublicKey;
 /// The members of a JWK that are derived from the key.
 #[derive(Debug)]
 pub struct Jwk<'a> {
-    /// `kty`, and for curves `crv` and `alg`. An RSA key signs with several algorithms.
+    /// The string members: `kty`, and for curves `crv` and `alg`. RSA has no single `alg`.
     pub names: Vec<(&'static str, &'static str)>,
-    /// The members whose values are in base64url.
+    /// The binary members, which the caller must encode in base64url.
     pub numbers: Vec<(&'static str, &'a [u8])>,
 }
 

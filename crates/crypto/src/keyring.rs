@@ -1,4 +1,4 @@
-//! The keys of a running node: the root key's purpose keys, and the domain keys.
+//! The keys of a running node: the purpose keys derived from the root key, and the domain keys.
 //!
 //! ```text
 //! root key ─► purpose keys (derived): log, state, snapshots, tokens, credentials
@@ -28,19 +28,19 @@ pub use crate::root_key::RootKey;
 const PURPOSE_LABEL: &str = "keystead.v1.purpose";
 const SESSION_SECRET_LABEL: &str = "keystead.v1.session-secret";
 const JOIN_SECRET_LABEL: &str = "keystead.v1.join-secret";
-/// Bytes of the secret access key of a session, before base64.
+/// The length of a session's secret access key in bytes, before base64 encoding.
 pub const SESSION_SECRET_LEN: usize = 30;
 /// The maximum number of announced root keys that are kept until one takes effect.
 const MAX_PENDING_ROOTS: usize = 8;
-/// The purpose that wraps domain keys. It is not a [`Purpose`], as only the keyring may use it.
+/// Names the key that wraps domain keys. Not in [`Purpose`], so only the keyring can use that key.
 const DOMAIN_KEY_PURPOSE: &str = "domain-key";
 
-/// The use of a purpose key. The names are part of the format.
+/// The kind of data that a derived key encrypts. The names are part of the stored format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     /// Payloads of log entries.
     LogPayload,
-    /// Values of the state's rows.
+    /// Values stored in the state machine.
     StateValue,
     /// Records of snapshots.
     Snapshot,
@@ -127,7 +127,7 @@ struct RootKeys {
 /// The sources from which the keyring can get the next root key.
 #[derive(Default)]
 struct RootRotation {
-    /// The seals that are open on this node. One of them may also wrap the next root key.
+    /// The seals whose keys this node holds. The keyring tries them to unwrap the next root key.
     seals: Vec<Seal>,
     /// Announced root keys that are not in effect yet, each with its sealed forms, newest last. A
     /// rotation may still take effect after its caller has stopped waiting.
@@ -158,7 +158,7 @@ impl Keyring {
         Ok(self)
     }
 
-    /// Adds more open seals with which the keyring can unwrap later root keys.
+    /// Adds seals, skipping known ones, with which the keyring can unwrap later root keys.
     pub fn add_open_seals(&self, seals: Vec<Seal>) {
         let kept = &mut self.rotation().seals;
         for seal in seals {
@@ -176,7 +176,7 @@ impl Keyring {
         seal.wrap(&self.root()?, cluster)
     }
 
-    /// Encrypts the root key in a sealed message to the node whose public keys are `receiver`.
+    /// Encrypts the root key for the node whose public keys are `receiver`.
     ///
     /// # Errors
     /// [`OperationError`].
@@ -198,8 +198,8 @@ impl Keyring {
         Ok(next)
     }
 
-    /// Returns a copy without the root keys after `epoch`. A View from before a root key rotation
-    /// contains the seals of that time, and they must be able to open what the copy encrypts.
+    /// Returns a copy without the root keys after `epoch`. Use it to encrypt state from before a
+    /// root key rotation, because the seals stored in that state unwrap only the older root key.
     pub fn until_epoch(&self, epoch: u32) -> Self {
         let mut roots = self.roots.read().unwrap_or_else(PoisonError::into_inner).clone();
         roots.truncate((epoch as usize).saturating_add(1));
@@ -207,8 +207,8 @@ impl Keyring {
         Self { roots: RwLock::new(roots), domain: RwLock::new(domain), rotation: Mutex::default() }
     }
 
-    /// Wraps `root` with each seal of `current` that is open on this node. Skips passphrases and
-    /// shares: they are replaced, so that the old ones cannot open the new root key.
+    /// Wraps `root` with each seal of `current` whose key this node holds. Skips passphrases and
+    /// shares: they are replaced, so that the old ones cannot unwrap the new root key.
     ///
     /// # Errors
     /// [`CryptoError`].
@@ -224,7 +224,7 @@ impl Keyring {
         staying.map(|seal| seal.wrap(root, cluster)).collect()
     }
 
-    /// Whether the seal that wrapped `sealed` is open on this node.
+    /// Whether this node holds the key of the seal that wrapped `sealed`.
     pub fn has_open_seal(&self, sealed: &SealedRoot) -> bool {
         self.rotation().seals.iter().any(|seal| seal.matches(sealed))
     }
@@ -242,7 +242,8 @@ impl Keyring {
     /// if that key is not newer than the current one.
     ///
     /// # Errors
-    /// [`OpenError`] if the key was not announced to this node and none of its seals is open.
+    /// [`OpenError`] if the key is neither pending nor unwrappable with this node's seals, or if it
+    /// does not extend the current root key.
     pub fn follow(&self, sealed: &[SealedRoot], cluster: ClusterId) -> Result<(), OpenError> {
         if seal::newest_epoch(sealed) <= self.root_epoch() {
             return Ok(());
@@ -325,7 +326,7 @@ impl Keyring {
         Ok(secret)
     }
 
-    /// Derives the secret of a join token from its public part, `about`. It is never stored.
+    /// Derives a join token's secret, which is never stored, from its public part `about`.
     ///
     /// # Errors
     /// [`CryptoError::Library`].
@@ -416,7 +417,7 @@ impl Keyring {
         KeyMaterial::decode(binding.spec, &plaintext)
     }
 
-    /// A copy of the root key.
+    /// Returns a copy of the root key.
     fn root(&self) -> Result<RootKey, CryptoError> {
         let roots = self.roots.read().unwrap_or_else(PoisonError::into_inner);
         let keys = roots.iter().map(|keys| Key32::from_bytes(keys.root.expose()));

@@ -1,8 +1,8 @@
 //! Memory for secrets: kept out of swap and core dumps, and erased when freed.
 //!
-//! Secrets are small and many while the limit on locked memory is often 8 MiB, so pages are shared:
-//! 64 KiB chunks are mapped and locked once and cut into slots of four sizes. Chunks are kept for
-//! the life of the process; their number is bounded by the greatest number of secrets held at once.
+//! There are many small secrets, and the limit on locked memory is often 8 MiB, so secrets share
+//! pages: 64 KiB chunks are mapped and locked once and cut into slots of four sizes. Chunks are
+//! never freed; their number is bounded by the peak number of secrets held at once.
 #![allow(unsafe_code)]
 
 use std::ptr::{self, NonNull};
@@ -17,7 +17,7 @@ use zeroize::Zeroize;
 
 use crate::error::CryptoError;
 
-/// Bytes of one chunk.
+/// The size of one chunk, in bytes.
 const CHUNK: usize = 64 * 1024;
 
 /// The slot sizes in bytes. The last one is the maximum size of a secret.
@@ -149,8 +149,8 @@ pub fn harden_process() -> Vec<HardeningFailure> {
     failures.collect()
 }
 
-/// Raises the soft limit on open files to the hard limit. If that fails, the number of connections
-/// is limited instead.
+/// Raises the soft limit on open files to the hard limit. A failure is ignored: it only limits the
+/// number of connections.
 fn raise_open_files() {
     let limit = getrlimit(Resource::Nofile);
     if limit.current != limit.maximum {
@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn slots_are_disjoint_and_erased_between_owners() {
-        // Only `drop` erases a slot, and some of these lengths share a slot size.
+        // Some of these lengths share a slot size, so slots are reused after `drop` erased them.
         for len in [0, 1, 64, 65, 1000, 4096] {
             let mut held: Vec<LockedBytes> = (0..100u8)
                 .map(|i| {

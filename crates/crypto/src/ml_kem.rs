@@ -4,7 +4,7 @@ use aws_lc_rs::kem::{self, AlgorithmId, EncapsulationKey};
 use keystead_types::KeySpec;
 use zeroize::Zeroizing;
 
-/// Bytes of the seed, FIPS 203's `d ‖ z`.
+/// The length in bytes of the seed, FIPS 203's `d ‖ z`.
 pub(crate) const SEED: usize = 64;
 
 /// One set of parameters of FIPS 203, with the lengths of its table 3.

@@ -68,7 +68,7 @@ impl PublicKey {
         &self.der
     }
 
-    /// Verifies the signature of a message, a digest or mu, depending on `message_type`.
+    /// Verifies the signature of a message, a digest or ML-DSA's mu, depending on `message_type`.
     ///
     /// # Errors
     /// [`OperationError::InvalidSignature`]; [`Unsupported`](OperationError::Unsupported) and

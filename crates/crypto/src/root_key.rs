@@ -35,7 +35,7 @@ impl RootKey {
         bytes
     }
 
-    /// Reads an [`encode`](Self::encode)d root key.
+    /// Decodes the output of [`encode`](Self::encode).
     ///
     /// # Errors
     /// [`OpenError`] if `bytes` is not an encoded root key.

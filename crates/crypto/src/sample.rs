@@ -1,5 +1,5 @@
-//! Samples of key material. A sample can later verify another copy of the key material, such as the
-//! one in a backup.
+//! Samples: non-secret check values made with key material. A sample can later verify another copy
+//! of the key material, such as the one in a backup.
 
 use keystead_types::{KeyId, MaterialId};
 
@@ -10,7 +10,7 @@ use crate::material::KeyMaterial;
 use crate::public::PublicKey;
 use crate::spec::{self, Use};
 
-/// The message that samples encrypt or compute a MAC of.
+/// The fixed message that is encrypted or MACed to make a sample.
 const MESSAGE: [u8; 32] = *b"a sample of keystead, 32 bytes..";
 
 impl KeyMaterial {

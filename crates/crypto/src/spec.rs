@@ -20,7 +20,7 @@ pub const OVERHEAD: usize = 120;
 pub struct Spec {
     /// The spec.
     pub key_spec: KeySpec,
-    /// The possible key usages. A key has one, which never changes. Empty for an unsupported spec.
+    /// The possible key usages. Empty for an unsupported spec. A key keeps one usage for life.
     pub uses: &'static [Use],
     /// Whether keys have a public key that `GetPublicKey` can return.
     pub public_key: bool,
@@ -71,7 +71,7 @@ pub struct Signing {
 /// A message type that a signing algorithm accepts, with its length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Message {
-    /// The raw message, its digest, or mu.
+    /// Whether the input is the raw message, its digest, or ML-DSA's mu.
     pub message_type: MessageType,
     /// The required length, or `None` if any length is allowed.
     pub length: Option<usize>,
@@ -224,7 +224,7 @@ impl Use {
         }
     }
 
-    /// AWS's names of the algorithms, in its order.
+    /// Returns AWS's names of the algorithms, in the order in which AWS lists them.
     pub fn algorithms(&self) -> Vec<&'static str> {
         match self {
             Self::EncryptDecrypt(all) => all.iter().map(|one| one.algorithm.as_str()).collect(),

@@ -1,7 +1,7 @@
 //! The kinds of key material other than symmetric, one file each.
 //!
-//! The secret is kept in locked memory, together with the library's parsed form, so that no
-//! operation parses a key. A form that only one of two key usages needs is parsed on first use.
+//! Each key holds its secret in locked memory, and caches the library's parsed key so that
+//! operations need not parse it. A parsed key that only one key usage needs is created lazily.
 
 mod ec;
 mod ed25519;

@@ -60,7 +60,7 @@ impl RsaKey {
 
     fn new(spec: KeySpec, signing: KeyPair, pkcs8: &[u8]) -> Result<Self, MaterialError> {
         let public = signing.public_key().as_der().map_err(|_| CryptoError::Library)?;
-        // This rejects a modulus of, say, 2,047 bits, which has as many bytes as one of 2,048.
+        // This checks the bit length: a 2,047-bit modulus has as many bytes as a 2,048-bit one.
         let public =
             PublicKey::parse(spec, public.as_ref()).map_err(|_| MaterialError::Malformed)?;
         let pkcs8 = LockedBytes::copy_of(pkcs8)?;

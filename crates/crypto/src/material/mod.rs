@@ -40,7 +40,7 @@ pub enum KeyMaterial {
     MlKem(MlKemKey),
 }
 
-/// The first byte of encoded material. Never change or reuse one.
+/// The type tags that begin encoded key material. Never change or reuse a value.
 mod kind {
     pub(super) const SYMMETRIC: u8 = 1;
     pub(super) const HMAC: u8 = 2;
@@ -120,7 +120,7 @@ impl KeyMaterial {
         bytes
     }
 
-    /// Reads [`encode`](Self::encode)d material, which must be of this spec.
+    /// Decodes the output of [`encode`](Self::encode), which must be key material of `spec`.
     ///
     /// # Errors
     /// [`OpenError`] for every failure.
@@ -145,8 +145,8 @@ impl KeyMaterial {
         }
     }
 
-    /// Derives the id of this key material within a key. For one key, equal material has an equal
-    /// id. The id reveals nothing about the secret.
+    /// Derives the id of this key material for the key `key_id`. The same key and material always
+    /// give the same id. The id reveals nothing about the secret.
     ///
     /// # Errors
     /// [`MaterialError::Unsupported`] if the material is not of this spec.
@@ -239,12 +239,11 @@ impl KeyMaterial {
     }
 }
 
-/// Converts imported PKCS#8 to DER.
 fn to_der(pkcs8: &[u8]) -> Result<Zeroizing<Vec<u8>>, MaterialError> {
     ber::pkcs8_to_der(pkcs8).ok_or(MaterialError::Malformed)
 }
 
-/// The kind of material that keys of a spec have.
+/// Returns the type tag of key material of `spec`.
 fn kind_of(spec: KeySpec) -> Result<u8, MaterialError> {
     match spec {
         KeySpec::SymmetricDefault => Ok(kind::SYMMETRIC),

@@ -42,8 +42,8 @@ impl KeyMaterial {
         }
     }
 
-    /// Signs a message, a digest or mu, depending on `message_type`. The signature has AWS's
-    /// format: DER for ECDSA, raw bytes for all other algorithms.
+    /// Signs a message, a digest or ML-DSA's mu, depending on `message_type`. The signature has
+    /// AWS's format: DER for ECDSA, raw bytes for all other algorithms.
     ///
     /// # Errors
     /// [`OperationError::Unsupported`] or [`OperationError::Length`], as [`spec`] says.

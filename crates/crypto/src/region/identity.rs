@@ -1,5 +1,5 @@
-//! The identity of a Region: two signing keys, one of them post-quantum. A statement is valid only
-//! if both signatures verify.
+//! The identity of a Region: two signing keys, one of them post-quantum. A signed message is valid
+//! only if both signatures verify.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ use crate::public::PublicKey;
 
 const CLASSICAL: KeySpec = KeySpec::EccNistP384;
 const POST_QUANTUM: KeySpec = KeySpec::MlDsa65;
-/// The prefix of every signed statement. The statement's own label and a zero byte follow.
+/// The prefix of every signed message. The message's own label and a zero byte follow.
 const LABEL: &str = "keystead.v1.region.";
 
 /// The private keys of a Region: ECDSA on P-384, and ML-DSA-65.
@@ -49,7 +49,7 @@ impl RegionIdentity {
         joined(&classical, &post_quantum).map(Zeroizing::new).ok_or(CryptoError::Library)
     }
 
-    /// Reads an [`encode`](Self::encode)d identity.
+    /// Decodes the output of [`encode`](Self::encode).
     ///
     /// # Errors
     /// [`OpenError`] for every failure.
@@ -70,8 +70,8 @@ impl RegionIdentity {
         joined(public(&self.classical)?, public(&self.post_quantum)?).ok_or(CryptoError::Library)
     }
 
-    /// Signs a statement of the kind that `label` names: `u16 length ‖ ECDSA signature in DER ‖
-    /// ML-DSA signature`, each of the SHA-384 of
+    /// Signs `statement`, a message of type `label`. Returns `u16 length ‖ DER ECDSA signature ‖
+    /// ML-DSA signature`. Both sign the SHA-384 of
     /// `"keystead.v1.region." ‖ label ‖ 0x00 ‖ statement`.
     ///
     /// # Errors
@@ -100,7 +100,7 @@ impl RegionKeys {
         })
     }
 
-    /// Checks a statement that [`RegionIdentity::sign`] signed.
+    /// Verifies a signature from [`RegionIdentity::sign`].
     ///
     /// # Errors
     /// [`OperationError::InvalidSignature`] unless both signatures are valid.

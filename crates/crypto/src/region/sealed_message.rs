@@ -55,7 +55,7 @@ impl Receiver {
         &self.public
     }
 
-    /// Decrypts a message that was sealed with the binding `bound`.
+    /// Decrypts a message that was sealed with the associated data `bound`.
     ///
     /// # Errors
     /// [`OpenError`] for every failure.
@@ -80,7 +80,7 @@ impl fmt::Debug for Receiver {
     }
 }
 
-/// Encrypts a message to the public keys `receiver`. Both sides must know the binding `bound`.
+/// Encrypts a message to the public keys `receiver`, with `bound` as associated data.
 ///
 /// # Errors
 /// [`OperationError::InvalidPublicKey`] if `receiver` is invalid, or an error of the library.

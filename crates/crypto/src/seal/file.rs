@@ -41,8 +41,8 @@ pub fn open(path: &Path) -> Result<Seal, SealError> {
     Ok(Seal::new(Kind::File, Vec::new(), key)?)
 }
 
-/// Opens a seal file that protects nothing yet. Its key must look random, because a blank file or a
-/// text would give no protection.
+/// Opens a seal file for first use as a new seal. Rejects a key that does not look random, because
+/// a file of zeros or text would give no protection.
 ///
 /// # Errors
 /// As [`open`].

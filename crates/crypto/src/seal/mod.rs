@@ -113,7 +113,7 @@ pub enum SealError {
     WrongSeal {
         /// The seals that wrapped the root key.
         sealed_by: String,
-        /// The seal that was tried.
+        /// The seals that were tried.
         this: String,
     },
     /// The wrapped root key is damaged or belongs to another cluster.
@@ -237,7 +237,7 @@ impl Seal {
     /// [`CryptoError`].
     pub fn wrap(&self, root: &RootKey, cluster: ClusterId) -> Result<SealedRoot, CryptoError> {
         let binding = binding(cluster, &self.id);
-        // The epoch is the root key's. Seal keys have none, because another key is another seal.
+        // The envelope records the root key's epoch. A seal has no epoch, as its key never changes.
         let blob = envelope::seal(Label::Root, &self.key, root.epoch(), &binding, &root.encode())?;
         Ok(SealedRoot {
             seal_id: self.id.clone(),

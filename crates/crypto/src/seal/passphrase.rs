@@ -24,7 +24,7 @@ pub const MIN_CHARACTERS: usize = 12;
 const VERSION: u8 = 1;
 /// The recommendation of RFC 9106, section 4, for limited memory: 64 MiB, 3 passes, 4 lanes.
 const COST: Cost = Cost { memory_kib: 64 * 1024, passes: 3, lanes: 4 };
-/// A higher memory cost means damaged parameters, and would exhaust a node's memory.
+/// The highest accepted memory cost, so that damaged parameters cannot exhaust a node's memory.
 const MAX_MEMORY_KIB: u32 = 4 * 1024 * 1024;
 const MAX_PASSES: u32 = 1000;
 const SALT_LEN: usize = 16;
@@ -60,7 +60,7 @@ pub fn open(passphrase: &str, sealed: &SealedRoot) -> Result<Seal, SealError> {
     let (cost, salt) =
         read(&sealed.parameters).ok_or_else(|| SealError::Damaged(sealed.seal_id.clone()))?;
     let composed = to_nfc(passphrase);
-    // Seals of the first release used the passphrase without normalisation.
+    // Also try the passphrase as typed, because seals of the first release did not normalise it.
     let typed = (*composed != *passphrase).then_some(passphrase);
     for text in std::iter::once(composed.as_str()).chain(typed) {
         let key = derive(text, cost, salt)?;

@@ -1,9 +1,9 @@
 //! The shares seal: its random key is split among people, and a threshold of them can recover it
 //! (Shamir, "How to share a secret", 1979).
 //!
-//! Each byte of the key is the value at 0 of a random polynomial over GF(2⁸), modulo
-//! x⁸ + x⁴ + x³ + x + 1 as in AES, with as many coefficients as shares are needed; share number `x` has
-//! the values at `x`. Fewer shares than needed fit every key equally well.
+//! Each byte of the key is the value at 0 of a random polynomial over GF(2⁸), modulo x⁸ + x⁴ + x³ +
+//! x + 1 as in AES. The number of coefficients equals the threshold. Share number `x` holds the
+//! values at `x`. Fewer shares than the threshold reveal nothing about the key.
 //!
 //! A share is written as `SEAL-NUMBER-DIGITS`, such as `shares-1f2e3d4c-3-…`: the seal's id, `x`,
 //! and in hexadecimal the 32 values and a four-byte SHA-256 checksum of everything before it. The
@@ -14,7 +14,7 @@
 //! | 0 | 1 | version, `0x01` |
 //! | 1 | 1 | how many shares are needed |
 //! | 2 | 1 | n, how many there are |
-//! | 3 | 16 × n | of each share, in order, a value derived from it: a wrong one is known at once |
+//! | 3 | 16 × n | a check value for each share, in order, to detect a wrong share immediately |
 
 use std::fmt;
 

@@ -22,7 +22,7 @@ fn the_documented_blob_opens_and_no_other() {
     };
     let inner = message.seal().split_off(header.len());
     let aad = digest::digest(&digest::SHA256, &[&header[..], context.bytes()].concat());
-    // This store leaves the inner layer as it is.
+    // Simulate a key store whose ciphertext is the unchanged inner layer.
     let mut blob = [&header[..], &[16, 3], &[6; 16], &[8; 3], &inner, &[9; 16]].concat();
     let input = [&b"\0\0\0\x01keystead.v1.store-mac\0"[..], aad.as_ref(), &blob, &[0, 0, 1, 0]];
     let mac = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA512, &key), &input.concat());

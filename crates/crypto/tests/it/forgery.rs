@@ -1,6 +1,6 @@
 //! Forged ciphertexts: damaged ones, recombined ones, and ones that AES-GCM alone decrypts under
-//! two keys. Rejections are counted by the check that causes them, according to the implementation
-//! in `reference.rs`.
+//! two keys. The tests count how often each check rejects a forgery, using the implementation in
+//! `reference.rs` to identify the check.
 #![allow(clippy::print_stdout)]
 
 use std::collections::BTreeMap;

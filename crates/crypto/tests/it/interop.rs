@@ -84,14 +84,14 @@ macro_rules! check_ml_kem {
         let public = theirs.encapsulation_key();
         assert_eq!(public.to_public_key_der().unwrap().as_bytes(), pair.public_key);
 
-        // Keystead encapsulates and RustCrypto decapsulates. A ciphertext that was not made for the
-        // key checks that implicit rejection gives the same secret.
+        // Keystead encapsulates and RustCrypto decapsulates.
         let made = PublicKey::parse($spec, &pair.public_key).unwrap().encapsulate(algorithm);
         let made = made.unwrap();
         let ciphertext = Array::try_from(&made.ciphertext[..]).unwrap();
         assert_eq!(theirs.decapsulate(&ciphertext)[..], made.shared_secret[..]);
 
-        // RustCrypto encapsulates and Keystead decapsulates.
+        // RustCrypto encapsulates and Keystead decapsulates. For a corrupted ciphertext, both must
+        // derive the same implicit-rejection secret.
         let seed = theirs.to_seed().unwrap();
         let kind = KeyMaterial::generate($spec).unwrap().encode()[0];
         let ours = KeyMaterial::decode($spec, &[&[kind], &seed[..]].concat()).unwrap();

@@ -178,7 +178,7 @@ fn another_root_key_seals_what_comes_after_it_and_opens_what_was_before() {
 
     assert!(thief.open_value(Purpose::StateValue, b"row", &new).is_err());
     assert!(wrapped.iter().all(|(epoch, wrapped)| thief.add_domain_key(*epoch, wrapped).is_err()));
-    // The attacker could have forged this token.
+    // Tokens of the old root key are rejected, because the attacker could forge them.
     assert!(keyring.open_value(Purpose::Token, b"row", &token).is_err());
 }
 

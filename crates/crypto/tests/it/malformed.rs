@@ -11,8 +11,8 @@ use keystead_types::{
 };
 use proptest::prelude::*;
 
-/// A P-256 key whose curve is described by its parameters, as OpenSSL does with
-/// `-param_enc explicit`: in PKCS#8, and its public key.
+/// A P-256 key with explicit curve parameters (OpenSSL's `-param_enc explicit`), as PKCS#8.
+/// `EXPLICIT_PUBLIC` is its public key.
 const EXPLICIT_PRIVATE: &str = "308201790201003082010306072a8648ce3d02013081f7020101302c06072a8648ce3d0101022100\
     ffffffff00000001000000000000000000000000ffffffffffffffffffffffff305b0420ffffffff\
     00000001000000000000000000000000fffffffffffffffffffffffc04205ac635d8aa3a93e7b3eb\
@@ -33,7 +33,7 @@ const EXPLICIT_PUBLIC: &str = "3082014b3082010306072a8648ce3d02013081f7020101302
     a2f98c4d6a556045bcbfb0addad8e755b8ddb1ffe290ecf6caf82dbf1fee026ab73d53cbddf4df3e\
     2d6605225b411b7f73fc4f4a02e39e";
 
-/// One material of each spec that is quick to make, and one RSA key.
+/// Key material of every supported spec except RSA-3072 and RSA-4096, which are slow to generate.
 static MATERIALS: LazyLock<Vec<KeyMaterial>> = LazyLock::new(|| {
     let slow = [KeySpec::Rsa3072, KeySpec::Rsa4096];
     let specs = KeySpec::ALL.iter().filter(|spec| !slow.contains(spec));

@@ -35,7 +35,7 @@ fn encoded_material_is_read_back_as_its_own_spec_only() {
             material.public_key().map(PublicKey::der)
         );
         for &other in KeySpec::ALL.iter().filter(|&&other| other != spec) {
-            // Seeds and random bytes are valid for several specs. The binding enforces the spec.
+            // This may succeed, as some specs share an encoding. The binding enforces the spec.
             let same_form = KeyMaterial::decode(other, &encoded);
             assert!(same_form.is_err() || same_form.unwrap().encode() == encoded);
             assert_eq!(material.id(&key_id, other).unwrap_err(), MaterialError::Unsupported(other));
@@ -170,7 +170,7 @@ fn a_message_and_its_digest_have_the_same_signatures() {
 
 #[test]
 fn one_material_serves_many_threads() {
-    // Use fresh keys, so that all threads race for the forms that are parsed on first use.
+    // Use fresh keys, so that all threads race to initialise the lazily parsed keys.
     let specs = [KeySpec::Rsa2048, KeySpec::EccNistP256, KeySpec::MlDsa44, KeySpec::MlKem512];
     for material in specs.map(|spec| KeyMaterial::generate(spec).unwrap()) {
         std::thread::scope(|scope| {
@@ -355,10 +355,10 @@ fn data_key_pairs_are_of_the_specs_that_the_table_says() {
         let pair = DataKeyPair::generate(spec).unwrap();
         assert_eq!(format!("{pair:?}"), "DataKeyPair(..)");
         PublicKey::parse(spec, &pair.public_key).unwrap();
-        // A plaintext of Decrypt, and thus a private key, has at most 4,096 bytes.
+        // Decrypt returns at most 4,096 bytes, so the private key must fit in that.
         assert!(pair.private_key.len() < 4096);
     }
-    // RFC 9935, section 6: the seed form is equally long for all three.
+    // The seed form has the same length for all three ML-KEM specs (RFC 9935, section 6).
     let ml_kem = DataKeyPair::generate(KeySpec::MlKem1024).unwrap();
     assert_eq!(ml_kem.private_key.len(), 86);
 }

@@ -1,4 +1,4 @@
-//! Key material of every spec, with outputs made from it, which all future versions must read.
+//! Test vectors that all future versions must read: key material of every spec, and its outputs.
 
 use keystead_crypto::keyring::{DomainKey, Keyring, RootKey};
 use keystead_crypto::material::KeyMaterial;

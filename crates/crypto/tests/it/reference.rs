@@ -50,7 +50,7 @@ impl Message<'_> {
     }
 }
 
-/// Whether AES-GCM alone opens a ciphertext with its tag.
+/// Whether plain AES-GCM, without the commitment check, accepts the ciphertext and tag.
 pub fn gcm_opens(key: &[u8], iv: &[u8], aad: &[u8], sealed: &[u8]) -> bool {
     let cipher = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).unwrap());
     let iv = Nonce::try_assume_unique_for_key(iv).unwrap();

@@ -98,7 +98,7 @@ fn a_whole_hierarchy_opens_from_its_seal() {
     }
 }
 
-/// The keyring of a hierarchy, opened from its seal.
+/// Rebuilds the keyring of a test vector by unwrapping its root key and domain keys.
 pub(crate) fn keyring(vector: &Value) -> Keyring {
     let seal = file_seal(&array(&vector["seal_key"]));
     let sealed = SealedRoot {

@@ -73,8 +73,8 @@ fn aes_key_wrapping() {
     );
 }
 
-/// No function of the crate takes an AES key or an IV: both are generated for each message. So this
-/// tests the library directly, with keys and IVs of the lengths in use.
+/// The committing encryption generates the AES key and IV of each message, so vectors cannot be
+/// passed to it. This tests the library directly, with keys and IVs of the lengths in use.
 #[test]
 fn aes_gcm_of_the_library() {
     let mut tally = Tally::new("AES-GCM (in the library)");
