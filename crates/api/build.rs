@@ -36,7 +36,7 @@ fn generate(api: &str, out: &Path) -> Result<()> {
         .include_imports(true)
         .open_file(format!("keystead/{api}/v1/service.proto"))?;
 
-    // The encoded form keeps the custom options, which the types of prost do not.
+    // Keep the encoded descriptors, because prost's types drop the custom options.
     let encoded = compiler.encode_file_descriptor_set();
     fs::write(out.join(format!("{api}.bin")), &encoded)?;
     let code = codegen::generate(&compiler.descriptor_pool(), &package)?;

@@ -20,7 +20,7 @@ pub struct Message {
 }
 
 pub struct Member {
-    /// AWS's name.
+    /// The member's name in AWS's API, such as `KeyId`.
     pub name: String,
     /// The name of the struct's field.
     pub field: String,
@@ -54,7 +54,7 @@ pub enum Kind {
 
 pub struct Enum {
     pub name: String,
-    /// The names of the values 1, 2, …
+    /// AWS's names of the enum values, starting at number 1.
     pub texts: Vec<String>,
 }
 
@@ -186,7 +186,7 @@ impl Options<'_> {
     }
 }
 
-/// The kind of a field, or of the items of a list.
+/// Returns the kind of a field, or of its items if the field is a list.
 fn kind(field: &FieldDescriptor) -> Result<Kind, String> {
     Ok(match field.kind() {
         ProtoKind::String => Kind::Text,

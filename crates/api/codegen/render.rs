@@ -210,7 +210,7 @@ fn ascii_classes(pattern: &str) -> String {
     out
 }
 
-/// Returns prost's name for a message: a run of capitals keeps only those that begin a word.
+/// Returns prost's Rust name for a message, in which `OpenIDConnect` becomes `OpenIdConnect`.
 fn rust_name(name: &str) -> String {
     let mut out = String::new();
     let mut before = None;

@@ -25,7 +25,7 @@ impl Error {
         Self { code, message: None, cause: None }
     }
 
-    /// Adds a cause, for protocols in which every error has a message.
+    /// Adds a cause, which protocols that require a message use if the error has none.
     #[must_use]
     pub fn with_cause(self, cause: &'static str) -> Self {
         Self { cause: Some(cause), ..self }

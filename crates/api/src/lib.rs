@@ -1,10 +1,10 @@
-//! The messages of the KMS, IAM and STS APIs with their wire forms, their validation and the error
-//! models; the parsers of signatures and forms.
+//! The messages of the KMS, IAM and STS APIs, with their wire formats, validation and errors. Also
+//! contains the parsers for SigV4 signatures and form bodies.
 //!
-//! `kms/v1`, `iam/v1` and `sts/v1` in `proto/keystead` are the only definition. prost generates the
+//! The protos in `proto/keystead/{kms,iam,sts}/v1` define the messages. prost generates the
 //! structs, and the build script generates a table of every message's members ([`MessageShape`]).
 //! That table drives AWS JSON, the forms and XML of the query protocol, the validation that reports
-//! every violation, and the `Debug` output that hides secrets. So no operation needs its own
+//! every violation, and the `Debug` output that hides secrets. No operation needs its own
 //! conversion code.
 
 mod codec;

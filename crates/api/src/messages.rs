@@ -45,8 +45,8 @@ pub fn material_pending_rotation(
     Error::new(ErrorCode::KMSInvalidStateException, text)
 }
 
-/// The imported key material has the wrong format for the spec, differs from the key's earlier key
-/// material, or should be new but is not.
+/// The imported key material has the wrong format, differs from the material imported earlier, or
+/// is declared as new but is already known.
 pub fn incorrect_key_material() -> Error {
     Error::bare(ErrorCode::IncorrectKeyMaterialException)
 }
@@ -370,7 +370,7 @@ pub fn policy_lockout() -> Error {
     Error::new(ErrorCode::MalformedPolicyDocumentException, text)
 }
 
-/// The request lacks a required member that its shape marks as optional.
+/// The request lacks a member that the operation needs, although the API model marks it optional.
 pub fn required_member(path: &str) -> Error {
     let text = format!(
         "1 validation error detected: Value null at '{path}' failed to satisfy constraint: \
@@ -439,7 +439,7 @@ pub fn access_denied_role(principal: impl Display, action: &str, role: impl Disp
     denied(principal, action, format_args!("on resource: {role}"))
 }
 
-/// A policy that may be named to the caller, such as `an identity-based policy`, denies access.
+/// A policy explicitly denies access. `policy` names its type, such as `an identity-based policy`.
 pub fn access_denied_explicitly(
     principal: impl Display,
     action: &str,

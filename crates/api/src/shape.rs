@@ -35,9 +35,9 @@ pub struct MemberShape {
     pub number: u32,
     /// The member's type and constraints.
     pub value: ValueShape,
-    /// Whether the message is invalid without it; an empty list or map counts as absent.
+    /// Whether the member is required. An empty list or map counts as absent.
     pub required: bool,
-    /// Whether AWS advises against its use.
+    /// Whether AWS has deprecated the member.
     pub deprecated: bool,
     /// Whether a list or map is written even if it is empty.
     pub emit_empty: bool,
@@ -82,7 +82,7 @@ pub enum Kind {
     Timestamp,
     /// A map from strings to strings.
     Map,
-    /// A member of an enumeration; its text in JSON, its number in protobuf.
+    /// An enum value: its name in JSON, its number in protobuf.
     Enum(fn() -> &'static EnumShape),
     /// A nested message.
     Structure(fn() -> &'static MessageShape),
@@ -113,7 +113,7 @@ impl EnumShape {
     }
 }
 
-/// A regular expression that a whole text must match.
+/// A regular expression that a whole string must match.
 #[derive(Debug)]
 pub struct Pattern {
     /// The pattern as AWS writes it and as validation errors show it.
@@ -128,7 +128,7 @@ impl Pattern {
         Self { text, source, compiled: OnceLock::new() }
     }
 
-    /// Whether the whole of a text matches.
+    /// Whether the whole string matches.
     pub fn matches(&self, text: &str) -> bool {
         let compiled = self.compiled.get_or_init(|| {
             Regex::new(&format!(r"\A(?:{})\z", self.source))

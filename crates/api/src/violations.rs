@@ -107,7 +107,7 @@ impl Violations {
         self.limits(shape, "length", length, text);
     }
 
-    /// Whether `items` exceeds `most`. If so, records the member, which needs no further checks.
+    /// Whether `items` exceeds `max`. If so, records the member, which needs no further checks.
     pub(crate) fn exceeds_item_limit(&mut self, items: usize, most: usize) -> bool {
         let member = self.path.iter().find_map(|segment| match segment {
             Segment::Member(name) => Some(*name),

@@ -167,7 +167,7 @@ fn compare_value(place: &str, value: &ValueShape, entry: &Value, found: &mut Vec
         Kind::List(item) => compare_value(&format!("{place}[]"), item, &entry["item"], found),
         Kind::Map => {
             same("key", "string".into(), &entry["key"]["type"]);
-            // In XML, the numbers of an account summary are ordinary text.
+            // The account summary's values are integers in the model, but strings in the protos.
             let number = entry["shape"] == "summaryMapType";
             let value = if number { "integer" } else { "string" };
             same("value", value.into(), &entry["value"]["type"]);

@@ -77,7 +77,7 @@ fn parse_index(text: &str) -> Option<usize> {
     text.parse().ok().filter(|_| canonical)
 }
 
-/// The parameters do not match the message. Holds a reason unless a value has the wrong type.
+/// The parameters do not match the message. Holds the reason, or `None` for a type mismatch.
 #[derive(Debug)]
 pub(super) struct Malformed(pub(super) Option<&'static str>);
 

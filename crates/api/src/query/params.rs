@@ -7,7 +7,7 @@ use std::fmt;
 use percent_encoding::percent_decode;
 use thiserror::Error;
 
-/// Longest body, in bytes; the largest legal one holds a policy document of 128 KiB, encoded.
+/// The maximum body size in bytes. The largest valid body holds a URL-encoded 128 KiB policy.
 const MAX_BODY_BYTES: usize = 1024 * 1024;
 /// The maximum number of parameters. A list of 50 tags needs 100.
 const MAX_PARAMS: usize = 1000;

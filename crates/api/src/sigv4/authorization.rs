@@ -1,4 +1,4 @@
-//! The `Authorization` header and the headers that belong to it.
+//! Parses and checks the `Authorization` header and the related date and session token headers.
 
 use super::date::{AmzDate, format_basic};
 use super::rejection::{MAX_SIGNED_HEADERS, shortened};
@@ -8,7 +8,7 @@ use super::{
 use http::HeaderMap;
 use keystead_types::UnixMillis;
 
-/// Longest `Authorization` or date header, in bytes; a hundred names of headers fit.
+/// The maximum length of an `Authorization` or date header in bytes, enough for 100 header names.
 const MAX_HEADER_BYTES: usize = 8 * 1024;
 /// Longest session token, in bytes; AWS's are below 4 KiB.
 const MAX_TOKEN_BYTES: usize = 16 * 1024;
@@ -285,7 +285,7 @@ fn split_credential(credential: &str) -> Result<[&str; 5], Rejection> {
         .ok_or(Rejection::MalformedCredential)
 }
 
-/// Splits the list. Names must ascend strictly, so that each header is read only once.
+/// Splits `SignedHeaders`. Names must ascend strictly, so that each header is read only once.
 fn split_signed_headers(list: &str) -> Result<Vec<&str>, Rejection> {
     let names: Vec<&str> = list.split(';').take(MAX_SIGNED_HEADERS + 1).collect();
     let lower_case =

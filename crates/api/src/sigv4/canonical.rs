@@ -15,10 +15,10 @@ pub struct AbsentHeader(pub String);
 /// How the path is encoded in the canonical request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PathRule {
-    /// Dot segments resolved, runs of slashes made one (RFC 3986 section 5.2.4), and encoded once
-    /// more.
+    /// The path with dot segments resolved (RFC 3986, section 5.2.4) and repeated slashes merged,
+    /// then percent-encoded a second time.
     Normalized,
-    /// The path as sent, encoded once more.
+    /// The path as sent, percent-encoded a second time.
     AsSent,
     /// The path exactly as sent, as in S3.
     Encoded,

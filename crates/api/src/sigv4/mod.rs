@@ -22,7 +22,7 @@ pub use rejection::{Codes, Rejection};
 pub const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// Last part of every credential scope.
 pub const TERMINATOR: &str = "aws4_request";
-/// Greatest distance in seconds between a request's date and the verifier's clock.
+/// The maximum difference between a request's date and the verifier's clock, in seconds.
 pub const MAX_SKEW_SECONDS: i64 = 5 * 60;
 
 /// A request as it came from the wire.

@@ -37,19 +37,19 @@ pub enum Rejection {
     /// Another authorisation scheme or signature version.
     #[error("Unsupported AWS 'algorithm': '{0}'.")]
     UnsupportedAlgorithm(String),
-    /// The header is a single word. It is not quoted, as it may be a token or a secret.
+    /// The header is a single word. The error omits the word, which may be a token or a secret.
     #[error("Authorization header must be an algorithm, a space, and key=value pairs.")]
     NoAlgorithm,
-    /// A part of the header without `=`. The header is not quoted: it has the signature.
+    /// A part of the header lacks `=`. The error omits the header, which contains the signature.
     #[error("Invalid key=value pair (missing equal-sign) in Authorization header.")]
     NotKeyValue,
     /// The same parameter twice, or one that does not exist.
     #[error("Authorization header has a repeated or unknown parameter: '{0}'.")]
     UnexpectedParameter(String),
-    /// Parameters or the date are missing; one sentence for each.
+    /// Parameters or the date are missing. Holds one error sentence for each missing part.
     #[error("{}", .0.join(" "))]
     Missing(Vec<&'static str>),
-    /// The credential does not have five parts. It is not quoted, because a common cause is a
+    /// The credential does not have five parts. The error omits it, because a common cause is a
     /// secret access key, which may contain slashes, in place of the access key id.
     #[error(
         "Credential must have exactly 5 slash-delimited elements, e.g. \

@@ -103,8 +103,8 @@ pub trait Value: Sized {
     /// Formats the value for `Debug`, without any hidden part.
     fn show(&self, shape: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result;
 
-    /// Converts a value decoded from protobuf to the form that JSON gives. Returns `false` if the
-    /// value means that the member is absent.
+    /// Normalises a value decoded from protobuf to match JSON decoding. Returns `false` if the
+    /// value means that the member is absent, as an enum's 0 does.
     fn normalise(&mut self, _shape: &ValueShape) -> bool {
         true
     }

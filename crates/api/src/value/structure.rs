@@ -42,7 +42,7 @@ pub(crate) fn validate<M: Members>(message: &M, violations: &mut Violations) {
     let Ok(()) = message.visit(&mut Checker(violations));
 }
 
-/// Converts a protobuf message to the form that JSON gives: an enumeration's zero becomes absent.
+/// Normalises a protobuf message to match JSON decoding: an enum value of 0 becomes absent.
 pub(crate) fn normalise<M: Members>(message: &mut M) {
     for index in 0..M::shape().members.len() {
         let Ok(()) = message.assign(index, Normaliser);

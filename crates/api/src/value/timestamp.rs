@@ -30,7 +30,7 @@ impl Value for Timestamp {
     fn write<S: Serializer>(&self, _: &ValueShape, serializer: S) -> Result<S::Ok, S::Error> {
         match self.nanos / 1_000_000 {
             0 => serializer.serialize_i64(self.seconds),
-            // Exact: milliseconds of these years have 15 digits at most.
+            // The conversion is exact: milliseconds of the years 1 to 9999 have at most 15 digits.
             #[allow(clippy::cast_precision_loss, reason = "less than 2^53")]
             millis => serializer.serialize_f64(
                 self.seconds.saturating_mul(1000).saturating_add(millis.into()) as f64 / 1000.0,

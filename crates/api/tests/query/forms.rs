@@ -1,5 +1,5 @@
 //! Tests with random forms. A well-formed form decodes like its JSON, with the same violations, and
-//! every form gives either a message or one of two errors.
+//! every form gives a message, a `ValidationError` or a `MalformedInput`.
 
 use keystead_api::query::{self, FaultCode, Params, encode_document, parse};
 use keystead_api::shape::{Kind, MessageShape, ValueShape};
