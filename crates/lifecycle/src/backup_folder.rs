@@ -1,5 +1,5 @@
-//! The scheduled backups in `backup.folder`. A backup whose samples file still exists has not
-//! passed its test restore. Other members, clusters and Regions may share the directory.
+//! The scheduled backups in `backup.folder`, which other members, clusters and Regions may share.
+//! A backup's samples file is deleted when the backup passes its test restore.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -12,7 +12,7 @@ use crate::backup_owner::{Owner, Writer, file_names, head, remove, report_others
 
 const TEST_RESTORE_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// The backup directory, as one node sees it.
+/// The backup directory, and the identity of the node that uses it.
 pub(crate) struct BackupFolder {
     pub schedule: Schedule,
     pub owner: Owner,
@@ -25,7 +25,7 @@ pub struct BackupAges {
     pub restored: Option<Duration>,
 }
 
-/// A file with the name of a backup.
+/// A file whose name has the format of a scheduled backup.
 struct BackupFile {
     name: String,
     path: PathBuf,
@@ -41,8 +41,8 @@ impl BackupFolder {
         Some(Self { schedule: server.backups.clone()?, owner })
     }
 
-    /// Returns the backups from before `time` that may contain the cluster's keys. If the directory
-    /// cannot be read, returns the directory itself, because it may hold such backups.
+    /// Returns the backups from before `time` that may contain the cluster's keys. An unreadable
+    /// directory may hold such backups, so its own path is returned in that case.
     pub fn made_before(&self, time: SystemTime) -> Vec<PathBuf> {
         let Ok(found) = self.newest_first() else { return vec![self.schedule.folder.clone()] };
         let since = SystemTime::now().duration_since(time).unwrap_or_default();
@@ -50,8 +50,8 @@ impl BackupFolder {
         old.filter(|file| self.writer(file) != Writer::OtherCluster).map(|file| file.path).collect()
     }
 
-    /// Removes the cluster's oldest backups beyond the retention count. Spares `made`, the newest
-    /// backup that passed its test restore, and backups that another member is testing.
+    /// Removes the cluster's oldest backups beyond the retention count. Always keeps `made`, the
+    /// newest backup that passed its test restore, and backups that another member is testing.
     pub fn remove_old(&self, made: &Path) -> io::Result<()> {
         let (own, others): (Vec<_>, Vec<_>) =
             self.newest_first()?.into_iter().partition(|file| self.is_own(file));
@@ -92,7 +92,8 @@ impl BackupFolder {
         let (now, mut found) = (SystemTime::now(), Vec::new());
         for name in names.into_iter().filter(|name| self.owner.is_backup_name(name)) {
             let path = folder.join(&name);
-            // Check the samples before the backup, because a removal deletes the samples last.
+            // Check the samples file first. Removal deletes it last, so a backup that is being
+            // removed does not look tested.
             let restored = !path.with_extension(SAMPLES).exists();
             let Ok(made) = fs::metadata(&path).and_then(|file| file.modified()) else { continue };
             // A file server's clock may be slightly ahead. A time far in the future comes from a
@@ -113,7 +114,7 @@ impl BackupFolder {
 /// The directory cannot be read.
 pub async fn ages(server: &RegionServer) -> io::Result<BackupAges> {
     let Some(folder) = BackupFolder::of(server) else { return Ok(BackupAges::default()) };
-    // The directory may be on a file server that hangs.
+    // Use a blocking thread, because the directory may be on a file server that hangs.
     let looking = tokio::task::spawn_blocking(move || {
         let age = |restored| folder.newest(restored).map(|file| file.map(|file| file.age));
         Ok(BackupAges { made: age(false)?, restored: age(true)? })

@@ -1,11 +1,11 @@
-//! Identifies this cluster's scheduled backups. Only these are counted and removed.
+//! Identifies this cluster's scheduled backups. Retention counts and removes no other backups.
 //!
-//! The name of a backup is `TIME-CLUSTER-INCARNATION-NODE-REGION.backup`, so no two nodes write the
-//! same file. Versions up to 0.2.0 wrote `TIME-REGION.backup`. The header identifies the writer. If
-//! the node cannot read it, as without `s3:GetObject`, the ids in the name decide.
+//! A backup is named `TIME-CLUSTER-INCARNATION-NODE-REGION.backup`, so no two nodes write the same
+//! file. Versions up to 0.2.0 wrote `TIME-REGION.backup`. The header identifies the writer. If it
+//! is unreadable, for example without `s3:GetObject`, the ids in the name are used.
 //!
-//! A restored or recovered cluster has the id of the original, but does not own its backups: they may have
-//! changes that it lacks, and the original may still run.
+//! A restored or recovered cluster has the original's id but does not own the original's backups.
+//! Those may contain changes that the new cluster lacks, and the original may still be running.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -20,7 +20,7 @@ use crate::backup::Backup;
 /// The number of bytes at the start of a backup that contain its header.
 pub(crate) const HEAD_BYTES: u64 = 256 << 10;
 
-/// A node of a cluster, as the writer of backups.
+/// The identity under which this node writes backups.
 #[derive(Debug, Clone)]
 pub(crate) struct Owner {
     pub cluster: ClusterId,
@@ -34,13 +34,13 @@ pub(crate) struct Owner {
 pub(crate) enum Writer {
     /// A member of this cluster, in this incarnation.
     ThisCluster,
-    /// Another incarnation, or an unknown writer. The file may contain this cluster's keys.
+    /// Another incarnation of this cluster, or an unknown writer. The file may contain our keys.
     Unproven,
     OtherCluster,
 }
 
 impl Owner {
-    /// Returns `None` until the node has a state.
+    /// Returns the identity of `node`, or `None` if its state is not initialised yet.
     pub fn of(view: &View, node: NodeId) -> Option<Self> {
         let (cluster, region) = (view.cluster_id()?, view.region()?.clone());
         Some(Self { cluster, incarnation: view.incarnation(), node, region })
@@ -56,7 +56,7 @@ impl Owner {
         format!("{time}-{cluster}-{incarnation}-{node}-{region}.backup")
     }
 
-    /// Returns the file name for a copy of a backup of this cluster. It always has the ids.
+    /// Returns the file name for a copy of a backup. Adds the ids if `name` has the old format.
     pub fn name_of_copy(&self, name: &str) -> String {
         match self.parts(name) {
             Some((time, None)) => self.name_at(time),

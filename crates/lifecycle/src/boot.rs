@@ -1,4 +1,4 @@
-//! Starts a Region from a data directory and a seal: format, root key, node, first accounts.
+//! Starts a Region: opens or formats its data directory, unwraps the root key and starts the node.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -27,7 +27,6 @@ use crate::diverged::DivergedStates;
 /// Where a Region keeps its data.
 #[derive(Debug, Clone)]
 pub enum DataLocation {
-    /// In a directory.
     Folder(PathBuf),
     /// In memory; lost when the process exits.
     Memory,
@@ -56,7 +55,7 @@ pub struct Setup<'a> {
     pub place: &'a DataLocation,
     /// The disk space that must stay free.
     pub min_free: MinFree,
-    /// The seals of the root key. Any one can unwrap it; a new root key is wrapped by all of them.
+    /// The seals of the root key. Any one can unwrap it, and each wraps a newly created root key.
     pub seals: &'a [Seal],
     /// The root key wrapped by one of `seals`, if another member supplied it.
     pub received_root: Option<SealedRoot>,
@@ -111,7 +110,7 @@ impl<'a> Setup<'a> {
                 None => new_format(self.region, self.seals, &*store)?,
             };
             let server = start(self, store, format.clone()).await?;
-            // A member of a cluster learns its state from the others.
+            // A member of a larger cluster receives its state from the leader instead.
             let alone = server.node().is_new() || server.node().leads();
             if alone && !server.view().is_initialised() {
                 initialise(&server, &format).await?;
@@ -162,13 +161,13 @@ pub fn ensure_key(server: &RegionServer, new: NewKey) -> BoxFuture<'_, Result<()
     })
 }
 
-/// Reads the format of a data location: its cluster and its sealed root keys. Returns `None` if the
-/// location belongs to no cluster.
+/// Reads the `Format` record (cluster identity and wrapped root keys) of a data location. Returns
+/// `None` if the location belongs to no cluster.
 ///
 /// # Errors
 /// See [`RegionError`]. Another process may have the store open.
 pub fn read_format(place: &DataLocation) -> Result<Option<Format>, RegionError> {
-    // Opening a store would create the directory.
+    // Check first, because opening the store would create the directory.
     if matches!(place, DataLocation::Folder(folder) if !folder.join(DATABASE).exists()) {
         return Ok(None);
     }

@@ -1,4 +1,4 @@
-//! Saves a diverged state as a backup in the data directory.
+//! Saves a node's state as a backup in the data directory when it has diverged from the cluster's.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,13 +12,13 @@ use keystead_state::View;
 
 use crate::backup;
 
-/// The file name prefix of these backups.
+/// The file name prefix of the backups of diverged states.
 pub(crate) const PREFIX: &str = "diverged-";
 
 /// An archive that writes diverged states to the data directory.
 #[derive(Debug)]
 pub(crate) struct DivergedStates {
-    /// Locked while a backup is written.
+    /// The data directory. The mutex is held while a backup is written.
     folder: Mutex<PathBuf>,
     keyring: Arc<Keyring>,
 }

@@ -1,7 +1,7 @@
 //! Erases deleted key material from this node's memory and disk, and records that in the state.
 //!
 //! Rewriting the disk costs as much for one key as for many. A node therefore waits for half of the
-//! allowed time, and then erases everything that has been deleted so far.
+//! erasure deadline (`erase_within`), and then erases all material deleted so far in one pass.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -29,7 +29,7 @@ enum Failure {
     NotRecorded(keystead_api::Error),
 }
 
-/// Erases the key material that is deleted from the state, forever.
+/// Runs forever, erasing key material from this node after the state has deleted it.
 pub async fn run_erasures(server: &RegionServer) {
     let mut interval = tokio::time::interval(POLL_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -55,8 +55,8 @@ pub async fn run_erasures(server: &RegionServer) {
     }
 }
 
-/// Whether the oldest pending erasure has waited for half of the allowed time. The node's own clock
-/// counts too, because the Region's clock stops without a leader.
+/// Whether the oldest pending erasure has waited for half of its deadline. Uses the later of the
+/// node's clock and the replicated clock, because the replicated clock stops without a leader.
 fn must_erase(server: &RegionServer, view: &View) -> bool {
     let recorded = view.erasures().erased_through(server.node().id());
     let oldest = view.erasures().after(recorded).next().map(|lost| lost.at);

@@ -1,5 +1,5 @@
-//! The leader's work on custom key stores: it completes connections, and destroys the HSM keys of deleted
-//! KMS keys. Each store has a task of its own, so that a slow one delays nothing else.
+//! The leader's background work for custom key stores: connecting them, and destroying the HSM keys
+//! of deleted KMS keys. Each store has its own task, so that a slow store delays no others.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -80,8 +80,8 @@ async fn connect(server: &RegionServer, store: &KeyStore) -> Result<(), Fault> {
     link.check(cause).await
 }
 
-/// Destroys only HSM keys whose KMS key the state records as deleted. A key that is merely unknown
-/// may be newer than the backup from which the cluster was restored.
+/// Destroys the HSM keys of KMS keys that the state records as deleted. Unknown HSM keys are kept,
+/// because they may be newer than the backup from which the cluster was restored.
 async fn destroy_deleted_keys(server: &RegionServer, store: &KeyStore) {
     let (mut seen, mut pending) = (0, VecDeque::new());
     loop {
@@ -93,7 +93,7 @@ async fn destroy_deleted_keys(server: &RegionServer, store: &KeyStore) {
             .filter(|lost| view.key(&lost.key).is_none());
         pending.extend(deleted.map(|lost| label(&view, &store.id, lost.key)));
         seen = view.erasures().latest();
-        // An old View would keep erased material in memory.
+        // Release the View before waiting, because it would keep erased key material in memory.
         drop(view);
         while let Some(key) = pending.pop_front() {
             if destroy(server, store, &key).await.is_err() {

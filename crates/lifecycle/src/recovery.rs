@@ -34,13 +34,13 @@ use crate::backup::{Backup, BackupError};
 use crate::boot::{DATABASE, SNAPSHOTS};
 use crate::diverged;
 
-/// The name prefix of the directory in which the new store is built and the old store is then kept.
+/// The name prefix of the directory in which recovery builds the new store, then keeps the old one.
 const FORMER: &str = "before-recovery";
 
 /// Why a recovery failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
-    /// The remaining data cannot be read.
+    /// The node's surviving data cannot be read.
     #[error(transparent)]
     Boot(#[from] RegionError),
     #[error(transparent)]
@@ -57,7 +57,6 @@ pub enum RecoveryError {
     /// The format could not be written to the store.
     #[error(transparent)]
     Format(#[from] FormatError),
-    /// A cryptographic operation failed.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
     /// The log contains a command that this release does not know.
@@ -68,7 +67,7 @@ pub enum RecoveryError {
     Rejected(proto::Reason),
 }
 
-/// The remaining state of a cluster, with the keyring that opens it.
+/// The surviving state of a cluster, with the keyring that decrypts it.
 pub struct RecoverySource {
     view: View,
     /// The last log index that the node knew to be committed.
@@ -79,7 +78,6 @@ pub struct RecoverySource {
     others: Vec<String>,
 }
 
-/// The result of a recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recovered {
     /// The id of the cluster's only node.
@@ -93,7 +91,7 @@ impl RecoverySource {
     /// Reads the state from the data directory of a stopped node.
     ///
     /// # Errors
-    /// See [`RecoveryError`]. The node may still be running.
+    /// See [`RecoveryError`]. One cause is that the node is still running.
     pub fn of_folder(
         folder: &Path,
         format: &Format,
@@ -131,8 +129,8 @@ impl RecoverySource {
         &self.view
     }
 
-    /// Returns the addresses, among `seeds` and those known from the disk, at which members of the
-    /// cluster still serve. Two clusters that continue from one state would contradict each other.
+    /// Returns the addresses, among `seeds` and those stored on disk, at which members of the old
+    /// cluster still run. Recovering while they run would create two diverging clusters.
     pub fn live_members<'a>(&'a self, seeds: &'a [String]) -> BoxFuture<'a, Vec<&'a str>> {
         Box::pin(async move {
             let cluster = self.view.cluster_id().zip(self.view.authority());
@@ -154,8 +152,8 @@ impl RecoverySource {
         self.committed_index
     }
 
-    /// Formats a data directory for the node with which the cluster continues, and adds `seals` to
-    /// the cluster's seals. The cluster's earlier data in that directory is moved aside.
+    /// Formats a data directory for the only node of the recovered cluster, and adds `seals` to the
+    /// cluster's seals. The cluster's earlier data in that directory is moved aside.
     ///
     /// # Errors
     /// See [`RecoveryError`]. The directory is unchanged in that case.
@@ -186,7 +184,7 @@ impl RecoverySource {
             Ok(exchange(&draft, &folder.join(DATABASE))?)
         });
         if let Err(error) = made {
-            // At this point the directory contains only the draft.
+            // `aside` contains only the incomplete new store, so it is safe to remove.
             if let Err(error) = fs::remove_dir_all(&aside) {
                 tracing::warn!(%error, path = %aside.display(), "what was begun stays behind");
             }
@@ -227,7 +225,7 @@ impl RecoverySource {
     }
 }
 
-/// Lists the data from before recoveries and repairs that remains in a data directory.
+/// Lists the old data that recoveries and repairs of a diverged state left in a data directory.
 pub fn former_data(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -256,8 +254,8 @@ fn exchange(draft: &Path, database: &Path) -> io::Result<()> {
     })
 }
 
-/// Moves the old snapshots next to the old store. Until then the new node ignores them, because
-/// they end before its log begins. Returns `aside` unless it is empty.
+/// Moves the old snapshots into `aside`, next to the old store. Until then, the new node ignores
+/// them because they end before its log begins. Returns `aside` unless that directory is empty.
 fn set_aside(folder: &Path, aside: &Path) -> io::Result<Option<PathBuf>> {
     let snapshots = folder.join(SNAPSHOTS);
     if snapshots.exists() {

@@ -46,7 +46,7 @@ pub enum RehearsalError {
     Key(KeyId),
 }
 
-/// Encodes a sample of the newest key material of one key of each spec.
+/// Encodes test samples for one key of each key spec, made with the key's newest material.
 pub(super) fn samples(region: &RegionServer, view: &View) -> Result<Vec<u8>, Error> {
     let mut chosen = BTreeMap::<KeySpec, (&Key, &Material)>::new();
     for key in view.all_keys(None) {
@@ -81,7 +81,7 @@ pub fn rehearse<'a>(
 ) -> BoxFuture<'a, Result<usize, RehearsalError>> {
     Box::pin(async move {
         let stored = match fs::read(samples) {
-            // Only the node that wrote a backup has samples, and only until it has tested it.
+            // A samples file exists only on the node that wrote the backup, until its test passes.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             read => read?,
         };

@@ -14,13 +14,13 @@ use keystead_types::{AccountId, KeyId, UnixMillis};
 
 /// How long a domain key is used for wrapping.
 const PERIOD_MS: u64 = 30 * UnixMillis::DAY;
-/// The domain key also rotates after this many log entries. All but rewraps have only a few wraps.
+/// The domain key also rotates after this many log entries. Only rewrap entries wrap many keys.
 const MAX_ENTRIES: u64 = 1 << 28;
 /// Key materials rewrapped per second. The last key of a batch may add a few more.
 const REWRAP_BATCH: usize = 200;
 /// Keys scanned per second. A scan must not delay requests.
 const SCAN_BATCH: usize = 20_000;
-/// The longest time until material wrapped under the previous domain key is applied.
+/// How long after a rotation a command with material under the old domain key may still be applied.
 const MAX_IN_FLIGHT_MS: u64 = 60_000;
 
 /// The progress of rewrapping a Region's key material under its newest domain key.
@@ -39,7 +39,7 @@ pub struct RewrapScan {
     epoch: u32,
     /// The last key scanned; `None` at the start of a pass.
     after: Option<(AccountId, KeyId)>,
-    /// Whether this pass has found no old material, and none was in flight when it began.
+    /// Whether this pass has found no old material, and began after `MAX_IN_FLIGHT_MS` had passed.
     clean: bool,
     finished: bool,
 }
@@ -72,7 +72,7 @@ pub async fn rotate_domain_key(server: &RegionServer) -> Result<(), RegionError>
     let view = server.view();
     let newest = view.domain_keys().last().ok_or(RegionError::NotInitialised)?;
     match server.apply_system(next_domain_key(server, newest.epoch)?).await {
-        // A concurrent request has already rotated it.
+        // A concurrent request has already rotated the domain key.
         Err(RegionError::Rejected(Reason::DomainKeyExists)) => Ok(()),
         result => result,
     }

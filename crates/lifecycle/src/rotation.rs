@@ -7,7 +7,7 @@ use keystead_state::proto::{self, command, outcome};
 use keystead_state::{Key, Outcome, View};
 use keystead_types::UnixMillis;
 
-/// The most keys that one command rotates.
+/// The maximum number of keys that one command rotates.
 const ROTATE_BATCH: usize = 100;
 
 /// Returns the command that rotates the keys that are due, if there are any.
@@ -17,7 +17,7 @@ pub async fn due_rotations(
     now: UnixMillis,
 ) -> Result<Option<command::Operation>, Error> {
     let mut rotations = Vec::new();
-    // A Region that may have been rolled back must not change what related keys share.
+    // Skip multi-Region keys while this Region may be rolled back: related keys share material.
     let is_sure = |key: &Key| {
         let shares = key.multi_region.is_some();
         !shares
@@ -33,8 +33,8 @@ pub async fn due_rotations(
     Ok((!due.rotations.is_empty()).then_some(command::Operation::RotateDueKeys(due)))
 }
 
-/// Writes key rotations to the audit trail. A failure is only logged, because there is no response
-/// that could be withheld.
+/// Writes key rotations to the audit trail. A write failure is only logged, because an automatic
+/// rotation has no client request that could be failed.
 pub fn record_rotations(server: &RegionServer, audit: &AuditTrail, outcome: &Outcome) {
     let Some(outcome::Result::KeysRotated(rotated)) = &outcome.result else { return };
     let view = server.view();

@@ -19,9 +19,9 @@ use crate::backup_folder::{BackupAges, BackupFolder, ages};
 const DRAFT: &str = "part";
 /// How often to check whether a backup is due.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// The longest delay after a failed backup.
+/// The maximum delay before a failed backup is retried.
 const RETRY: Duration = Duration::from_secs(600);
-/// How long to wait for the newest state.
+/// The timeout of the read barrier that precedes a backup.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Makes the scheduled backups forever, if a schedule is configured.
@@ -61,7 +61,7 @@ async fn back_up(server: &Arc<RegionServer>) -> io::Result<()> {
             return Err(io::Error::other(format!("{} exists; check the clock", path.display())));
         }
         if let Err(error) = write_to(&path, &region, &view) {
-            // Otherwise a full disk would stay full.
+            // Remove the partial files, so that they do not keep the disk full.
             drop(fs::remove_file(path.with_extension(DRAFT)));
             drop(fs::remove_file(path.with_extension(SAMPLES)));
             return Err(error);

@@ -15,9 +15,9 @@ use crate::cluster::advance_authority;
 use crate::rewrap::{self, RewrapScan};
 use crate::rotation;
 
-/// The most keys that one command deletes.
+/// The maximum number of keys that one command deletes.
 const DELETE_BATCH: usize = 100;
-/// The most keys whose expired material one command deletes.
+/// The maximum number of keys whose expired material one command deletes.
 const EXPIRE_BATCH: usize = 100;
 /// How often to check for due work. An idle cluster advances its clock every `IDLE_TICK`.
 const DUE_INTERVAL: Duration = Duration::from_secs(1);
@@ -62,7 +62,7 @@ async fn due_work(
     view: &View,
     search: &mut RewrapScan,
 ) -> Vec<command::Operation> {
-    // Do not use this node's own clock, which may be wrong.
+    // Use the Region's time, because this node's own clock may be wrong.
     let now = server.node().time();
     let mut work = Vec::new();
     let keys = refs(view.keys_expired(now).take(EXPIRE_BATCH));
@@ -102,8 +102,8 @@ async fn due_work(
     work
 }
 
-/// Raises the cluster version as soon as every member supports a higher one. From then on, a
-/// release that does not support it cannot be a member.
+/// Raises the cluster version as soon as every member supports a higher one. Afterwards, a node
+/// whose release does not support the new version cannot be a member.
 async fn raise_version(server: &RegionServer) {
     let view = server.view();
     if view.cluster_version() >= CLUSTER_VERSION {
@@ -125,8 +125,8 @@ async fn raise_version(server: &RegionServer) {
     }
 }
 
-/// Reports forever when keys were last used. Sends at most one command per interval, with the uses
-/// for which the state is out of date by an interval or more.
+/// Runs forever, reporting when keys were last used. Proposes at most one command per interval, and
+/// only for uses that are at least an interval newer than the recorded ones.
 pub async fn run_use_reports(server: &RegionServer) {
     let mut interval = tokio::time::interval(server.use_interval);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -139,7 +139,7 @@ pub async fn run_use_reports(server: &RegionServer) {
     }
 }
 
-/// Reports all remaining key usage. A node calls this last before it stops.
+/// Reports all remaining key usage. This is the last step of a node's shutdown.
 pub fn report_last_uses(server: &RegionServer) -> BoxFuture<'_, ()> {
     Box::pin(async move {
         let reporting = async {
@@ -173,7 +173,7 @@ async fn report_uses(server: &RegionServer, least_ms: u64) -> Result<bool, Error
     let mut command = proto::RecordKeyUses { uses, ahead_ms: KEY_USES_AHEAD_MS, identities };
     let version = required_version(&command::Operation::RecordKeyUses(command.clone()));
     if version > view.cluster_version() {
-        // Older members would not understand identity usage. It is reported after the upgrade.
+        // Older members do not support identity usage, so report it after the upgrade.
         seen.clear();
         command.identities.clear();
     }

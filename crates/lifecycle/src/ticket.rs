@@ -10,7 +10,7 @@ pub(crate) const PREFIX: &str = "kjt-";
 /// A join secret or a join token.
 #[derive(Clone)]
 pub struct Ticket {
-    /// The secret that the node proves it knows.
+    /// The secret. The node proves to a member that it knows this value.
     pub secret: Secret,
     /// The SHA-256 of the cluster's CA certificate. Only a token has it.
     pub(super) authority: Option<[u8; 32]>,

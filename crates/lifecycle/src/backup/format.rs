@@ -7,8 +7,8 @@
 //! | header: length, then `keystead.backup.v1.Header` | u32, n |
 //! | records, sealed piece by piece | see [`keystead_crypto::chunked`] |
 //!
-//! Each record is `u16 length ‖ row key ‖ u32 length ‖ value`, in the order of the row keys. The
-//! encrypted chunks are bound to the SHA-256 of everything before them, so a header cannot be
+//! Each record is `u16 length ‖ row key ‖ u32 length ‖ value`, sorted by row key. The SHA-256 of
+//! the magic, version and header is authenticated with the encrypted chunks, so a header cannot be
 //! combined with other records. All integers are big-endian.
 
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -31,9 +31,9 @@ pub mod proto {
 const MAGIC: [u8; 8] = *b"KSTDBKUP";
 
 const VERSION: u32 = 1;
-/// An upper bound for the length of a header.
+/// The maximum length of the header, in bytes.
 const MAX_HEADER: u32 = 1 << 20;
-/// An upper bound for the length of a record.
+/// The maximum length of a record's value, in bytes.
 const MAX_VALUE: u32 = 64 << 20;
 
 /// Why a backup cannot be used.
@@ -45,10 +45,9 @@ pub enum BackupError {
     /// A newer release wrote the backup.
     #[error("the backup has format {0}, this version understands up to {VERSION}: use a newer one")]
     TooNew(u32),
-    /// No seal opens the backup.
+    /// None of the given seals unwraps the backup's root key.
     #[error(transparent)]
     Seal(#[from] SealError),
-    /// A cryptographic operation failed.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
     /// The backup is truncated, unreadable or modified.
@@ -68,7 +67,7 @@ pub struct BackupInfo {
     pub term: u64,
     /// The replicated clock at `index`.
     pub clock: UnixMillis,
-    /// The root key, wrapped by each seal that existed at the time.
+    /// The root key, wrapped by each seal that existed at `index`.
     pub sealed_roots: Vec<SealedRoot>,
 }
 
@@ -112,7 +111,7 @@ impl<R: Read> Backup<BufReader<R>> {
         &self.about
     }
 
-    /// Decrypts the whole state with one of `seals`. Returns it with the header and the keyring.
+    /// Decrypts the backup with one of `seals`. Returns the header, the state and the keyring.
     ///
     /// # Errors
     /// See [`BackupError`].
@@ -149,7 +148,7 @@ impl BackupInfo {
     }
 }
 
-/// Writes a backup of a View. The seals in that View open the backup.
+/// Writes a backup of `view`. Any seal recorded in `view` can later unwrap its root key.
 ///
 /// # Errors
 /// The Region is not initialised, or the output failed.
@@ -171,7 +170,7 @@ pub fn write(view: &View, term: u64, keyring: &Keyring, output: impl Write) -> i
 
     let mut output = BufWriter::with_capacity(1 << 20, output);
     output.write_all(&head)?;
-    // The root key may have been rotated since this View.
+    // Encrypt under the root key of `view`: the keyring may have been rotated since.
     let keyring = keyring.until_epoch(seal::newest_epoch(view.sealed_roots()));
     let whole = StreamContext { keyring: &keyring, purpose: Purpose::Backup, binding: &binding };
     let mut records = SealingWriter::new(whole, output);

@@ -1,6 +1,6 @@
 //! Backups: the whole state of a Region at one log index, encrypted.
 
-// `fuzz` compiles this file too, so it must not use the rest of this crate.
+// The fuzz targets also compile `format.rs`, so it must not use the rest of this crate.
 mod format;
 mod stream;
 #[cfg(test)]

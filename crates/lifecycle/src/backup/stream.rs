@@ -9,10 +9,10 @@ use keystead_region::region::RegionServer;
 use keystead_state::View;
 use tokio::sync::mpsc::{Sender, channel};
 
-/// The most parts queued for the operator. A slow reader delays only the backup.
+/// The maximum number of chunks queued for the client. A slow client delays only the backup.
 const MAX_QUEUED_PARTS: usize = 4;
 
-/// Streams a backup of `view` in parts. The stream ends after an error.
+/// Streams a backup of `view` in chunks. The stream ends after an error.
 pub fn stream(
     region: Arc<RegionServer>,
     view: Arc<View>,

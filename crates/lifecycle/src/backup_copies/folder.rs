@@ -10,13 +10,13 @@ use keystead_types::NodeId;
 
 /// Copies a file atomically: it gets its final name only when it is complete and synced.
 pub(super) fn put(from: &Path, path: &Path, node: NodeId) -> io::Result<()> {
-    // Members that share `backup.folder` copy the same backup.
+    // Use the node id in the temporary name: several members may copy the same backup here.
     let draft = path.with_extension(format!("{node}.part"));
     let copied = fs::copy(from, &draft)
         .and_then(|_| File::open(&draft)?.sync_all())
         .and_then(|()| fs::rename(&draft, path));
     if copied.is_err() {
-        // Otherwise a full disk would stay full.
+        // Remove the partial copy, so that it does not keep the disk full.
         drop(fs::remove_file(&draft));
     }
     copied?;

@@ -1,7 +1,7 @@
 //! Copies scheduled backups to other destinations, so that they survive the loss of the machine.
 //!
-//! Only backups that passed their test restore are copied. Each destination has its own task, so
-//! one that hangs delays only its own copies.
+//! Only backups that passed their test restore are copied. Destinations are served concurrently, so
+//! a destination that hangs does not delay the others.
 
 mod folder;
 #[cfg_attr(not(feature = "s3"), path = "no_s3.rs")]
@@ -23,11 +23,10 @@ use crate::backup_owner::{self, Owner, Writer};
 
 /// How often to check for a new backup.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// The first delay after a failure. It doubles up to `MAX_RETRY_DELAY`.
+/// The first retry delay. It doubles after each failure, up to `MAX_RETRY_DELAY`.
 const RETRY: Duration = Duration::from_secs(5);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(600);
 
-/// A destination for copies.
 enum Store {
     Folder(PathBuf),
     S3(s3::Bucket),

@@ -1,4 +1,4 @@
-//! Replaces `s3` in builds without the AWS SDK.
+//! A stub for the `s3` module in builds without the AWS SDK.
 
 use std::io;
 use std::path::Path;

@@ -30,7 +30,7 @@ impl Bucket {
     /// Creates a client that uses the default credential chain of the AWS SDKs.
     ///
     /// # Errors
-    /// Never fails. Only the replacement in builds without the feature `s3` does.
+    /// Never fails. The `Result` matches the stub in builds without the feature `s3`.
     pub(super) async fn open(place: &S3Location) -> io::Result<Self> {
         let timeouts = TimeoutConfig::builder()
             .connect_timeout(CONNECT_TIMEOUT)
@@ -69,7 +69,7 @@ impl Bucket {
         let request = self.client.get_object().bucket(&self.bucket).key(self.key(name));
         let object = request.range(format!("bytes=0-{}", length - 1)).send().await;
         let (mut body, mut head) = (object.map_err(failed)?.body, Vec::new());
-        // A store may ignore the range.
+        // Stop at `length`, because a store may ignore the range and send the whole object.
         while (head.len() as u64) < length
             && let Some(bytes) = body.try_next().await.map_err(io::Error::other)?
         {

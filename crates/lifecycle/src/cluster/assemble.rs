@@ -27,7 +27,7 @@ use crate::boot::DATABASE;
 use crate::seals::AutomaticSeals;
 use crate::ticket::Ticket;
 
-/// How often the seeds are asked.
+/// How often the seed nodes are polled.
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why a node could not join.
@@ -53,7 +53,7 @@ pub enum AssembleError {
     Authority(#[from] AuthorityError),
 }
 
-/// The settings of a node with an empty data directory that looks for its cluster.
+/// The settings with which a node with an empty data directory finds or creates its cluster.
 pub struct Assembly<'a> {
     pub region: &'a Region,
     pub data_dir: &'a Path,
@@ -62,14 +62,13 @@ pub struct Assembly<'a> {
     /// Addresses at which members may be reached.
     pub seeds: &'a [String],
     pub ticket: &'a Ticket,
-    /// The number of new nodes that together may create a cluster.
+    /// The number of new nodes that must be present before they create a cluster.
     pub expect: Option<usize>,
 }
 
 /// The result of querying the seeds once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum SearchResult {
-    /// This node joined a cluster.
     Joined,
     /// No cluster exists, and this node must create it.
     Bootstrap,
@@ -78,8 +77,8 @@ enum SearchResult {
 }
 
 impl Assembly<'_> {
-    /// Waits until this node has joined a cluster (`true`) or must create it (`false`). Meanwhile
-    /// it answers the greetings of other new nodes.
+    /// Waits until this node has joined a cluster (`true`) or must create one (`false`). Meanwhile,
+    /// the node answers discovery requests from other new nodes.
     ///
     /// # Errors
     /// The cluster that was found cannot be joined.
@@ -127,7 +126,7 @@ impl Assembly<'_> {
                     let Self { region, data_dir, seals, ticket, .. } = self;
                     match join_through(region, data_dir, seals, seed, ticket).await {
                         Ok(()) => return Ok(SearchResult::Joined),
-                        // Its cluster may have left this member behind, so try other seeds.
+                        // This member may be cut off from its cluster, so try the other seeds.
                         Err(AssembleError::Ask(error)) => refused = Some(error),
                         Err(error) => return Err(error),
                     }
@@ -149,7 +148,7 @@ impl Assembly<'_> {
             let why = format!("several new nodes have the name {name}: give each its own `name`");
             return Ok(SearchResult::Pending(why));
         }
-        // The first node by name creates the cluster, and only when all expected nodes are present.
+        // The node whose name sorts first creates the cluster, once all expected nodes are present.
         let complete = self.expect.is_some_and(|expected| new.len() >= expected);
         let first = new.first_key_value().is_some_and(|(first, _)| first == self.name);
         if complete && first {
@@ -165,7 +164,7 @@ pub fn find_member_seed<'a>(
     ticket: Option<&'a Ticket>,
 ) -> BoxFuture<'a, Option<String>> {
     Box::pin(async move {
-        // Without a ticket, send a dummy secret and see how each seed responds.
+        // Without a ticket, send a dummy secret. A member reveals itself by rejecting it.
         let other = Secret::of_token(Vec::new(), &[0; 32]);
         let secret = ticket.map_or(&other, |ticket| &ticket.secret);
         let seeds = addresses(seeds).await;
@@ -179,7 +178,7 @@ pub fn find_member_seed<'a>(
     })
 }
 
-/// Formats an empty directory as a new member of the cluster to which one of the seeds belongs.
+/// Joins the cluster through one of `seeds`, and formats the empty data directory as a member's.
 ///
 /// # Errors
 /// See [`AssembleError`]. Either everything was written, or nothing.
@@ -191,7 +190,8 @@ pub fn join<'a>(
     ticket: &'a Ticket,
 ) -> BoxFuture<'a, Result<(), AssembleError>> {
     Box::pin(async move {
-        // Report every failure: if one member consumes the token and fails, the next rejects it.
+        // Collect every error: if one seed consumes the token and then fails, later seeds only
+        // report that the token is used.
         let mut refusals = Vec::new();
         for seed in &addresses(seeds).await {
             let why = match join::greet(seed, &ticket.secret).await {
@@ -273,8 +273,8 @@ fn format_as_member(
         sealed_roots: admission.roots,
         incarnation: admission.realm.incarnation,
     };
-    // A member whose seals do not open the root key could not start. A member without automatic
-    // seals waits for manual unsealing.
+    // Check the automatic seals, because the node could not start if they do not unwrap the root
+    // key. A node without automatic seals waits for manual unsealing instead.
     if !seals.is_empty() {
         let (opened, failures) = seals.open(&format.sealed_roots);
         let root = seal::unseal(&opened, &format.sealed_roots, format.cluster_id);
@@ -290,17 +290,16 @@ fn format_as_member(
     Ok(())
 }
 
-/// An admission that a member issued for a new node that could not request it directly.
+/// An admission that a member issued in advance, for a node that cannot request one directly.
 pub struct IssuedAdmission {
-    /// The id of the new node.
     pub node: NodeId,
     /// The private key of the new node, PKCS#8.
     pub key: Zeroizing<Vec<u8>>,
-    /// The response that the node would have received.
+    /// The response that a join request would have returned.
     pub admission: Admission,
 }
 
-/// Formats an empty directory as the new member for which an admission was issued.
+/// Formats an empty data directory as a new member's, using an admission issued in advance.
 ///
 /// # Errors
 /// See [`AssembleError`].
@@ -314,7 +313,7 @@ pub fn admit_self(
     format_as_member(region, data_dir, seals, &credentials, issued.admission)
 }
 
-/// The join host of a node that is not a member yet.
+/// Answers join protocol requests on a node that is not a member yet.
 struct NewHost {
     name: String,
     life: u64,

@@ -14,7 +14,7 @@ use rustls_pki_types::PrivatePkcs8KeyDer;
 use time::{Duration, OffsetDateTime};
 use zeroize::Zeroizing;
 
-/// How long the authority's certificate is valid.
+/// How long the CA certificate is valid.
 const AUTHORITY_VALID: Duration = Duration::days(20 * 365);
 /// How long a node's certificate is valid. Members renew theirs after half of this time.
 const NODE_VALID: Duration = Duration::hours(24);
@@ -36,7 +36,7 @@ pub enum AuthorityError {
     /// The CA's private key cannot be decrypted.
     #[error("the key of the cluster's authority cannot be opened")]
     Unreadable,
-    /// The library or the random generator failed.
+    /// The cryptographic library or the random generator failed.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
 }
@@ -52,7 +52,7 @@ impl Authority {
     /// Generates a CA for a cluster.
     ///
     /// # Errors
-    /// The library failed.
+    /// Generating the key or the certificate failed.
     pub fn generate(realm: Realm) -> Result<Self, AuthorityError> {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
         let certificate = parameters(realm.cluster).self_signed(&key)?.der().to_vec();
@@ -106,7 +106,8 @@ pub(super) fn read_key(key: &[u8]) -> Result<KeyPair, AuthorityError> {
     Ok(KeyPair::from_pkcs8_der_and_sign_algo(&key, &PKCS_ECDSA_P256_SHA256)?)
 }
 
-/// Returns the parameters of the CA certificate. Only its name and key identify it as an issuer.
+/// Returns the CA certificate's parameters. As an issuer, the CA is identified by name and key
+/// only.
 fn parameters(cluster: ClusterId) -> CertificateParams {
     let mut parameters = CertificateParams::default();
     let name = format!("Keystead cluster {cluster}");

@@ -1,4 +1,4 @@
-//! Makes a started node a member, and detects when it has been removed.
+//! Adds a started node to the Raft membership, and detects when the node has been removed.
 
 use std::path::Path;
 use std::time::Duration;
@@ -16,8 +16,8 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// How often a member checks whether it has been removed.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Requests membership as a learner or a voter until it is granted, and returns when the node has
-/// been removed. A removed node does not ask again, because that would undo the removal.
+/// Requests membership as a learner or voter until it is granted, then waits until the node is
+/// removed. A removed node does not request membership again, because that would undo the removal.
 pub fn enrol<'a>(region: &'a RegionServer, seeds: &'a [String]) -> BoxFuture<'a, ()> {
     Box::pin(async move {
         become_member(region, seeds).await;
@@ -31,10 +31,10 @@ pub fn enrol<'a>(region: &'a RegionServer, seeds: &'a [String]) -> BoxFuture<'a,
     })
 }
 
-/// Checks that a node may decide alone: its disk may be a copy from before other members joined.
+/// Checks with the seeds that a sole voter's disk is not a copy from before other members joined.
 ///
 /// # Errors
-/// The disk is such a copy, and the node has stopped permanently.
+/// The disk was rolled back to such a copy. The node has stopped permanently.
 pub fn ask_who_joined<'a>(
     region: &'a RegionServer,
     identity: &'a PeerIdentity,
@@ -45,7 +45,7 @@ pub fn ask_who_joined<'a>(
         if seeds.is_empty() || !region.node().leads_as_sole_voter() {
             return Ok(());
         }
-        // The certificate in such a copy may have expired, and nothing else would renew it.
+        // A rolled-back disk may have an expired certificate, which nothing else would renew.
         if let Err(error) = renew(region, identity, data_dir) {
             tracing::warn!(%error, "cannot renew the certificate of this node");
         }

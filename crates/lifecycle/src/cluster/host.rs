@@ -17,14 +17,14 @@ use super::token;
 use crate::cluster::authority::authority_of;
 use crate::seals;
 
-/// How long to wait for a leader with a quorum.
+/// The timeout of the read barrier, which waits for a leader with a quorum.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Answers the requests of nodes that want to join or to be unsealed.
 pub struct MemberHost {
     region: Arc<RegionServer>,
     name: String,
-    /// The audit trail for unsealing other members. `None` disables such unsealing.
+    /// The audit trail that records each unsealing of another member. `None` disables the feature.
     unseals: Option<Arc<AuditTrail>>,
 }
 
@@ -46,7 +46,7 @@ impl MemberHost {
         done.map_err(|error| error.to_string())
     }
 
-    /// Encrypts the root key for the node that generated the public `keys`.
+    /// Encrypts the root key for `node`, to the public `keys` that the node generated.
     fn encrypt_root_key(&self, node: NodeId, keys: &[u8]) -> Result<Vec<u8>, String> {
         let bound = root_message_binding(self.region.node().status().realm.cluster, node);
         let letter = self.region.keyring().seal_root_for_receiver(keys, &bound);
@@ -69,7 +69,7 @@ impl JoinHost for MemberHost {
         let Applicant { node, public_key, letter_keys } = applicant;
         let region = &self.region;
         let Some(token) = token else {
-            // A member that its cluster has left behind must not admit a node to a dead cluster.
+            // Require a quorum: a member that is cut off must not admit a node to a dead cluster.
             let led = region.barrier(Instant::now() + BARRIER_TIMEOUT).await;
             led.map_err(|error| error.to_string())?;
             return admission(region, node, &public_key);
@@ -111,7 +111,7 @@ impl JoinHost for MemberHost {
     }
 }
 
-/// Returns what a new node needs: a certificate, and the root key wrapped by each seal.
+/// Issues an admission for a new node: a certificate, and the root key wrapped by each seal.
 ///
 /// # Errors
 /// A message that explains why the node cannot be admitted.

@@ -25,7 +25,7 @@ const FOLDER: &str = "peer";
 const AUTHORITY: &str = "authority.crt";
 const CERTIFICATE: &str = "node.crt";
 const KEY: &str = "node.key";
-/// Half of a certificate's validity of one day.
+/// The age at which a certificate is renewed: half of its validity of one day.
 const RENEW_AFTER_MS: u64 = UnixMillis::DAY / 2;
 /// How often to check whether a renewal is due.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -39,7 +39,7 @@ pub enum IdentityFileError {
     /// The files are damaged, or contain something else.
     #[error("{cause}; move the folder {folder} away to have this node make new files")]
     Identity { folder: PathBuf, cause: IdentityError },
-    /// A new certificate does not fit this node.
+    /// The renewed certificate is not valid for this node.
     #[error(transparent)]
     Renewal(#[from] IdentityError),
     /// The certificate could not be created.
@@ -60,7 +60,7 @@ impl Credentials {
     /// Generates a key pair for a node.
     ///
     /// # Errors
-    /// The library failed.
+    /// Key generation failed.
     pub fn generate(node: NodeId) -> Result<Self, AuthorityError> {
         Ok(Self { key: KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?, node })
     }
@@ -164,7 +164,7 @@ pub fn run_renewals<'a>(
             if due || step != current {
                 match renew(region, identity, data_dir) {
                     Ok(()) => (renewed, step) = (Some(now), current),
-                    // A node that has just joined learns of the CA within seconds.
+                    // A node that has just joined receives the CA with the state, within seconds.
                     Err(IdentityFileError::Authority(AuthorityError::Missing)) => {}
                     Err(error) if error.to_string() == last_logged => {}
                     Err(error) => {
@@ -196,7 +196,7 @@ pub(super) fn renew(
     }
     let credentials = Credentials::load(region.node().id(), identity.key())?;
     let certificate = authority.sign(credentials.node(), credentials.public_key())?;
-    // Update memory before the disk: a full disk must not cut the node off.
+    // Update memory before the disk, so that a full disk does not disconnect the node.
     identity.trust(&stored.trusted())?;
     identity.renew(&certificate)?;
     credentials.store(data_dir, &certificate, &stored.trusted())?;

@@ -4,8 +4,8 @@
 //! step 1: all members trust both ─► step 2: the new one signs ─► step 3: none trusts the old one
 //! ```
 //!
-//! Each step starts only after every member has completed the previous one. A member that was left
-//! behind could not connect to the others again.
+//! Each step starts only after every member has completed the previous one, because a member that
+//! missed a step could not connect to the others again.
 
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command};
@@ -27,7 +27,6 @@ pub async fn rotate_authority(region: &RegionServer) -> Result<(), IdentityFileE
     region.apply_system(command::Operation::RotateAuthority(operation)).await.map_err(boot)
 }
 
-/// The progress of a CA rotation.
 pub struct Progress {
     /// Whether the last step has been reached.
     pub is_last: bool,

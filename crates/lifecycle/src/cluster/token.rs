@@ -40,7 +40,7 @@ pub fn issue(
     Ok(Zeroizing::new([PREFIX, &URL_SAFE_NO_PAD.encode(&token)].concat()))
 }
 
-/// Derives the secret of a token from its `about` part.
+/// Derives a token's secret from `about`: the token's id, expiry and optional node id.
 pub(super) fn secret_of(region: &RegionServer, about: &[u8]) -> Result<Secret, CryptoError> {
     Ok(Secret::of_token(about.to_vec(), &*region.keyring().join_secret(about)?))
 }

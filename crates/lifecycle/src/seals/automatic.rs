@@ -1,4 +1,4 @@
-//! Automatic seals: seal files, and seals whose key a PKCS#11 token or another KMS encrypts.
+//! Automatic seals: seal files, and seals whose key is encrypted by a PKCS#11 token or another KMS.
 
 use std::path::PathBuf;
 
@@ -7,19 +7,16 @@ use keystead_hsm::{Pkcs11Error, Pkcs11Key};
 
 use super::kms::KmsKey;
 
-/// The automatic seals in a node's configuration. Any one of them suffices. Opening them blocks the
-/// thread, because a token may be slow.
+/// The automatic seals in a node's configuration. Any one of them can unseal the node. The methods
+/// that open seals block the thread, and a PKCS#11 token may be slow.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AutomaticSeals {
-    /// Seal files.
     pub files: Vec<PathBuf>,
-    /// A key in a PKCS#11 token.
     pub pkcs11: Option<Pkcs11Key>,
-    /// A key of another KMS.
     pub kms: Option<KmsKey>,
 }
 
-/// An external service that encrypts the key of a seal with a key that it never reveals.
+/// An external service that encrypts a seal's key under a key that never leaves the service.
 #[derive(Clone, Copy)]
 pub(super) enum KeyProvider<'a> {
     Pkcs11(&'a Pkcs11Key),
@@ -81,9 +78,9 @@ impl AutomaticSeals {
         }
     }
 
-    /// Opens all configured seals, for a new cluster or for one that they may not open yet. A key
-    /// provider that opens none of `roots` gets a new seal. With `make_files`, missing seal files
-    /// are created.
+    /// Opens all configured seals, including those that do not wrap the cluster's root key yet.
+    /// Creates a new seal for each key provider that opens none of `roots`. With `make_files`, also
+    /// creates missing seal files.
     pub fn open_or_make(
         &self,
         roots: &[SealedRoot],
@@ -132,7 +129,7 @@ impl KeyProvider<'_> {
             }
             Self::Kms(kms) => {
                 let encrypted = kms.encrypt(key, id)?;
-                // Permission to encrypt does not imply permission to decrypt.
+                // Test decryption too, because permission to encrypt does not imply it.
                 if *kms.decrypt(&encrypted, id)? != *key {
                     return Err(SealError::External("it decrypts to something else".to_owned()));
                 }

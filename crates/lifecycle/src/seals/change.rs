@@ -13,7 +13,6 @@ use zeroize::Zeroizing;
 
 use super::{AutomaticSeals, SealChangeError, Secrets};
 
-/// A seal to create.
 pub enum NewSeal {
     /// A seal file on this node.
     File(PathBuf),
@@ -32,7 +31,7 @@ pub struct CreatedSeal {
     pub waits: bool,
 }
 
-/// A seal, as a node sees it.
+/// The status of a seal on this node.
 pub struct SealState {
     pub id: String,
     /// The threshold and the total number of shares.
@@ -41,8 +40,8 @@ pub struct SealState {
     pub opens: bool,
 }
 
-/// Wraps the root key with one more seal. With `prepare`, a seal of shares takes effect only once
-/// it is [confirmed](confirm_seal), because the shares may be lost before they reach their holders.
+/// Wraps the root key with an additional seal. With `prepare`, a share-based seal takes effect only
+/// after [`confirm_seal`], because the shares may be lost before they reach their holders.
 ///
 /// # Errors
 /// [`SealChangeError`].
@@ -53,7 +52,7 @@ pub async fn add_seal(
     prepare: bool,
 ) -> Result<CreatedSeal, SealChangeError> {
     let cluster = server.view().cluster_id().ok_or(RegionError::NotInitialised)?;
-    // Deriving a key from a passphrase and calling a token are slow.
+    // Use a blocking thread: passphrase derivation and PKCS#11 calls are slow.
     let made = tokio::task::spawn_blocking(move || make(new, &automatic)).await;
     let (seal, shares) = made??;
     if server.view().sealed_roots().iter().any(|root| seal.matches(root)) {
@@ -71,8 +70,8 @@ pub async fn add_seal(
     Ok(CreatedSeal { id, shares, waits: false })
 }
 
-/// Adds the seal that was prepared on this node, if `shares` open it. With no shares, the caller
-/// asserts that their holders have received them.
+/// Adds the seal that was prepared on this node, after checking that `shares` open it. An empty
+/// `shares` skips the check: the caller asserts that the holders have received their shares.
 ///
 /// # Errors
 /// [`SealChangeError`]. Nothing has changed in that case.
@@ -112,8 +111,8 @@ pub async fn add_sealed_root(
     Ok(server.apply_system(command::Operation::ChangeSeals(change)).await?)
 }
 
-/// Returns the seals that would remain after `remove`, if this node has opened none of them. In
-/// that case nothing proves that they can be opened.
+/// Returns the seals that would remain after removing `remove`, but only if this node has opened
+/// none of them, so that there is no proof that any of them works.
 pub fn unverified_remaining_seals(
     server: &RegionServer,
     remove: &[String],

@@ -17,13 +17,13 @@ pub enum SealChangeError {
     /// A seal cannot be created or opened.
     #[error(transparent)]
     Seal(#[from] SealError),
-    /// The library or the random generator failed.
+    /// The cryptographic library or the random generator failed.
     #[error(transparent)]
     Crypto(#[from] CryptoError),
     /// A share or a passphrase is wrong.
     #[error(transparent)]
     Secret(#[from] SecretError),
-    /// The work was cancelled.
+    /// The blocking task was cancelled.
     #[error(transparent)]
     Cancelled(#[from] JoinError),
     #[error("{0} is already a seal of the root key")]
@@ -40,16 +40,16 @@ pub enum SealChangeError {
         first, or run this on a node that can use one of them"
     )]
     NoneLeft,
-    /// The newest state is unknown.
+    /// The read barrier failed, so the node may not have the latest state.
     #[error("{0}; nothing was changed")]
     Unavailable(#[from] Unavailable),
     /// The root key was prepared on another node, or before this node started.
     #[error("the root key has changed meanwhile; nothing was changed: run the command again")]
     PreparedRootLost,
-    /// A member that was removed in the meantime may know the next root key.
+    /// The membership changed after the preparation. A removed member may know the next root key.
     #[error("the members have changed meanwhile; nothing was changed: run the command again")]
     MembersChanged,
-    /// A majority of the members would be left sealed.
+    /// Too few members received the next root key: a majority would be left sealed.
     #[error(
         "cannot reach enough members to distribute the new root key; nothing was changed: try \
         again when they are reachable"
@@ -75,7 +75,7 @@ pub enum SealChangeError {
         /// Why this node failed to open its configured seals.
         open_errors: Vec<SealError>,
     },
-    /// A manual seal would remain, but needs a new passphrase or new shares.
+    /// The next root key needs a new passphrase or new shares to replace this manual seal.
     #[error("{remedy}, or remove {id} first; nothing was changed")]
     NeedsManualSeal {
         id: String,

@@ -1,4 +1,4 @@
-//! A sealed node: it cannot read its data until one of its seals is opened.
+//! Sealing and unsealing. A sealed node cannot read its data until one of its seals is opened.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -22,7 +22,8 @@ use crate::ticket::Ticket;
 const SEALED_MARKER: &str = "sealed";
 /// How often automatic seals that failed to open are retried.
 const RETRY: Duration = Duration::from_secs(5);
-/// The wait before manual unsealing is offered. Exceeds the KMS timeout, so a KMS error is logged.
+/// How long automatic unsealing may take before manual unsealing is offered. Longer than the KMS
+/// timeout, so that a KMS error is logged first.
 const AUTO_UNSEAL_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Why a node was not sealed or unsealed.
@@ -31,7 +32,7 @@ pub enum GateError {
     /// The node already has its root key, or is not waiting for it yet.
     #[error("this node is not sealed")]
     NotSealed,
-    /// The rate limit against guessing was reached.
+    /// The limit on wrong secrets per minute was reached.
     #[error("too many wrong passphrases or shares; try again in one minute")]
     TooMany,
     /// The passphrase or share is wrong.
@@ -79,7 +80,7 @@ struct GateState {
 }
 
 impl Gate {
-    /// Creates the gate of the node with this data directory, automatic seals and seeds.
+    /// Creates the gate for a node. `folder` is the node's data directory.
     pub fn new(folder: &Path, automatic: AutomaticSeals, seeds: &[String]) -> Self {
         Self {
             folder: folder.to_owned(),
@@ -96,8 +97,8 @@ impl Gate {
         &self.automatic
     }
 
-    /// Waits for a seal that opens the root key. Automatic seals are tried unless an operator
-    /// sealed the node. If none opens, waits for a passphrase or shares too.
+    /// Waits for a seal that unwraps the root key. Tries the automatic seals, unless an operator
+    /// sealed the node. If none of them works, also accepts a passphrase or shares.
     ///
     /// # Errors
     /// No seal file opens the root key, and no manual seal or key provider could open it later.
@@ -138,12 +139,12 @@ impl Gate {
                     last_logged = why;
                 }
                 lock(&self.state).waiting = Some(format.clone());
-                // Check again after a wake-up or a timeout.
+                // Wait until an operator unseals the node or the next retry is due.
                 let _ = tokio::time::timeout(RETRY, self.wake.notified()).await;
                 lock(&self.secrets).forget_old();
                 let opened = lock(&self.state).opened.take();
                 if let Some(opened) = opened {
-                    // Opening a seal also lifts an operator's order to stay sealed.
+                    // A manual unseal also removes the marker that keeps the node sealed.
                     if let Err(error) = self.remove_sealed_marker() {
                         tracing::warn!(
                             %error,
@@ -176,7 +177,7 @@ impl Gate {
         opened
     }
 
-    /// Whether the node waits for a seal to be opened.
+    /// Whether the node is sealed and waiting to be unsealed.
     pub fn is_waiting(&self) -> bool {
         lock(&self.state).waiting.is_some()
     }
@@ -188,7 +189,7 @@ impl Gate {
         Some(SealedStatus { roots, progress })
     }
 
-    /// Tries a passphrase or a share. This may be slow.
+    /// Submits a passphrase or a share. Key derivation may make this call slow.
     ///
     /// # Errors
     /// See [`GateError`].
@@ -270,7 +271,7 @@ impl Gate {
         Ok(())
     }
 
-    /// Returns a channel that becomes true when the node must stop and wait sealed.
+    /// Returns a channel that becomes `true` when an operator seals the node, which must then stop.
     pub fn subscribe_to_sealing(&self) -> watch::Receiver<bool> {
         self.closing.subscribe()
     }
@@ -327,7 +328,7 @@ fn first_that_opens(
         let texts: Vec<String> = failures.iter().map(ToString::to_string).collect();
         return Err(SealError::External(texts.join("; ")));
     }
-    // If no seal failed to open, `unseal` reports why the opened ones do not fit.
+    // If every seal opened, let `unseal` report why none of them unwraps the root key.
     Err(failures.into_iter().next().unwrap_or_else(|| {
         let failure = seal::unseal(&others, roots, cluster).err();
         failure.unwrap_or(SealError::None)

@@ -34,10 +34,10 @@ pub struct KmsKey {
 }
 
 impl KmsKey {
-    /// Names a key by its id or ARN, its Region, and the endpoint of that Region.
+    /// Creates a reference to a key from its id or ARN, its Region and the Region's endpoint.
     ///
     /// # Errors
-    /// Never fails. Only the replacement in builds without the feature `kms-seal` does.
+    /// Never fails. The `Result` matches the stub in builds without the feature `kms-seal`.
     pub fn new(
         key: String,
         region: String,
@@ -84,7 +84,7 @@ impl KmsKey {
             .region(Region::new(self.region.clone()))
             .timeout_config(timeouts);
         let mut config = aws_sdk_kms::config::Builder::from(&found.load().await);
-        // Set even `None`: the environment may name another endpoint, perhaps this cluster's own.
+        // Set the endpoint even to `None`, to override the environment: it may name this cluster.
         config.set_endpoint_url(self.endpoint.clone());
         Client::from_conf(config.build())
     }
@@ -106,7 +106,7 @@ impl KmsKey {
             runtime.shutdown_background();
             answer.map_err(|error| self.failed(reason(&error)))
         };
-        // The SDK may log a whole request, which contains the key.
+        // Disable logging, because the SDK may log a whole request, which contains the seal's key.
         let waiting = || with_default(NoSubscriber::default(), waiting);
         let answered = thread::scope(|scope| scope.spawn(waiting).join());
         answered.unwrap_or_else(|_| Err(self.failed("the call ended early")))
@@ -119,7 +119,7 @@ impl KmsKey {
     }
 }
 
-/// Returns the KMS's message or the root cause. The full error may hold a response with a key.
+/// Returns the KMS's error message or the root cause. The full error could include a plaintext key.
 fn reason<E: Error + ProvideErrorMetadata + 'static>(error: &SdkError<E>) -> String {
     if let (Some(code), Some(message)) = (error.code(), error.message()) {
         return format!("{code}: {message}");

@@ -1,4 +1,4 @@
-//! The seals of the root key: automatic seals, and manual seals for which a node waits.
+//! The seals that protect the root key: automatic seals, and manual seals that an operator opens.
 //!
 //! ```text
 //! start ─► automatic seals ─► root key ─► the node runs

@@ -1,4 +1,4 @@
-//! Replaces `kms` in builds without the AWS SDK.
+//! A stub for the `kms` module in builds without the AWS SDK.
 
 use keystead_crypto::seal::SealError;
 use zeroize::Zeroizing;

@@ -1,4 +1,4 @@
-//! Keeps all automatic seals of a running node open: the next root key may be under any of them.
+//! Keeps a running node's automatic seals open, because any of them may wrap the next root key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,8 +15,8 @@ use super::AutomaticSeals;
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The first delay before a seal that failed to open is retried.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// The longest delay between retries. The key provider may belong to another node, and it logs
-/// every request.
+/// The maximum retry delay. It is long because the seal may be meant for another node, and the key
+/// provider logs every request.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(960);
 /// How often a new member checks whether it has received the state.
 const POLL: Duration = Duration::from_secs(1);

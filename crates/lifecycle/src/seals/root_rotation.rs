@@ -1,5 +1,5 @@
-//! Rotates the root key while the Region runs, and rewraps everything under the old one. The old
-//! seals and an old copy of the data then reveal nothing that is written afterwards.
+//! Rotates the root key while the Region runs, and rewraps everything that the old key wrapped. The
+//! old seals and an old copy of the data then reveal nothing that is written afterwards.
 //!
 //! ```text
 //! prepare ─► new root key, new shares ─► the operator hands them out ─► commit
@@ -24,7 +24,7 @@ use zeroize::Zeroizing;
 
 use super::{AutomaticSeals, SealChangeError};
 
-/// How long to wait for the newest state.
+/// The timeout of the read barrier.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The manual seals for the next root key.
@@ -48,7 +48,7 @@ pub async fn prepare_root(
     let cluster = view.cluster_id().ok_or(RegionError::NotInitialised)?;
     let roots = view.sealed_roots().to_vec();
     let replaced = roots.iter().map(|root| root.seal_id.clone()).collect();
-    // Deriving a key from a passphrase and calling a token are slow.
+    // Use a blocking thread: passphrase derivation and PKCS#11 calls are slow.
     let made = tokio::task::spawn_blocking(move || next_seals(&roots, manual, &automatic));
     let NextSeals { seals, shares, elsewhere, open_errors } = made.await??;
     let (members, root) = (members(server), Arc::new(server.keyring().next_root()?));
@@ -71,7 +71,7 @@ pub async fn prepare_root(
 }
 
 /// Activates the root key that was prepared on this node. Returns the members that did not receive
-/// it. Such a member continues if one of its open seals unwraps the key, and is sealed otherwise.
+/// the key. Each keeps running if one of its open seals unwraps the key, and is sealed otherwise.
 ///
 /// # Errors
 /// [`SealChangeError`].
@@ -137,9 +137,10 @@ fn rewrap_domain_keys(
 /// The seals of the next root key.
 struct NextSeals {
     seals: Vec<Seal>,
-    /// The shares of the new seal of shares, if there is one.
+    /// The shares of the new share-based seal, if there is one.
     shares: Vec<Share>,
-    /// The ids of remaining seals that this node cannot open.
+    /// The ids of the automatic seals that this node cannot open. Another member must wrap for
+    /// them.
     elsewhere: Vec<String>,
     /// Why this node failed to open its configured seals.
     open_errors: Vec<SealError>,

@@ -26,7 +26,6 @@ impl FailedAttempts {
         self.0.len() >= MAX_FAILURES_PER_MINUTE
     }
 
-    /// Records a failed attempt.
     pub fn note(&mut self) {
         self.0.push_back(Instant::now());
     }
@@ -65,8 +64,8 @@ pub struct Secrets {
 }
 
 impl Secrets {
-    /// Tries a passphrase or a share on a cluster's root key, which may take about 0.1 s per seal.
-    /// Returns the seal once it is open.
+    /// Submits a passphrase or a share for a cluster's root key, which may take about 0.1 s per
+    /// seal. Returns the progress, and the seal once it is open.
     ///
     /// # Errors
     /// See [`SecretError`]. A wrong share does not discard the earlier ones.
@@ -90,7 +89,7 @@ impl Secrets {
         Ok((progress, opened))
     }
 
-    /// Returns the progress of opening a seal of shares, if a share has been submitted.
+    /// Returns the progress of opening a share-based seal, if a share has been submitted.
     pub fn progress(&mut self, roots: &[SealedRoot]) -> Option<Progress> {
         self.forget_old();
         let seal_id = self.shares.first()?.seal_id();
