@@ -26,13 +26,12 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 
-/// Connects to one endpoint of each peer at a time, and moves to the next after a failure.
+/// A gRPC transport that uses one endpoint per peer, and switches to the next after a failure.
 pub struct GrpcRegionTransport {
     identity: Arc<PeerIdentity>,
     links: Mutex<BTreeMap<Region, Link>>,
 }
 
-/// The connection to one peer.
 struct Link {
     peer: RegionPeer,
     /// The index of the current endpoint. It is incremented after each failure.

@@ -1,8 +1,8 @@
 //! The protocol by which Regions synchronise their multi-Region keys.
 //!
-//! A Region's leader delivers its outbox to each peer: it greets the peer, encrypts the messages to
-//! the keys in the peer's welcome, and removes the messages that the peer has applied. Security
-//! does not rely on the connection; see `proto/keystead/region/v1`.
+//! A Region's leader delivers its outbox to each peer. It sends a `Greeting`, encrypts its messages
+//! to the public keys in the peer's `Welcome`, and removes the messages that the peer has applied.
+//! Security does not rely on the connection; see `proto/keystead/region/v1`.
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
@@ -45,7 +45,7 @@ pub mod wire {
     tonic::include_proto!("keystead.region.v1");
 }
 
-/// The binding of the encrypted Region identity. No access key has this id.
+/// The associated data of the encrypted Region identity. It cannot collide with an access key id.
 const IDENTITY_BINDING: &[u8] = b"region identity";
 
 /// Why an exchange between two Regions failed.
@@ -57,16 +57,16 @@ pub enum ExchangeError {
     NoIdentity,
     #[error("the other region is not connected with this one")]
     UnknownPeer,
-    /// A statement is not from the peer to this Region, or does not answer the request.
+    /// A signed message has a wrong signature, sender or recipient, or does not match the request.
     #[error("a statement of the peer does not hold")]
     Statement,
     /// The session is unknown, used or expired.
     #[error("there is no such session")]
     Session,
-    /// A sealed message cannot be decrypted or decoded.
+    /// An encrypted payload cannot be decrypted or decoded.
     #[error("a letter of the peer cannot be read")]
     Letter,
-    /// The library or the random generator failed.
+    /// The cryptographic library or the random generator failed.
     #[error("the cryptography failed")]
     Crypto,
     /// A command was not acknowledged, or the read barrier failed.
@@ -148,7 +148,7 @@ pub fn add_peer(
     })
 }
 
-/// A node's side of the protocol with the peers of its Region.
+/// A node's endpoint of the protocol between Regions. It sends to and receives from all peers.
 pub struct Exchange {
     region: Arc<RegionServer>,
     audit: Arc<AuditTrail>,

@@ -32,7 +32,7 @@ const MAX_CONNECTIONS: usize = 256;
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long calls in progress may continue when the node stops.
 const GRACE: Duration = Duration::from_secs(2);
-/// The size limit of a gRPC message: a sealed message and its envelope.
+/// The size limit of a gRPC message, which holds an encrypted payload and its envelope.
 pub(super) const MAX_MESSAGE: usize = 4 << 20;
 
 /// A bound listener for other Regions.
@@ -78,7 +78,7 @@ impl RegionListener {
         self.listener.address()
     }
 
-    /// Answers the nodes of peers until `stop` resolves.
+    /// Serves requests from the nodes of peer Regions until `stop` resolves.
     pub fn serve(self, stop: BoxFuture<'_, ()>) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let calls = RpcHandlers { exchange: Arc::clone(&self.exchange) };
@@ -91,7 +91,7 @@ impl RegionListener {
     }
 }
 
-/// Returns the peer Region to whose node this certificate chain belongs, if any.
+/// Returns the peer Region whose node presented this certificate chain, if any.
 fn peer_of(region: &RegionServer, chain: &[CertificateDer<'_>]) -> Option<Region> {
     let view = region.view();
     let mut peers = view.region_peers();
@@ -148,14 +148,14 @@ impl ClientCertVerifier for PeerCertVerifier {
     }
 }
 
-/// The service that answers the nodes of peers.
+/// The HTTP service for connections from the nodes of peer Regions.
 struct PeerService {
     region: Arc<RegionServer>,
     calls: RegionPeersServer<RpcHandlers>,
 }
 
 impl Service for PeerService {
-    /// The caller's Region. The handshake rejects `None`, and so would every call.
+    /// The caller's Region. `None` is not a peer: the handshake fails, and every call would too.
     type ConnectionInfo = Option<Region>;
 
     fn connection_info(
@@ -188,7 +188,7 @@ struct RpcHandlers {
 }
 
 impl RpcHandlers {
-    /// Rejects a statement whose sender is not the Region that made the connection.
+    /// Rejects a signed message whose sender is not the Region that opened the connection.
     fn check_sender(&self, request: &tonic::Request<Signed>) -> Result<(), Status> {
         let caller = request.extensions().get::<Region>();
         let view = self.exchange.region().view();

@@ -1,4 +1,4 @@
-//! Queries about a replica key, sent to the Region that has it.
+//! Queries about a replica key, sent to the replica's Region.
 
 use keystead_state::proto::Reason;
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ use crate::{Exchange, ReplicaDetails};
 
 /// The timeout for a query, across all nodes of the peer.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(6);
-/// The most nodes of a peer that are tried, one after the other.
+/// The maximum number of a peer's nodes that a query tries in turn.
 const MAX_NODES_TRIED: usize = 3;
 
 impl Exchange {

@@ -15,11 +15,11 @@ use super::session::Session;
 use super::wire::{Delivery, Greeting, Receipt, Signed, Telling, Welcome};
 use crate::Exchange;
 
-/// How long to wait for a fresh View.
+/// The timeout of the read barrier.
 pub(super) const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Exchange {
-    /// Answers a greeting with the public keys for one sealed message.
+    /// Answers a `Greeting` with a `Welcome`, which has the public keys for one encrypted payload.
     ///
     /// # Errors
     /// See [`ExchangeError`].
@@ -41,7 +41,7 @@ impl Exchange {
         Ok(signed)
     }
 
-    /// Applies the messages of a peer's delivery, and returns a receipt for those that are applied.
+    /// Applies the messages in a peer's `Delivery`. Returns a `Receipt` for the applied messages.
     ///
     /// # Errors
     /// See [`ExchangeError`].
@@ -80,8 +80,8 @@ impl Exchange {
 }
 
 impl Exchange {
-    /// Writes the changes that peers made to keys to the audit trail. A failure is only logged,
-    /// because the result cannot be withheld from the peer.
+    /// Writes the changes that peers made to keys to the audit trail. A write failure is only
+    /// logged, because the peer must still receive its receipt.
     fn record_received(&self, audit: &AuditTrail, received: &proto::MessagesReceived) {
         let view = self.region.view();
         for (keys, operation) in [

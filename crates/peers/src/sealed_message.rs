@@ -1,4 +1,4 @@
-//! Converts messages between their stored form (wrapped key material) and their sent form (plain).
+//! Unwraps the key material in outgoing messages, and wraps the key material in incoming ones.
 
 use keystead_crypto::material::{KeyMaterial, MaterialBinding};
 use keystead_state::proto::region_message::Kind;

@@ -19,9 +19,9 @@ use super::wire::{Delivery, Greeting, Receipt, Signed, Telling, Welcome};
 use super::{ExchangeError, RegionTransport};
 use crate::Exchange;
 
-/// How often a leader with an empty outbox greets a peer.
+/// How often a leader with an empty outbox sends a heartbeat (a `Greeting`) to a peer.
 const HEARTBEAT: Duration = Duration::from_secs(2);
-/// How often the other nodes greet a peer, so that each can report whether it is reachable.
+/// How often a non-leader sends a heartbeat, so that it can report whether the peer is up.
 const FOLLOWER_HEARTBEAT: Duration = Duration::from_secs(10);
 /// How often the outbox is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -44,7 +44,7 @@ impl Exchange {
                 let stays = view.region_peer(region).is_some() && !sender.is_finished();
                 if !stays {
                     sender.abort();
-                    // Otherwise the alerts about a lost peer would continue after its removal.
+                    // Reset the metrics, so that alerts about a lost peer end when it is removed.
                     metrics::region_lag(region, 0, 0);
                     metrics::region_unreachable(region, 0);
                 }
@@ -139,7 +139,7 @@ impl Exchange {
         Ok(&**transport)
     }
 
-    /// Greets a peer. Returns its welcome and the bytes to which the session's message is bound.
+    /// Opens a session with a peer. Returns the `Welcome` and the associated data for the payload.
     pub(super) async fn greet(
         &self,
         transport: &dyn RegionTransport,
@@ -156,7 +156,7 @@ impl Exchange {
         Ok((welcome, answer.statement))
     }
 
-    /// Verifies and decodes a statement, which must come from `peer`.
+    /// Verifies and decodes a signed message, which must come from `peer`.
     pub(super) fn read_from<S: super::statement::Statement>(
         &self,
         view: &View,
@@ -167,8 +167,8 @@ impl Exchange {
         if from.region == peer.region { Ok(statement) } else { Err(ExchangeError::Statement) }
     }
 
-    /// Resynchronises, and returns `true`, if this Region was rolled back or a rolled-back peer
-    /// asks for it.
+    /// Resynchronises with a peer if this Region was rolled back, or if a rolled-back peer requests
+    /// it. Returns whether a resynchronisation was needed.
     async fn resynchronise(
         &self,
         view: &View,

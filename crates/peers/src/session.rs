@@ -1,4 +1,4 @@
-//! Sessions offered to peers. Each is valid for one delivery, within a minute.
+//! Sessions that peers have opened. Each is valid for one request, within a minute.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -7,16 +7,16 @@ use std::time::{Duration, Instant};
 use keystead_crypto::region::Receiver;
 use keystead_types::Region;
 
-/// How long a session waits for its delivery.
+/// How long an unused session stays valid.
 const SESSION_LIFETIME: Duration = Duration::from_secs(60);
-/// The most open sessions. The oldest is evicted first.
+/// The maximum number of open sessions. The oldest is evicted first.
 const MAX_SESSIONS: usize = 256;
 
-/// A session that waits for its delivery.
+/// An open session that the peer has not used yet.
 pub(super) struct Session {
     pub(super) peer: Region,
     pub(super) receiver: Receiver,
-    /// The bytes to which the sealed message is bound.
+    /// The associated data (AAD) of the encrypted payload.
     pub(super) bound: Vec<u8>,
     since: Instant,
 }

@@ -1,4 +1,4 @@
-//! Statements: signed messages that name their sender and their recipient.
+//! Signs and verifies protocol messages. Each message names its sender and its recipient.
 
 use std::sync::Arc;
 
@@ -9,9 +9,9 @@ use super::ExchangeError;
 use super::wire::{Answer, Between, Delivery, Greeting, Question, Receipt, Signed, Welcome};
 use crate::Exchange;
 
-/// A kind of statement.
+/// A type of protocol message that is sent with a signature.
 pub(super) trait Statement: prost::Message + Default {
-    /// The label that ties a signature to this kind of statement.
+    /// The label that makes a signature valid for this message type only.
     const LABEL: &'static str;
 
     fn between(&self) -> Option<&Between>;
@@ -35,13 +35,13 @@ statements!(
 );
 
 impl Exchange {
-    /// Returns the sender and the recipient of a statement from this Region to a peer.
+    /// Returns the sender and recipient ids for a message from this Region to `peer`.
     pub(super) fn between(&self, view: &View, peer: &RegionPeer) -> Result<Between, ExchangeError> {
         let from = view.cluster_id().ok_or(ExchangeError::NoIdentity)?;
         Ok(Between { from: from.bytes().to_vec(), to: peer.cluster.bytes().to_vec() })
     }
 
-    /// Signs a statement with this Region's identity.
+    /// Signs a message with this Region's identity.
     pub(super) fn sign<S: Statement>(
         &self,
         view: &View,
@@ -56,7 +56,7 @@ impl Exchange {
         Ok(Signed { from, statement, signature })
     }
 
-    /// Verifies and decodes a statement from a peer to this Region. Returns it with the peer.
+    /// Verifies and decodes a signed message to this Region. Returns the sender and the message.
     pub(super) fn read_statement<S: Statement>(
         &self,
         view: &View,

@@ -1,4 +1,4 @@
-//! The transport of statements to peers.
+//! The transport of signed messages to peers.
 
 use std::sync::{Arc, Weak};
 
@@ -9,22 +9,22 @@ use keystead_state::RegionPeer;
 use super::wire::Signed;
 use super::{Exchange, ExchangeError, NewRegionPeer, add_peer, ensure_identity};
 
-/// Sends statements to a peer and returns its responses. The transport is not trusted.
+/// Sends signed messages to a peer and returns its responses. The transport is not trusted.
 #[async_trait::async_trait]
 pub trait RegionTransport: Send + Sync {
-    /// Sends a greeting and returns the welcome.
+    /// Sends a `Greeting`, which opens a session, and returns the peer's `Welcome`.
     ///
     /// # Errors
     /// The peer is unreachable, or does not respond.
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError>;
 
-    /// Sends a delivery to the node that gave the welcome, and returns the receipt.
+    /// Sends a `Delivery` to the node that opened the session, and returns its `Receipt`.
     ///
     /// # Errors
     /// The peer is unreachable, or does not respond.
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError>;
 
-    /// Sends a question and returns the answer.
+    /// Sends a `Question` about a replica key and returns the peer's `Answer`.
     ///
     /// # Errors
     /// The peer does not respond; [`ExchangeError::TooOld`] if it does not support questions.

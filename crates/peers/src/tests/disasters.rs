@@ -1,5 +1,5 @@
-//! The link between two Regions breaks, one is lost, and the other fails over. Every ciphertext
-//! must decrypt wherever its key material can be known, and finally in both Regions.
+//! Random tests in which the link between two Regions breaks and one fails over. A ciphertext must
+//! decrypt in each Region that can have its key material, and in both once the link is restored.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,7 +21,7 @@ use crate::wire::Signed;
 const WORLDS: u64 = 3;
 const DISASTERS: usize = 4;
 const KEYS: usize = 3;
-/// The number of operations before each disaster, and again during it.
+/// The number of operations before each outage, and again during the outage.
 const STEPS: usize = 8;
 
 struct BreakableTransport {
@@ -77,7 +77,7 @@ fn opens(region: &RegionServer, id: KeyId, ciphertext: &[u8]) -> bool {
     blob::decrypt(&material, &parsed, &CanonicalContext::empty()).is_ok()
 }
 
-/// Runs a random operation on a key in a Region, and adds any ciphertext to `kept`.
+/// Runs a random operation on a key in a Region, and appends any new ciphertext to `kept`.
 async fn act(region: &RegionServer, id: KeyId, random: &mut Rng, kept: &mut Vec<(KeyId, Vec<u8>)>) {
     match random.usize(0..6) {
         0 => drop(rotate(region, id).await),

@@ -1,4 +1,4 @@
-//! Lost, duplicated or delayed statements neither lose a change nor apply it twice.
+//! Tests that dropped, duplicated or delayed messages neither lose a change nor apply it twice.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -20,7 +20,7 @@ const WORLDS: u64 = 3;
 const STEPS: usize = 60;
 const KEYS: usize = 4;
 
-/// A transport that loses, duplicates and delays statements until `good` is set.
+/// A transport that drops, duplicates and delays messages until `faults_disabled` is set.
 struct UnreliableTransport {
     honest: LocalRegionTransport,
     random: Mutex<Rng>,
@@ -90,7 +90,7 @@ impl RegionTransport for UnreliableTransport {
     }
 }
 
-/// Returns the Region that is a key's primary, if exactly one is.
+/// Returns the primary Region of a key, or `None` unless there is exactly one.
 fn primary(world: &World, id: KeyId) -> Option<&Arc<RegionServer>> {
     let is_primary = |region: &RegionServer| {
         region.view().key(&id).is_some_and(|key| key.as_primary().is_some())

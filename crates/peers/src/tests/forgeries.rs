@@ -1,4 +1,4 @@
-//! A Region accepts no forged or replayed statement.
+//! Tests that a Region rejects forged and replayed messages.
 
 use std::sync::{Arc, Mutex};
 
@@ -22,7 +22,7 @@ fn shared_of(view: &View, peer: &str, id: KeyId) -> impl PartialEq + std::fmt::D
     (view.region_stream(&peer).copied(), view.key(&id).cloned(), view.outbox_len(&peer))
 }
 
-/// Forges a statement: flips a bit, truncates it, or mixes it with another statement.
+/// Forges a signed message: flips a bit, truncates it, or mixes it with another message.
 fn altered(random: &mut Rng, said: &[(Kind, Signed)], of: &Signed) -> Signed {
     let mut forged = of.clone();
     let other = &said[random.usize(0..said.len())].1;
@@ -164,7 +164,7 @@ async fn no_altered_answer_is_believed() {
     assert_eq!(world.there.view().key(&id).unwrap().materials.len(), 2);
 }
 
-/// Statements signed by a Region that is not a peer are rejected, whichever sender they name.
+/// Messages signed by a Region that is not a peer are rejected, whichever sender they name.
 #[tokio::test]
 async fn a_stranger_is_not_heard() {
     let world = World::new(|inner| Arc::new(inner)).await;
@@ -186,7 +186,7 @@ async fn a_stranger_is_not_heard() {
     }
 }
 
-/// A statement of one kind is rejected as another kind, even if its bytes decode as that kind.
+/// A message signed as one type is rejected as another type, even if its bytes decode as both.
 #[tokio::test]
 async fn a_statement_is_of_one_kind() {
     let world = World::new(|inner| Arc::new(inner)).await;

@@ -1,4 +1,4 @@
-//! An eavesdropper on all traffic between Regions learns nothing.
+//! Tests that the traffic between Regions reveals nothing to an eavesdropper.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use prost::Message;
 
 use super::world::{Recorder, THERE, Transcript, World, create_key, promote, replicate, rotate};
 
-/// Whether `what` occurs in `bytes`.
+/// Whether `needle` occurs in `bytes`.
 fn is_in(what: &[u8], bytes: &[u8]) -> bool {
     bytes.windows(what.len()).any(|window| window == what)
 }
@@ -45,7 +45,7 @@ async fn what_regions_say_has_no_material_and_nothing_of_other_keys() {
     }
     assert!(!said.iter().any(|bytes| is_in(description.as_bytes(), bytes)));
 
-    // Control: the search does find the material in a message before it is sealed.
+    // Positive control: the search does find the key material in a message before encryption.
     assert!(rotate(&world.there, shared).await);
     let view = world.there.view();
     let (_, message) = view.outbox(world.here.name()).next().unwrap();

@@ -1,4 +1,4 @@
-//! After a start, a multi-Region key is not used from a View older than the peers' first response.
+//! Tests that a restarted node uses a multi-Region key only with state read after its peers reply.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ async fn a_view_from_before_the_first_answer_is_too_old() {
     assert!(!heard.peers_have_responded(&before, old) && heard.wait_for_peers(&before, old).await);
     assert!(heard.peers_have_responded(&after, new) && !heard.wait_for_peers(&after, new).await);
 
-    // Later responses do not make a View too old.
+    // Only the first response counts: later responses do not make a View stale.
     world.settle().await;
     heard.record_success(&THERE.parse().unwrap(), &world.here.view());
     assert!(heard.peers_have_responded(&after, new));

@@ -22,21 +22,21 @@ use crate::{Exchange, ExchangeError};
 pub(super) const HERE: &str = "us-east-1";
 pub(super) const THERE: &str = "eu-west-1";
 const ACCOUNT: &str = "000000000000";
-/// The time within which undisturbed Regions converge.
+/// How long two Regions may take to converge without faults.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Two regions, `here` and `there`.
+/// Two connected Regions, `here` and `there`.
 pub(super) struct World {
     pub(super) here: Arc<RegionServer>,
     pub(super) there: Arc<RegionServer>,
     /// The exchange of each Region.
     pub(super) from_here: Arc<Exchange>,
     pub(super) from_there: Arc<Exchange>,
-    /// The tasks that run the exchanges. They are aborted when the world is dropped.
+    /// The tasks that run the exchanges. They are aborted when the fixture is dropped.
     tasks: Mutex<JoinSet<()>>,
 }
 
-/// All statements that were sent, in order.
+/// All signed messages that were sent, in order.
 #[derive(Default)]
 pub(super) struct Transcript(Mutex<Vec<(Kind, Signed)>>);
 
@@ -60,7 +60,7 @@ impl Transcript {
     }
 }
 
-/// A transport that forwards and records every statement.
+/// A transport that forwards and records every signed message.
 pub(super) struct Recorder {
     pub(super) inner: LocalRegionTransport,
     pub(super) heard: Arc<Transcript>,
@@ -117,7 +117,7 @@ impl World {
         let (here, there) = (region(HERE).await, region(THERE).await);
         let exchanges = [&here, &there].map(|region| Exchange::new(Arc::clone(region), trail()));
         for exchange in &exchanges {
-            // A Region keeps the first transport that it is given.
+            // Set this transport first, because `connect` does not replace an existing one.
             exchange.set_transport(transport(LocalRegionTransport::new(&exchanges)));
         }
         LocalRegionTransport::connect(&exchanges).await.unwrap();
