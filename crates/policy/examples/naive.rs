@@ -1,6 +1,6 @@
-//! The naive evaluator as a program, for tests that compare it with a node. It reads one case per
-//! line from standard input, in the format of `tests/policies` with a single decision, and writes
-//! one answer per line to standard output.
+//! The reference evaluator as a program, for tests that compare it with a node. It reads one case
+//! per line from standard input, in the format of `tests/policies` with a single decision, and
+//! writes one result per line to standard output.
 
 #[path = "../tests/support/mod.rs"]
 mod support;

@@ -5,7 +5,6 @@ use keystead_types::{AccountId, PARTITION, Principal};
 use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
 
-/// The kinds of callers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Kind {
     Root,
@@ -30,7 +29,7 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// The account itself.
+    /// Returns the root user of an account.
     pub fn root(account: AccountId) -> Self {
         Self::new(Kind::Root, Some(account), format!("arn:{PARTITION}:iam::{account}:root"))
     }
@@ -45,7 +44,7 @@ impl Caller {
         Self::new(Kind::Role, Some(account), role_arn(account, name))
     }
 
-    /// A session of a role: the role by path and name, as for [`Self::role`].
+    /// A role session. `role` is the role's path and name, as for [`Self::role`].
     pub fn session(account: AccountId, role: &str, session: &str) -> Self {
         let short = role.rsplit_once('/').map_or(role, |(_, name)| name);
         let name = format!("arn:{PARTITION}:sts::{account}:assumed-role/{short}/{session}");
@@ -58,7 +57,7 @@ impl Caller {
         Self::new(Kind::FederatedUser, Some(account), arn)
     }
 
-    /// A user whom an identity provider has authenticated, and who has no principal here yet.
+    /// A user authenticated by an identity provider, who has not assumed a role yet.
     pub fn federated_provider(provider: &str) -> Self {
         Self::new(Kind::FederatedProvider, None, provider.to_owned())
     }
@@ -136,21 +135,21 @@ fn role_arn(account: AccountId, name: &str) -> String {
     format!("arn:{PARTITION}:iam::{account}:role/{name}")
 }
 
-/// How closely a policy names a caller.
+/// How specifically a policy's principal matches a caller, from weakest to strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum PrincipalMatch {
-    /// By its account, whose own policies must also allow the request.
+    /// Matches through the caller's account, whose identity policies must also allow the request.
     ByAccount,
-    /// By `*`, or by its role.
+    /// Matches through `*`, or through the caller's role.
     Directly,
-    /// As this exact user or session. Boundaries and session policies do not limit this.
+    /// Matches this exact user or session. Boundaries and session policies do not limit the allow.
     Itself,
 }
 
 /// One principal that a policy names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NamedPrincipal {
-    /// `*`
+    /// The wildcard `*`.
     Everybody,
     /// An account, by its number or the ARN of its root.
     Account(AccountId),
@@ -170,7 +169,7 @@ impl NamedPrincipal {
     /// Parses a principal under `AWS`: `*`, an account, an ARN or a unique id.
     ///
     /// # Errors
-    /// The text is none of these.
+    /// The text has none of these forms.
     pub fn parse_aws(text: &str) -> Result<Self, Reason> {
         if text == "*" {
             return Ok(Self::Everybody);
@@ -187,7 +186,7 @@ impl NamedPrincipal {
         principal_arn(text).ok_or_else(|| Reason::text("a principal", text))
     }
 
-    /// Whether this is a federated user, who exists only in a session that a user requested.
+    /// Whether this is a federated user, which exists only as a session that an IAM user requested.
     pub fn is_federated_user(&self) -> bool {
         let Self::Arn(arn) = self else { return false };
         let parsed = keystead_types::Arn::parse(arn);
@@ -203,10 +202,10 @@ impl NamedPrincipal {
         }
     }
 
-    /// Returns how closely this principal matches a caller, or `None` if it does not match.
+    /// Returns how specifically this principal matches a caller, or `None` if it does not match.
     pub(crate) fn names(&self, caller: &Caller) -> Option<PrincipalMatch> {
         match self {
-            // `*` is not enough for a caller without an account: services must be named.
+            // `*` alone does not allow a caller without an account: a service must be named.
             Self::Everybody if caller.account.is_none() => Some(PrincipalMatch::ByAccount),
             Self::Everybody => Some(PrincipalMatch::Directly),
             Self::Account(account) => {
@@ -301,7 +300,7 @@ impl Principals {
         !self.negated && self.named.contains(&NamedPrincipal::Everybody)
     }
 
-    /// Returns how closely the element matches a caller, or `None` if it does not match.
+    /// Returns how specifically the element matches a caller, or `None` if it does not match.
     pub(crate) fn names(&self, caller: &Caller) -> Option<PrincipalMatch> {
         let listed = self.named.iter().filter_map(|named| named.names(caller)).max();
         if !self.negated {

@@ -1,4 +1,4 @@
-//! Finds statements whose meaning differs from [`Rules::Version8`], on which authors may rely.
+//! Finds statements whose behaviour changed since [`Rules::Version8`], which authors may rely on.
 
 use keystead_types::AccountId;
 
@@ -19,8 +19,8 @@ impl Document {
         differing.map(|(place, statement)| (place, statement.sid.as_deref())).collect()
     }
 
-    /// Returns the statements that allow other accounts an action that is reserved for the key's
-    /// owner, each with the principals of other accounts that it names.
+    /// Returns the statements that allow another account an action reserved for the key's owner.
+    /// Each statement comes with the principals of other accounts that it names.
     pub fn ineffective_cross_account_statements(
         &self,
         owner: AccountId,
@@ -46,7 +46,7 @@ impl Statement {
         unresolved || self.conditions.iter().any(|condition| condition.has_changed_meaning(known))
     }
 
-    /// Whether the statement covers an action that other accounts cannot be allowed.
+    /// Whether the statement covers an action that is reserved for the key's owner.
     fn has_owner_only_action(&self) -> bool {
         let context = Context::new();
         self.actions.as_ref().is_some_and(|actions| {

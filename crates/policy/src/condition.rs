@@ -41,7 +41,7 @@ enum Test {
     },
 }
 
-/// The policy's side of a comparison.
+/// The values in the policy with which a request's values are compared.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Values {
     Text(Vec<Pattern>),
@@ -63,7 +63,7 @@ enum Order {
     GreaterOrEqual,
 }
 
-/// `*`, or six sections each with a pattern of its own.
+/// An ARN pattern: either `*`, or one pattern for each of the six ARN sections.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct ArnPattern(Vec<Pattern>);
 
@@ -218,7 +218,7 @@ impl Condition {
         variables.chain([self.lookup.clone()]).collect()
     }
 
-    /// Whether the condition admits only the principals that it names by ARN.
+    /// Whether the condition restricts the caller to the principals listed for `aws:PrincipalArn`.
     pub(crate) fn names_principals(&self) -> bool {
         let by_name = matches!(&self.test, Test::Match { negated: false, .. });
         self.lookup == "aws:principalarn" && by_name && !self.if_exists
@@ -284,8 +284,8 @@ impl Values {
         })
     }
 
-    /// Whether [`Rules::Version8`] fail the condition because of unresolved variables: in every
-    /// value or, for a negated operator, in any value.
+    /// Whether unresolved variables fail the condition under [`Rules::Version8`]. They do if every
+    /// value has one or, for a negated operator, if any value has one.
     fn is_unresolved(&self, negated: bool, context: &Context) -> bool {
         let (mut any, mut missing) = (false, false);
         let mut see = |known| if known { any = true } else { missing = true };

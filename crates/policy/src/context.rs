@@ -20,7 +20,7 @@ impl Context {
         Self::default()
     }
 
-    /// Adds a value to a key. A key without values is the same as no key.
+    /// Adds a value to a key. A key without values counts as absent.
     pub fn add(&mut self, key: &str, value: impl Into<String>) {
         self.entries.entry(key.to_lowercase()).or_default().values.push(value.into());
     }
@@ -53,7 +53,7 @@ impl Context {
         self.entries.get(key).filter(|entry| !entry.values.is_empty())
     }
 
-    /// Resolves a variable, whose key must be in lower case and have exactly one value.
+    /// Returns the value of a policy variable, if it has exactly one. `key` must be in lower case.
     pub(crate) fn variable(&self, key: &str) -> Option<&str> {
         match self.entry(key)?.values.as_slice() {
             [value] => Some(value),

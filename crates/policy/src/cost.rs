@@ -3,10 +3,10 @@
 use std::iter::Sum;
 use std::ops::Add;
 
-/// The steps for looking at a statement, or for looking up a condition key.
+/// The cost in steps of visiting a statement or looking up a condition key.
 pub(crate) const LOOKUP: u64 = 16;
 
-/// The steps for a comparison with a text: a fixed part, and a part for each byte.
+/// The cost of a comparison with a string: a fixed number of steps, plus steps for each byte.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Cost {
     pub(crate) per_text: u64,
@@ -14,7 +14,7 @@ pub(crate) struct Cost {
 }
 
 impl Cost {
-    /// One pass over the text.
+    /// The cost of one pass over the string.
     pub(crate) const SCAN: Self = Self { per_text: 1, per_byte: 1 };
 
     pub(crate) fn of(self, texts: usize, bytes: usize) -> u64 {

@@ -1,7 +1,7 @@
 //! Evaluates all policies that apply to a request.
 //!
-//! Every statement is evaluated for every request, so an explanation is the same evaluation with an
-//! observer.
+//! Every statement is evaluated for every request, so `explain` only has to run the same evaluation
+//! with a callback that records each result.
 
 use crate::caller::{PrincipalMatch, Principals};
 use crate::condition::Condition;
@@ -34,11 +34,11 @@ pub fn can_put_key_policy(query: &Query<'_>, policies: &Policies<'_>) -> bool {
     decide(&query, policies).is_allow()
 }
 
-/// The statements of one source, or the grants, that match a request.
+/// The matching statements of one kind of policy, or the matching grants.
 #[derive(Default, Clone, Copy)]
 struct Matches<'a> {
     deny: Option<StatementRef<'a>>,
-    /// The first allow for each level of [`PrincipalMatch`].
+    /// The first allow for each level of [`PrincipalMatch`], in this field and the next two.
     by_account: Option<By<'a>>,
     directly: Option<By<'a>>,
     itself: Option<By<'a>>,
@@ -126,7 +126,7 @@ impl Limits {
     }
 }
 
-/// One way in which a request can be allowed: the allow, and its further requirements.
+/// One way to allow a request: a matching allow, and the other policies that must also agree.
 struct AllowPath<'a> {
     by: Option<By<'a>>,
     needs_identity_policy: bool,
@@ -141,7 +141,7 @@ fn allow_paths<'a>(
 ) -> Vec<AllowPath<'a>> {
     let at_home = query.caller.account() == Some(query.owner);
     let Some((kind, key)) = key else {
-        // Without a key policy, only the policies of the owning account can allow.
+        // Without a resource policy, only identity policies in the owning account can allow.
         let by = own.filter(|_| at_home);
         return vec![AllowPath { by, needs_identity_policy: false, limited: true }];
     };
@@ -162,7 +162,7 @@ fn allow_paths<'a>(
     ]
 }
 
-/// Returns the first path that allows the request, or what the last candidate lacked.
+/// Returns the verdict of the first path that allows the request, or else what the last one lacked.
 fn first_allowed<'a>(
     allow_paths: &[AllowPath<'a>],
     own: Option<By<'a>>,
@@ -267,8 +267,8 @@ impl<W> Evaluation<'_, '_, W> {
 }
 
 impl Statement {
-    /// Refines how closely the statement names the caller. A caller that a condition admits by ARN
-    /// counts as named itself, although `Principal` is `*`.
+    /// Upgrades a match through `"Principal": "*"` to an exact match if a condition on
+    /// `aws:PrincipalArn` selects the caller.
     fn effective_match(&self, named: PrincipalMatch, rules: Rules) -> PrincipalMatch {
         let everybody = self.principals.as_ref().is_some_and(Principals::is_wildcard);
         let by_condition = || self.conditions.iter().any(Condition::names_principals);

@@ -16,7 +16,7 @@ impl fmt::Display for Source {
     }
 }
 
-/// As in `identity-based policy user/alice/mine, statement 2 (Mine)`; statements count from 1.
+/// Formats as `identity-based policy user/alice/mine, statement 2 (Mine)`, counting from 1.
 impl fmt::Display for StatementRef<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.source.fmt(f)?;

@@ -1,4 +1,4 @@
-//! Policy documents: parsed strictly, once, into the form that is evaluated.
+//! Policy documents. Each is parsed strictly and compiled once for evaluation.
 
 use crate::caller::{NamedPrincipal, Principals};
 use crate::condition::Condition;
@@ -31,7 +31,7 @@ pub struct Document {
 pub(crate) struct Statement {
     pub(crate) sid: Option<String>,
     pub(crate) effect: Effect,
-    /// `None` in identity policies.
+    /// The `Principal` or `NotPrincipal` element; `None` in identity policies.
     pub(crate) principals: Option<Principals>,
     /// A key policy may omit actions or resources; the statement then has no effect. A trust policy
     /// applies only to its own role, so its resources match everything.
@@ -66,10 +66,10 @@ impl Document {
             || document.principals().any(NamedPrincipal::is_federated_user)
     }
 
-    /// Parses a policy as the release with these rules does.
+    /// Parses a policy under `rules`, which may be those of an older release.
     ///
     /// # Errors
-    /// As [`Document::parse`].
+    /// The same as for [`Document::parse`].
     pub fn parse_by(rules: Rules, kind: Kind, text: &str) -> Result<Self, PolicyError> {
         check_text(kind, text).map_err(|reason| JsonPath::Top.error(reason))?;
         let json = Json::parse(text)?;
@@ -104,7 +104,7 @@ impl Document {
         Ok(document)
     }
 
-    /// Rejects duplicate statement ids, which only key policies may have.
+    /// Rejects duplicate statement ids, except in key policies.
     fn check_sids(&self, at: &JsonPath<'_>) -> Result<(), PolicyError> {
         if self.kind == Kind::Key {
             return Ok(());

@@ -13,7 +13,7 @@ pub(crate) struct Patterns {
     pub(crate) patterns: Vec<Pattern>,
 }
 
-/// The element of a pair that is present: its value, its name, and whether it is negated.
+/// The element used from a pair such as `Action`/`NotAction`: its value, name and negation flag.
 pub(crate) type Chosen<'a> = Option<(&'a Json, &'static str, bool)>;
 
 pub(crate) fn choose<'a>(

@@ -8,11 +8,11 @@ use std::fmt;
 pub struct PolicyError {
     /// The position; `policy` for the whole document.
     pub at: String,
-    /// What is wrong there.
+    /// The reason why the policy is invalid.
     pub reason: Reason,
 }
 
-/// What is wrong in a policy.
+/// Why a policy is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Reason {
@@ -23,13 +23,13 @@ pub enum Reason {
     /// A character that policies must not contain.
     #[error("the character {0:?} is not allowed in a policy")]
     Character(char),
-    /// Not JSON at all.
+    /// The text is not valid JSON.
     #[error("not valid JSON: {0}")]
     Json(String),
-    /// An element twice in one object.
+    /// An element occurs twice in one object.
     #[error("the element is given twice")]
     Duplicate,
-    /// An element that the language does not have.
+    /// The policy language has no such element.
     #[error("no such element")]
     Unknown,
     /// A required element is missing.
@@ -52,7 +52,7 @@ pub enum Reason {
         /// The start of the text.
         text: String,
     },
-    /// A condition that holds whenever the request omits its key.
+    /// A `ForAllValues` condition on a single-valued key, which holds if the request omits the key.
     #[error("OverlyPermissiveCondition: ForAllValues must not be used with single-valued keys")]
     OverlyPermissive,
 }

@@ -50,7 +50,7 @@ impl<'a> Grant<'a> {
     }
 
     fn context_fits(&self, given: &[(&str, &str)]) -> bool {
-        // Compare in both directions and by count, because grants ignore the case of keys.
+        // Check both directions and the length: grants ignore case, so two keys may match one pair.
         let equals = self.encryption_context_equals.is_none_or(|wanted| {
             contains(given, wanted) && contains(wanted, given) && given.len() == wanted.len()
         });

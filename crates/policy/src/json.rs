@@ -1,5 +1,5 @@
-//! JSON as it was written: objects keep their order and their duplicates, so that the parser can
-//! reject a duplicate with its position. `serde_json` bounds the nesting.
+//! A JSON tree whose objects keep their order and duplicate keys, so that the policy parser can
+//! report the position of a duplicate. `serde_json` limits the nesting depth.
 
 use std::fmt;
 

@@ -165,9 +165,9 @@ impl ConditionKey {
     }
 }
 
-/// Validates the name of a condition key. Keys of other services are accepted; they are never
-/// present. Unknown KMS and global keys (and STS keys in a trust policy) are rejected, because a
-/// typo would make a negated condition always true. An issuer's prefix may contain a path.
+/// Validates the name of a condition key. Keys of other services are accepted, but are never set.
+/// Unknown KMS and global keys (and STS keys in a trust policy) are rejected, because a typo would
+/// make a negated condition always true. An OIDC issuer used as the prefix may contain a path.
 pub(crate) fn check(language: Language, name: &str) -> Result<(), Reason> {
     let Language { kind, rules, .. } = language;
     let bad = || Reason::text("a condition key", name);

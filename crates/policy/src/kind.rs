@@ -1,12 +1,12 @@
 //! The kinds of policies.
 
-/// What a policy is attached to.
+/// The kind of a policy, determined by the entity to which it is attached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// A key. Every statement names its principals.
+    /// A key policy. Every statement names its principals.
     Key,
-    /// A user, group, role, boundary or session. The policy applies to that entity.
+    /// A policy of a user, group, role, boundary or session. It applies to that entity.
     Identity,
-    /// A role. Every statement says who may assume the role, and names no other resource.
+    /// A role's trust policy. Its statements name who may assume the role, and no resources.
     Trust,
 }

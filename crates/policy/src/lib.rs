@@ -49,8 +49,8 @@ pub use steps::{MAX_DECISION_STEPS, decision_steps};
 
 use keystead_types::{AccountId, PARTITION};
 
-/// Returns the key policy for a key whose creator gave none. It gives access to the account's root,
-/// and so delegates to the account's IAM policies.
+/// Returns the default key policy, for a key created without one. It gives access to the account's
+/// root, and so delegates to the account's IAM policies.
 pub fn default_key_policy(account: AccountId) -> String {
     format!(
         r#"{{

@@ -1,7 +1,7 @@
 //! Patterns with wildcards and variables, parsed once.
 //!
-//! The value of a variable stays a piece of plain text: it is never read as a pattern, and a
-//! colon in it does not begin a new section of an ARN.
+//! The value of a variable is always literal text: wildcards in it have no effect, and a colon in
+//! it does not begin a new ARN section.
 
 use crate::context::Context;
 use crate::cost::{Cost, LOOKUP};
@@ -10,9 +10,9 @@ use crate::error::Reason;
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Atom {
     Text(String),
-    /// `?`
+    /// `?`, which matches one character.
     One,
-    /// `*`
+    /// `*`, which matches any sequence of characters.
     Any,
     /// `${key, 'default'}`, the key in lower case.
     Variable(String, Option<String>),
@@ -110,7 +110,7 @@ impl Pattern {
             && rest.next().is_none()
     }
 
-    /// Returns the cost of [`Self::matches`]. A run between two `*` may be tried at every byte.
+    /// Returns the cost of [`Self::matches`]. The atoms between two `*` may be tried at every byte.
     pub(crate) fn cost(&self, context: &Context) -> Cost {
         let steps = |run: &[Atom]| run.iter().map(|atom| atom.steps(context)).sum::<u64>();
         let mut searched = self.0.split(|atom| *atom == Atom::Any);
@@ -193,7 +193,7 @@ fn variable(text: &str) -> Result<(&str, &str), Reason> {
 }
 
 impl Atom {
-    /// Text is compared eight bytes at a time.
+    /// Returns the cost of matching this atom once. One step compares eight bytes.
     fn steps(&self, context: &Context) -> u64 {
         let lookup = match self {
             Self::Variable(key, _) => LOOKUP + key.len() as u64,
@@ -231,8 +231,8 @@ impl Atom {
     }
 }
 
-/// Matches without backtracking: every run of atoms between two `*` has a fixed length, so its
-/// leftmost match suffices.
+/// Matches without backtracking. The atoms between two `*` match a fixed length, so it suffices to
+/// take their leftmost match.
 fn matches(atoms: &[Atom], text: &str, context: &Context) -> bool {
     let mut runs = atoms.split(|atom| *atom == Atom::Any).peekable();
     let front = |run: &[Atom], text| {
@@ -265,7 +265,7 @@ fn find<'t>(
 ) -> Option<&'t str> {
     let mut from = text;
     loop {
-        // Plain text is searched for in linear time.
+        // Skip ahead to the leading literal with a linear-time substring search.
         if let Some(literal) = run.first().and_then(|atom| atom.literal(context)) {
             from = &from[from.find(literal)?..];
         }

@@ -8,7 +8,7 @@ use crate::query::{Source, StatementRef};
 use crate::rules::Rules;
 
 /// Condition keys that identify the caller or its origin, and whose values a caller cannot choose.
-/// Values that another account controls, such as the names and tags of its users, restrict nothing.
+/// Keys that another account controls, such as its users' names and tags, are not listed.
 const CALLER_RESTRICTING_KEYS: [&str; 22] = [
     "kms:calleraccount",
     "kms:viaservice",

@@ -51,7 +51,7 @@ pub struct Policies<'a> {
     pub grants: &'a [Grant<'a>],
 }
 
-/// The part that a policy plays in a decision.
+/// The role that a policy has in a decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
     /// The key's policy.
@@ -71,7 +71,7 @@ pub enum Source {
 pub struct StatementRef<'a> {
     /// The kind of policy that contains the statement.
     pub source: Source,
-    /// The name of the policy; empty for the resource's own.
+    /// The name of the policy; empty for a key policy or trust policy.
     pub document: &'a str,
     /// The zero-based position of the statement.
     pub index: usize,
@@ -95,9 +95,9 @@ pub enum By<'a> {
 pub enum Verdict<'a> {
     /// Allowed.
     Allow {
-        /// The allow on the resource's side, or on the caller's if the resource has no policy.
+        /// The allow in the resource policy or grant; without a resource policy, the caller's.
         by: By<'a>,
-        /// The allow on the caller's side, if that was needed too.
+        /// The caller's identity-based allow, if the request needed that too.
         and: Option<By<'a>>,
     },
     /// Denied by a statement. A deny in the caller's own policies is reported first.
@@ -109,19 +109,19 @@ pub enum Verdict<'a> {
 /// The permission that an implicitly denied request lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Missing {
-    /// Membership of the account that owns the resource.
+    /// The caller is not in the resource's account, and the action is reserved for that account.
     Account,
-    /// The resource's own policy, or a grant.
+    /// Neither the resource policy nor a grant allows the request.
     Key,
-    /// The trust policy of a role.
+    /// The role's trust policy does not allow the request.
     Trust,
-    /// An identity policy.
+    /// No identity policy allows the request.
     Identity,
-    /// The permissions boundary.
+    /// The permissions boundary does not allow the request.
     Boundary,
-    /// A session policy.
+    /// No session policy allows the request.
     Session,
-    /// A smaller request or simpler policies: see [`decision_steps`](crate::decision_steps).
+    /// The evaluation would be too expensive; see [`decision_steps`](crate::decision_steps).
     Steps,
 }
 
@@ -154,7 +154,7 @@ pub enum Mismatch<'a> {
 pub struct Step<'a> {
     /// The statement or grant.
     pub by: By<'a>,
-    /// Its effect if it applies.
+    /// The effect of the statement or grant, if it applies.
     pub effect: Effect,
     /// Why the statement or grant did not apply; `None` if it did.
     pub miss: Option<Mismatch<'a>>,
@@ -167,8 +167,8 @@ impl Verdict<'_> {
     }
 }
 
-/// A grant on the queried key. The caller checks that it exists and is already usable. This crate
-/// decides whether it covers the request.
+/// A grant on the queried key. The code that supplies it must check that it exists and is already
+/// usable. This crate only decides whether the grant covers the request.
 #[derive(Debug, Clone, Copy)]
 pub struct Grant<'a> {
     /// The grant id, for explanations.
@@ -181,6 +181,6 @@ pub struct Grant<'a> {
     pub encryption_context_equals: Option<&'a [(&'a str, &'a str)]>,
     /// The encryption context must contain these pairs.
     pub encryption_context_subset: Option<&'a [(&'a str, &'a str)]>,
-    /// The request must be made for this resource.
+    /// The request's `aws:SourceArn` must equal this ARN.
     pub source_arn: Option<&'a str>,
 }

@@ -7,9 +7,9 @@ use crate::decide::{blocking_limit, decide};
 use crate::query::{By, Grant, Missing, Policies, Query, Verdict};
 
 /// Decides whether the caller may retire a grant: as its retiring principal, as a grantee with
-/// `RetireGrant`, or as the issuing account. If one of these is an account, its users also need an
-/// allow in their own policies. Boundaries and session policies apply as they do to any use of a
-/// grant. The key policy is ignored.
+/// `RetireGrant`, or as the issuing account. Users who qualify only through their account also need
+/// an allow in their identity policies. Boundaries and session policies apply as they do to any use
+/// of a grant. The key policy is ignored.
 pub fn may_retire<'a>(
     query: &Query<'_>,
     policies: &Policies<'a>,

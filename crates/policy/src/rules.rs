@@ -1,25 +1,25 @@
-//! The rules for evaluating policies: as AWS documents them, or with the bugs of an older release.
+//! Policy evaluation rules: those in the AWS documentation, or those of an older release with bugs.
 
 use crate::kind::Kind;
 
-/// A set of rules.
+/// A version of the policy evaluation rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Rules {
-    /// The rules as AWS documents them. Requests are decided by these.
+    /// The rules in the AWS documentation. Requests are authorised under these rules.
     #[default]
     Current,
-    /// The rules by which a version 8 cluster decides what it stores. All members must store the
-    /// same state, and some may run the release that evaluates policies as follows:
+    /// The rules that the state machine uses at cluster version 8. All members must store the same
+    /// state, and some may run an older release, which differs as follows:
     ///
-    /// - A negated condition never holds where a variable has no value, nor does `…IfExists`.
-    /// - `NotResource` covers nothing where a variable has no value.
+    /// - A negated or `…IfExists` condition never holds if a variable has no value.
+    /// - `NotResource` matches nothing if a variable has no value.
     /// - Another account can be allowed every operation.
-    /// - Boundaries and session policies limit callers that `*` with `aws:PrincipalArn` admits.
+    /// - Boundaries and session policies also limit callers matched by `*` and `aws:PrincipalArn`.
     /// - Some condition keys, dates and actions of trust policies are not known.
     Version8,
 }
 
-/// The language that a policy is written in.
+/// The variant of the policy language under which a document is parsed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Language {
     pub(crate) rules: Rules,

@@ -1,4 +1,4 @@
-//! An upper bound for the work of a decision, known before it is made.
+//! Computes an upper bound for the cost of a decision before the decision is evaluated.
 //!
 //! A decision compares every pattern with every value, so its work is the product of the sizes of the
 //! policies and the request. A step is about one comparison of a character or a word.
@@ -9,7 +9,7 @@ use crate::document::Statement;
 use crate::elements::Patterns;
 use crate::query::{Grant, Policies, Query};
 
-/// The most steps that one decision may take.
+/// The maximum number of steps for one decision.
 pub const MAX_DECISION_STEPS: u64 = 100_000_000;
 
 /// Returns a bound for the steps of a decision, or `None` if it exceeds [`MAX_DECISION_STEPS`].
@@ -42,7 +42,7 @@ impl Meter {
         self.count(cost.of(1, text.len()))
     }
 
-    /// A statement whose actions do not match costs only the comparison of its actions.
+    /// Counts a statement's steps. If its actions do not match, only their comparison is counted.
     fn statement(&mut self, statement: &Statement, action: &str, query: &Query<'_>) -> Option<()> {
         self.count(LOOKUP)?;
         let (Some(actions), Some(resources)) = (&statement.actions, &statement.resources) else {
@@ -59,7 +59,7 @@ impl Meter {
         conditions.try_for_each(|condition| self.count(condition.steps(query.context)))
     }
 
-    /// Keys are compared only where the values are equal.
+    /// Counts a grant's steps. Encryption context keys are compared only if their values are equal.
     fn grant(&mut self, grant: &Grant<'_>, given: &[(&str, &str)]) -> Option<()> {
         let wanted = [grant.encryption_context_equals, grant.encryption_context_subset];
         for (key, value) in wanted.into_iter().flatten().flatten() {

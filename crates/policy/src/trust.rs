@@ -1,9 +1,9 @@
 //! Trust policies say who may assume a role. They are evaluated in place of a key policy.
 //!
-//! - In the role's account, a trust policy that names the caller (the user, its role, its session
-//!   or `*`) suffices. One that names the account delegates to the caller's own policies.
-//! - From another account, the trust policy has to name the caller or its account, and the caller's
-//!   own policies have to allow it, too. The root of an account needs none.
+//! - Within the role's account, it suffices that the trust policy names the caller (the user, its
+//!   role, its session or `*`). Naming only the account delegates to identity policies.
+//! - From another account, the trust policy must name the caller or its account, and the caller's
+//!   identity policies must also allow the action. An account's root needs no identity policy.
 //! - A service, or a user of an identity provider, is allowed only if the policy names that service
 //!   or provider.
 //! - An explicit deny anywhere wins.
@@ -20,7 +20,7 @@ const TRUST_ACTIONS: [&str; 6] = [
     "sts:AssumeRoleWithWebIdentity",
     "sts:TagSession",
     "sts:SetSourceIdentity",
-    // Not supported here, but accepted in policies, as by AWS.
+    // Keystead does not implement the last two, but accepts them in policies as AWS does.
     "sts:AssumeRoleWithSAML",
     "sts:SetContext",
 ];

@@ -1,7 +1,7 @@
 //! The typed values that conditions compare. They use no floating point, clock or locale, so every
 //! member gets the same result.
 
-/// A decimal number as billionths.
+/// A fixed-point decimal number, in units of 10^-9.
 pub(crate) type Decimal = i128;
 
 const FRACTION_DIGITS: usize = 9;
@@ -137,7 +137,7 @@ pub(crate) fn is_base64(text: &str) -> bool {
         b'/' => Some(63),
         _ => None,
     };
-    // The bits of the last digit that belong to no byte must be zero.
+    // The unused bits of the last digit must be zero.
     let unused = match padding {
         0 => 0,
         1 => 0b11,

@@ -1,5 +1,5 @@
-//! Compares the evaluator with the naive one on random cases. `KEYSTEAD_POLICY_CASES` sets their
-//! number, and `KEYSTEAD_POLICY_SEED` the first seed.
+//! Compares the evaluator with the reference evaluator (`naive`) on random cases.
+//! `KEYSTEAD_POLICY_CASES` sets the number of cases, and `KEYSTEAD_POLICY_SEED` the first seed.
 
 mod support;
 

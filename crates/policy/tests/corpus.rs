@@ -1,4 +1,4 @@
-//! The policies under `tests/policies`, with the decisions that they are documented to give.
+//! Tests that the policies under `tests/policies` give their documented decisions.
 
 mod support;
 
@@ -7,8 +7,8 @@ use serde_json::Value;
 use support::given::{case, list, text};
 use support::{Compiled, naive};
 
-/// Cases with the verdicts of the first release and of the current one. Version 8 clusters decide
-/// what they store by the first verdicts, so no line of this file may ever change.
+/// Cases with their verdicts under `Rules::Version8` and `Rules::Current`. The stored state of
+/// version 8 clusters depends on the former, so no line of the file may ever change.
 const VERDICTS: &str = include_str!("data/verdicts.txt");
 
 #[test]

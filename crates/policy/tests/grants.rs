@@ -211,7 +211,7 @@ struct Row {
     operations: &'static [&'static str],
     issuer: &'static str,
     policy: Option<&'static str>,
-    /// The only action that the boundary allows, and the only one that the session policy allows.
+    /// The only action that the boundary allows. `session` is the equivalent for a session policy.
     boundary: Option<&'static str>,
     session: Option<&'static str>,
     expected: Result<(), Option<Missing>>,
@@ -249,7 +249,7 @@ fn who_may_retire_a_grant() {
         row(alice(), named(), plain, AWAY, deny, Err(None)),
         row(Caller::user(account(HOME), "bob"), named(), plain, AWAY, allow, no(Missing::Key)),
         row(Caller::user(account(AWAY), "alice"), named(), plain, HOME, allow, no(Missing::Key)),
-        // If it is an account, its root may retire, and so may users whose policies allow it.
+        // If the retiring principal is an account, its root and its permitted users may retire.
         row(root(HOME), by_account(), plain, AWAY, None, Ok(())),
         row(alice(), by_account(), plain, AWAY, None, no(Missing::Identity)),
         row(alice(), by_account(), plain, AWAY, allow, Ok(())),
@@ -264,7 +264,7 @@ fn who_may_retire_a_grant() {
             allow,
             no(Missing::Key),
         ),
-        // The issuing account may retire, again subject to its policies.
+        // The issuing account's root may retire, and so may users whose policies allow it.
         row(root(HOME), nobody.clone(), plain, HOME, None, Ok(())),
         row(alice(), nobody.clone(), plain, HOME, None, no(Missing::Identity)),
         row(alice(), nobody.clone(), plain, HOME, allow, Ok(())),

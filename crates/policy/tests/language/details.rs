@@ -1,4 +1,4 @@
-//! Limits, single characters and names, on which no documented policy depends.
+//! Tests of edge cases that the documented policies do not cover: limits, characters and names.
 
 use keystead_policy::{
     Attached, By, Caller, Context, Document, Grant, Kind, MAX_IDENTITY_POLICY_BYTES,

@@ -1,4 +1,4 @@
-//! Tests of explanations, and of the checks that are built on decisions.
+//! Tests of `explain`, and of checks built on `decide`, such as the lockout check.
 
 use keystead_policy::{
     Attached, By, Caller, Context, Document, Effect, Kind, Mismatch, Missing, Policies, Query,
@@ -108,7 +108,7 @@ fn without_a_key_policy_the_own_account_decides() {
     assert!(!ask(&root, &[], "444455556666"));
 }
 
-/// `cargo test -p keystead-policy --test language -- --ignored --nocapture`
+/// A benchmark: `cargo test -p keystead-policy --test language -- --ignored --nocapture`
 #[test]
 #[ignore = "a measurement"]
 fn time_per_decision() {

@@ -1,4 +1,4 @@
-//! No input may make the crate panic.
+//! Property tests that no input makes the parser or the evaluator panic.
 
 use keystead_policy::{Context, Document, Kind, Policies, Query, Rules, decide};
 use proptest::prelude::*;

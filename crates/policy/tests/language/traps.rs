@@ -1,10 +1,10 @@
-//! What evaluators are known to get wrong.
+//! Tests of mistakes that policy evaluators commonly make.
 
 use keystead_policy::{Caller, Context, Policies, Query, Rules, Verdict, decide};
 
 use crate::{KEY, alice, key, statement};
 
-/// Whether statement `rest` allows `kms:Encrypt`. A deny is paired with an allow for everything.
+/// Whether the statement with body `rest` allows `kms:Encrypt`. A deny is added to an allow-all.
 pub(super) fn ask(caller: &Caller, rest: &str, context: &Context, resource: &str) -> bool {
     let text = if rest.contains("Deny") {
         format!(

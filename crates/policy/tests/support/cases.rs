@@ -150,7 +150,7 @@ fn chance(rng: &mut dyn Draw, percent: usize) -> bool {
     rng.below(100) < percent
 }
 
-/// Picks the widely matching `likely` half of the time, so the rest of a statement matters.
+/// Returns the wildcard `likely` 50% of the time, so that statements often match a request.
 fn often(rng: &mut dyn Draw, likely: &'static str, pool: &[&'static str]) -> &'static str {
     if chance(rng, 50) { likely } else { pick(rng, pool) }
 }

@@ -1,4 +1,4 @@
-//! Random cases, and the two evaluators side by side.
+//! Test support: case generation, and adapters for the real and the reference evaluator.
 #![allow(dead_code, reason = "each test binary uses its part")]
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
@@ -12,7 +12,7 @@ use keystead_policy::{
 };
 use serde_json::Value;
 
-/// The caller, as the naive evaluator represents it.
+/// The caller, as the reference evaluator represents it.
 #[derive(Debug, Clone)]
 pub enum Who {
     Root(&'static str),
@@ -41,11 +41,11 @@ pub struct Case {
     pub action: &'static str,
     pub resource: &'static str,
     pub owner: &'static str,
-    /// Key, values, and whether they are the default of a parameter.
+    /// Each condition key, its values, and whether they are a parameter's default.
     pub context: Vec<(String, Vec<String>, bool)>,
     pub encryption_context: Vec<(&'static str, &'static str)>,
     pub key: Option<Value>,
-    /// The resource is a role, and its policy a trust policy.
+    /// Whether the resource is a role, in which case `key` is a trust policy.
     pub trust: bool,
     pub identity: Vec<Value>,
     pub boundary: Option<Value>,

@@ -1,5 +1,5 @@
-//! A second evaluator, written from the description of the language. It is slow, compiles nothing
-//! and shares no code with the crate. Quotations are from AWS's IAM User Guide, "IAM policy
+//! A reference evaluator, written from the description of the language. It is slow, compiles
+//! nothing and shares no code with the crate. Quotations are from AWS's IAM User Guide, "IAM policy
 //! elements: Variables and tags", section "Policy variables with no value".
 
 use serde_json::{Map, Value};
@@ -37,7 +37,7 @@ pub fn answer(case: &Case) -> Answer {
     let session: Vec<_> = case.session.iter().collect();
     let boundary: Vec<_> = case.boundary.iter().collect();
     let key: Vec<_> = case.key.iter().collect();
-    // Step 2: an explicit deny in any policy.
+    // An explicit deny in any policy wins.
     let all = [&identity, &session, &boundary, &key];
     if all.iter().any(|documents| !matching(case, documents, "Deny").is_empty()) {
         return Answer::ExplicitDeny;
@@ -46,19 +46,19 @@ pub fn answer(case: &Case) -> Answer {
     if !home && case.action.starts_with("kms:") && !CROSS_ACCOUNT.contains(&case.action) {
         return Answer::ImplicitDeny;
     }
-    // Step 3: the boundary and the session policies.
+    // The boundary and the session policies must allow the request.
     let limits = (boundary.is_empty() || !matching(case, &boundary, "Allow").is_empty())
         && (session.is_empty() || !matching(case, &session, "Allow").is_empty());
     let root = matches!(case.who, Who::Root(_));
     let own = root || !matching(case, &identity, "Allow").is_empty();
-    // Callers without an account have no policies; naming them is enough.
+    // Callers without an account have no identity policies, so naming them is enough.
     let service =
         matches!(case.who, Who::Service(_)) || (case.trust && matches!(case.who, Who::Provider(_)));
     let yes = |condition| if condition { Answer::Allow } else { Answer::ImplicitDeny };
     if case.key.is_none() {
         return yes(home && own && limits);
     }
-    // Step 4a and 4b.
+    // Check the allows in the resource policy.
     for statement in matching(case, &key, "Allow") {
         let named = |test: &dyn Fn(&str, &str) -> bool| lists(&statement["Principal"], test);
         let everybody = named(&|kind, text| kind == "AWS" && text == "*");
@@ -77,7 +77,7 @@ pub fn answer(case: &Case) -> Answer {
             return Answer::Allow;
         }
     }
-    // Step 4c.
+    // Check the grants.
     let granted = !case.trust
         && case.grants.iter().filter(|grant| covers(case, grant)).any(|grant| {
             let by_account = is_account(case, &grant.grantee) && !root;
@@ -104,7 +104,7 @@ fn account(who: &Who) -> Option<&'static str> {
     }
 }
 
-/// Whether a text names the user or the session.
+/// Whether `text` names exactly the calling user or session.
 fn itself(case: &Case, text: &str) -> bool {
     match &case.who {
         Who::User(a, name) => {
@@ -222,7 +222,7 @@ fn applies(case: &Case, statement: &Value, variables: bool) -> bool {
     }
 }
 
-/// Account, role and session must all be listed.
+/// Whether `NotPrincipal` exempts the caller: its account, role and session must all be listed.
 fn exempt(case: &Case, element: &Value) -> bool {
     let listed = |test: &dyn Fn(&Case, &str) -> bool| {
         lists(element, &|kind, text| kind == "AWS" && test(case, text))
@@ -264,7 +264,7 @@ fn completed(arn: &str) -> String {
 
 #[derive(Clone, Copy, PartialEq)]
 enum Token {
-    /// A character, and whether it came out of a variable.
+    /// A literal character, and whether it came from a variable's value.
     Is(char, bool),
     One,
     Any,
