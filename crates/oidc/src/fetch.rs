@@ -16,11 +16,11 @@ use tokio_rustls::TlsConnector;
 
 use super::json::Json;
 
-/// The largest document, in bytes.
+/// The maximum size of a document, in bytes.
 pub(super) const MAX_DOCUMENT: usize = 512 * 1024;
 /// The timeout for fetching one document.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Kubernetes serves its keys only as the second type (RFC 7517, section 8.5).
+/// The accepted media types. Kubernetes serves its keys only as the second (RFC 7517, 8.5).
 const MEDIA_TYPES: &str = "application/json, application/jwk-set+json";
 
 /// Why a document could not be fetched. Only the log shows this error.

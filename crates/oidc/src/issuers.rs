@@ -29,7 +29,7 @@ const INTERVAL: Duration = Duration::from_secs(300);
 const RETRY: Duration = Duration::from_secs(60);
 /// The minimum time between fetches that a missing key triggers.
 const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(3);
-/// The most unknown key ids per issuer that requests may wait for between periodic refreshes.
+/// The maximum number of unknown key ids per issuer that may trigger a fetch between refreshes.
 const MAX_MISSED: usize = 100;
 /// How long a request waits for a missing key.
 const KEY_WAIT_TIMEOUT: Duration = Duration::from_secs(8);
@@ -42,7 +42,7 @@ const MAX_CONCURRENT_FETCHES: usize = 64;
 pub struct IssuerConfig {
     pub issuer: Issuer,
     pub keys: KeySource,
-    /// A PEM file with the CAs of the issuer's certificate. The default is the system's CAs.
+    /// A PEM file with the CAs that verify the issuer's certificate. Defaults to the system's CAs.
     pub ca_file: Option<PathBuf>,
     /// A file with a bearer token that the issuer requires. It is read for each fetch.
     pub token_file: Option<PathBuf>,
@@ -53,7 +53,7 @@ pub struct IssuerConfig {
 pub enum KeySource {
     /// From the URL that the issuer's discovery document names.
     Discovery,
-    /// From a URL: `https`, or on the loopback `http`.
+    /// From a URL, which must use `https`, or `http` on the loopback address.
     Url(String),
     /// From a file, which is read again when it changes.
     File(PathBuf),
@@ -130,18 +130,18 @@ struct IssuerState {
     keys: Option<Arc<KeySet>>,
     /// When the last fetch began.
     tried: Option<Instant>,
-    /// A request waits for a missing key.
+    /// Whether a request is waiting for a missing key.
     wanted: bool,
     /// Key ids that a fetch failed to find since the last periodic refresh.
     missed: BTreeSet<String>,
     in_flight: bool,
-    /// The last attempt failed.
+    /// Whether the last fetch failed.
     failing: bool,
     /// The modification time and size of the key file when it was read.
     stamp: Option<(SystemTime, u64)>,
 }
 
-/// Knows only the issuers in the state, and trusts the system's CAs.
+/// Creates a cache without configured issuers, which trusts the system's CAs.
 impl Default for Issuers {
     fn default() -> Self {
         Self {
@@ -205,7 +205,7 @@ impl Issuers {
                 }
             }
         };
-        // A request whose key does not arrive gets an error that names it.
+        // Ignore a timeout: verification then reports the missing key.
         let _ = tokio::time::timeout(KEY_WAIT_TIMEOUT, coming).await;
     }
 
@@ -213,9 +213,9 @@ impl Issuers {
         self.keys(issuer).is_some_and(|keys| key.is_none_or(|id| keys.has(id)))
     }
 
-    /// Requests a fetch for a request that lacks a key of a known issuer. Returns whether to wait:
-    /// not if a fetch began after `since`, if this key was already missed, or if too many keys
-    /// were.
+    /// Schedules a fetch because a request needs a missing key. Returns whether the request should
+    /// wait. Returns `false` if the issuer is unknown, a fetch that began after `since` has ended,
+    /// or `missed` contains this key or is full.
     fn request_fetch(&self, issuer: &Issuer, key: Option<&str>, since: Instant) -> bool {
         let mut known = self.lock();
         let Some(known) = known.get_mut(issuer) else { return false };
@@ -268,7 +268,7 @@ impl Issuers {
                 due.push((entry.tried, issuer, fetch_config));
             }
         }
-        // Longest wait first, so that issuers that do not respond cannot starve the others.
+        // Fetch the longest-waiting issuers first, so that unresponsive ones cannot starve them.
         due.sort_by_key(|(tried, ..)| *tried);
         due.truncate(most);
         for (_, issuer, _) in &due {
@@ -406,7 +406,7 @@ impl Issuers {
                 let token = fetch_config.token().await?;
                 let (tls, token) = (&fetch_config.tls, token.as_ref().map(|token| token.as_str()));
                 let url = fetch::discover(issuer, tls, token).await.map_err(chain)?;
-                // Send the token only to the issuer, whichever server its document names.
+                // Send the bearer token only to the issuer's origin, not to any other key server.
                 let token = token.filter(|_| fetch::is_same_origin(&url, issuer));
                 (fetch::get(&url, tls, token).await.map_err(chain)?, None)
             }

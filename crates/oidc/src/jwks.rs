@@ -6,7 +6,7 @@ use keystead_crypto::jose::{JwsAlgorithm, JwsKey};
 
 use super::json::{Json, Members};
 
-/// The most keys that a set may have.
+/// The maximum number of keys in a set.
 const MAX_KEYS: usize = 100;
 
 /// An issuer's keys for verifying signatures.

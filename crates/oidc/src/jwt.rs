@@ -20,7 +20,7 @@ const LEEWAY: f64 = 60.0;
 const MAX_SUBJECT: usize = 255;
 /// How long a session of a role may last, in seconds.
 const SESSION_SECONDS: std::ops::RangeInclusive<i32> = 900..=43_200;
-/// The most keys that are tried for a token without a key id.
+/// The maximum number of keys that are tried for a token without a key id.
 const MAX_TRIED: usize = 4;
 
 /// Why a token is rejected.
@@ -56,7 +56,7 @@ pub enum TokenError {
 pub struct Token<'a> {
     algorithm: JwsAlgorithm,
     key_id: Option<String>,
-    /// Header and payload as they were sent.
+    /// The signing input: the encoded header and payload, exactly as received.
     signed: &'a [u8],
     signature: Vec<u8>,
     issuer: Issuer,
@@ -114,8 +114,8 @@ impl<'a> Token<'a> {
         &self.issuer
     }
 
-    /// Verifies the token with the `keys` of [`Token::issuer`] and returns its claims. Expiry is
-    /// checked against `latest`, and the start of validity against `node`.
+    /// Verifies the token with the `keys` of [`Token::issuer`] and returns its claims. `nbf` and
+    /// `iat` are checked against the node's time `node`, and `exp` against `latest`.
     ///
     /// # Errors
     /// See [`TokenError`].
@@ -198,8 +198,8 @@ impl Claims {
 
     /// Returns the condition keys and values for an audience from [`Claims::audience`].
     ///
-    /// AWS has `aud`, `oaud`, `sub` and `amr`. All other string claims are added too, unless their
-    /// names could collide with another claim or with a key of another issuer.
+    /// AWS defines keys for `aud`, `oaud`, `sub` and `amr`. All other string claims are added too,
+    /// unless their names could collide with another claim or with a key of another issuer.
     pub fn conditions(&self, audience: &str) -> Vec<(String, String)> {
         let key = |name: &str| format!("{}:{name}", self.issuer);
         let mut list = vec![(key("aud"), audience.to_owned()), (key("sub"), self.subject.clone())];

@@ -198,7 +198,7 @@ fn claims_must_be_there_and_be_of_their_kinds() {
     ] {
         assert_eq!(judged_with(name, member.clone()), refused, "{name} = {member}");
     }
-    // Expiry is checked against the later clock.
+    // Expiry is checked against the argument `latest`, not the node's time.
     let token = signer.token(&header(&signer), &claims());
     let later = UnixMillis(NOW.0 + 60_000);
     let refused = Token::read(&token).unwrap().verify(&keys, NOW, later).unwrap_err();
