@@ -1,4 +1,4 @@
-//! The errors of modules and tokens.
+//! Errors of PKCS#11 modules and tokens.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -35,7 +35,7 @@ pub enum Pkcs11Error {
     /// Several tokens have the label.
     #[error("several tokens have the label {0:?}: give them different labels")]
     SeveralTokens(String),
-    /// The token rejected the PIN, in this attempt or an earlier one.
+    /// The token rejected the PIN, in this login attempt or an earlier one.
     #[error(
         "token {token:?} refuses the PIN in {}: correct the file; this PIN is not tried again \
          before the next start, because wrong ones lock the token", pin_file.display()
@@ -100,7 +100,7 @@ pub enum Pkcs11Error {
     Failed(#[from] Error),
 }
 
-/// Formats the path of the PIN file, unless the setting may hold the PIN itself by mistake.
+/// Formats the PIN file's path, or a placeholder if the setting may hold the PIN itself by mistake.
 fn redacted_path(path: &Path) -> String {
     if path.is_absolute() || path.exists() {
         return path.display().to_string();

@@ -1,4 +1,4 @@
-//! PKCS#11 tokens, such as HSMs: the key of a seal, and the keys of a custom key store.
+//! Access to PKCS#11 tokens, such as HSMs, for seals and for custom key stores.
 
 #![forbid(unsafe_code)]
 

@@ -1,7 +1,7 @@
-//! The workers of one key store.
+//! The pool of PKCS#11 worker processes for one key store.
 //!
-//! Workers are processes, not threads. A call into a module cannot be cancelled, a module that
-//! crashes kills its process, and a process has one login, so a second PIN would not be checked.
+//! Workers are processes because PKCS#11 calls cannot be cancelled, modules can crash, and login
+//! state is per process (a second login would skip the PIN check).
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -21,13 +21,13 @@ use crate::protocol::{Failure, OpenSession, Request, Response, Token, line};
 /// The subcommand of this program that calls [`serve`](crate::serve).
 pub const WORKER_COMMAND: &str = "hsm-worker";
 const WORKERS: usize = 4;
-/// While a token fails, a worker is replaced at most once in this time.
+/// The minimum time between worker restarts while a token keeps failing.
 const MIN_RESTART_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Loading a module and logging in may take this multiple of the call timeout.
 const START_FACTOR: u32 = 4;
 
-/// The last failed start with one PIN. Locked during a start, so that a wrong PIN is tried once.
+/// The last login failure for a PIN. The mutex is held during login, so a wrong PIN is tried once.
 #[derive(Clone, Default)]
 pub struct LoginState(Arc<Mutex<Option<(Instant, Failure)>>>);
 
@@ -41,7 +41,8 @@ pub struct Pool {
 }
 
 impl Pool {
-    /// A request waits up to `limit` for a free session, and as long again for the token.
+    /// Creates a pool. A request waits up to `call_timeout` for a free session, and as long again
+    /// for the token's response (`START_FACTOR` times as long for requests that usually log in).
     pub fn new(token: Token, pin: Option<String>, logins: LoginState, limit: Duration) -> Self {
         let opening = Arc::new(OpenSession { token, pin });
         Self { opening, limit, logins, permits: Semaphore::new(WORKERS), idle: Arc::default() }
@@ -60,7 +61,7 @@ impl Pool {
         let _permit =
             timeout(self.limit, self.permits.acquire()).await.or(Err(Failure::TimedOut))?;
         let limit = match request {
-            // These are the first calls with new settings.
+            // These requests usually have to start a worker and log in, so allow more time.
             Request::Check | Request::CountsWrongPins | Request::Find { .. } => {
                 self.limit * START_FACTOR
             }
@@ -75,7 +76,8 @@ impl Pool {
             Some(worker) => worker.ask(request).await.ok(),
             None => None,
         };
-        // Modules report a dead session in many ways, so retry any error with a new session.
+        // Modules report a dead session in many ways, so retry any error on a new worker, unless
+        // this worker has only just started.
         let (kept, response) = match idle.zip(first) {
             Some((worker, response))
                 if response.is_ok() || worker.started.elapsed() < MIN_RESTART_INTERVAL =>
@@ -87,7 +89,7 @@ impl Pool {
                     let response = worker.ask(request).await.map_err(|error| broken(&error))?;
                     (Some(worker), response)
                 }
-                // The former session may still work for other keys.
+                // Keep the old worker, because its session may still work for other keys.
                 Err(failure) => (doubted.map(|(worker, _)| worker), Err(failure)),
             },
         };
@@ -104,7 +106,8 @@ impl Pool {
         }
         let (opening, idle, limit) = (self.opening.clone(), self.idle.clone(), self.limit);
         let (done, started) = oneshot::channel();
-        // A login continues after its request times out: the token counts a wrong PIN either way.
+        // Log in on a separate task that outlives the request: the token counts a wrong PIN even if
+        // the request times out.
         tokio::spawn(async move {
             let started = match timeout(limit * START_FACTOR, Worker::start(&opening)).await {
                 Ok(started) => started.unwrap_or_else(|error| Err(broken(&error))),
@@ -128,7 +131,7 @@ fn broken(error: &io::Error) -> Failure {
 struct Worker {
     socket: BufReader<UnixStream>,
     started: Instant,
-    /// Killed when it is dropped.
+    /// The worker process, which is killed on drop.
     _process: Child,
 }
 

@@ -1,4 +1,4 @@
-//! The protocol between a node and a worker: one line of JSON each way. Both are the same program.
+//! The protocol between a node and a worker, which run the same binary: one JSON line each way.
 
 use std::path::PathBuf;
 
@@ -15,7 +15,7 @@ pub struct Token {
     pub label: String,
 }
 
-/// The first line to a worker. Without a PIN, the worker does not log in.
+/// The first message to a worker. Without a PIN, the worker does not log in.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct OpenSession {
     pub(crate) token: Token,
@@ -28,7 +28,7 @@ pub(crate) struct OpenSession {
 pub enum Request {
     /// Succeeds if the session works.
     Check,
-    /// Returns 1 if, when the session began, the token had seen a wrong PIN since the last login, else 0.
+    /// Returns 1 if the token's count of wrong PINs was nonzero when the session began, else 0.
     CountsWrongPins,
     /// Succeeds if the key exists.
     Find { key: String },
@@ -46,7 +46,7 @@ pub enum Request {
 
 pub(crate) type Response = Result<Vec<u8>, Failure>;
 
-/// Why a request failed. Callers of the API read the messages; the details are for the operator.
+/// Why a request failed. API clients see the `Display` text; only the operator sees the details.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages say it")]
 pub enum Failure {

@@ -11,8 +11,7 @@
 //! | 45 | 16 | tag |
 //!
 //! Tokens lock after a few wrong PINs, and a sealed node retries constantly. A process therefore
-//! never retries a PIN that a token has rejected, and it leaves the last try before lockout to the
-//! operator.
+//! never retries a rejected PIN, and leaves the last attempt before lockout to the operator.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashSet};
@@ -33,9 +32,9 @@ use crate::token::{self, IV_LEN, KEY_LEN, TAG_LEN, decrypt, is_decryption_failur
 
 const VERSION: u8 = 1;
 
-/// The loaded modules. The lock is held during every use of a token, so a token that hangs blocks
-/// the others. This is necessary because not every module is thread-safe, and all sessions of a
-/// process share one login.
+/// The loaded PKCS#11 modules. The mutex is held during every use of a token, because not every
+/// module is thread-safe and all sessions of a process share one login. A token that hangs
+/// therefore blocks the others.
 static MODULES: Mutex<BTreeMap<PathBuf, Module>> = Mutex::new(BTreeMap::new());
 
 /// A key in a PKCS#11 token.
@@ -66,7 +65,7 @@ impl Pkcs11Key {
         })
     }
 
-    /// Encrypts the key of a seal in the token. Decryption needs the same `binding`.
+    /// Encrypts a seal's key in the token. `binding` is the associated data (AAD).
     ///
     /// # Errors
     /// See [`Pkcs11Error`].
@@ -153,7 +152,7 @@ impl Pkcs11Key {
     }
 }
 
-/// A loaded module. It is never unloaded, because some modules do not survive that.
+/// A loaded PKCS#11 module. It is never unloaded, because unloading breaks some modules.
 struct Module {
     library: Pkcs11,
     /// Fingerprints of rejected PINs, each combined with the label of its token.

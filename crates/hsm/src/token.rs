@@ -17,7 +17,7 @@ use crate::error::Pkcs11Error;
 pub(crate) const KEY_LEN: usize = 32;
 /// The length of an IV, in bytes.
 pub const IV_LEN: usize = 12;
-/// The placeholder for a token that generates the IV itself. It is never used as an IV.
+/// The all-zero placeholder passed to a token that generates the IV itself. Never used as an IV.
 const NO_IV: [u8; IV_LEN] = [0; IV_LEN];
 pub(crate) const TAG_LEN: usize = 16;
 
@@ -143,7 +143,8 @@ pub(crate) fn encrypt(
     let mut encrypted = session.encrypt(&aes_gcm(&mut iv, binding)?, key, plaintext);
     if let Err(Error::Pkcs11(RvError::MechanismParamInvalid | RvError::ArgumentsBad, _)) = encrypted
     {
-        // Some tokens, such as AWS CloudHSM, accept no external IV: they write theirs over zeros.
+        // Some tokens, such as AWS CloudHSM, reject a caller's IV. They replace zeros with their
+        // own.
         iv = NO_IV;
         encrypted = session.encrypt(&aes_gcm(&mut iv, binding)?, key, plaintext);
     }
@@ -171,8 +172,8 @@ fn aes_gcm<'a>(iv: &'a mut [u8; IV_LEN], binding: &'a [u8]) -> Result<Mechanism<
     Ok(Mechanism::AesGcm(GcmParams::new(iv, binding, (TAG_LEN * 8).try_into()?)?))
 }
 
-/// Whether an error means that the token cannot decrypt a ciphertext. SoftHSM and others report the
-/// general errors for a wrong tag.
+/// Whether an error means that the token cannot decrypt a ciphertext. This includes the generic
+/// errors, because SoftHSM and others return those for a wrong tag.
 pub(crate) fn is_decryption_failure(error: &Error) -> bool {
     use RvError::{EncryptedDataInvalid, EncryptedDataLenRange, FunctionFailed, GeneralError};
     matches!(

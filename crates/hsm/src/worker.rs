@@ -89,7 +89,7 @@ impl Worker {
     }
 
     fn find(&mut self, key: &str) -> Result<Option<ObjectHandle>, Pkcs11Error> {
-        // A token may reuse the handle of a destroyed key.
+        // Check the label of a cached handle, because a token may reuse a destroyed key's handle.
         let has_label = |handle: &ObjectHandle| {
             let label = self.session.get_attributes(*handle, &[AttributeType::Label]);
             label.is_ok_and(|label| label == [Attribute::Label(key.into())])
