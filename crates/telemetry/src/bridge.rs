@@ -1,7 +1,7 @@
 //! Records the metrics of the `metrics` crate in OpenTelemetry's instruments.
 //!
-//! `metrics-exporter-opentelemetry` creates an instrument and forgets its value whenever a macro
-//! names a metric, which is how this project records most of them.
+//! `metrics-exporter-opentelemetry` is not used, because it creates a new instrument and loses the
+//! value on each macro call such as `counter!`, which is how this project records most metrics.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,7 +18,7 @@ use crate::buckets;
 pub(crate) struct Bridge {
     meter: Meter,
     descriptions: Mutex<HashMap<KeyName, (Option<Unit>, SharedString)>>,
-    /// Counters and gauges, which the exporter reads when it is due.
+    /// The values of counters and gauges, which the exporter reads at each export.
     values: Mutex<HashMap<Key, Arc<AtomicU64>>>,
     histograms: Mutex<HashMap<Key, Histogram>>,
 }
@@ -125,6 +125,6 @@ impl HistogramFn for Labelled {
 }
 
 fn lock<T>(map: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A panic leaves no entry half written.
+    // Ignore poisoning: a panic cannot leave an entry half written.
     map.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,6 +1,6 @@
-//! The buckets of histograms of durations.
+//! The bucket bounds of duration histograms.
 
-/// Metrics with this suffix have buckets in Prometheus. The others were released as summaries.
+/// Metrics with this suffix are Prometheus histograms. The others stay summaries, as released.
 pub(crate) const SUFFIX: &str = "_duration_seconds";
 
 /// The bucket bounds range from an Encrypt call on an idle node to the deadline of a request.

@@ -14,10 +14,10 @@ use opentelemetry_http::hyper::HyperClient;
 use opentelemetry_http::{HttpClient, HttpError};
 use tokio::runtime::Handle;
 
-/// How long the collector may take for one batch.
+/// The timeout for sending one batch to the collector.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Why nothing can be sent to a collector.
+/// Why the connection to a collector cannot be set up.
 #[derive(Debug, thiserror::Error)]
 pub enum CollectorError {
     /// The CA file cannot be read.
@@ -37,11 +37,11 @@ pub enum CollectorError {
     Exporter(#[from] opentelemetry_otlp::ExporterBuildError),
 }
 
-/// An HTTP client for one of the exporters, whose threads have no runtime.
+/// The HTTP client of an exporter. It runs requests on `runtime`, as exporter threads have none.
 #[derive(Debug)]
 pub(crate) struct Collector {
     client: Arc<dyn HttpClient>,
-    /// All are marked as sensitive, so `Debug` does not show them.
+    /// The configured headers. All are marked as sensitive, so that `Debug` does not show them.
     headers: HeaderMap,
     runtime: Handle,
     is_failing: AtomicBool,

@@ -1,4 +1,4 @@
-//! Where metrics and traces go: to Prometheus, which fetches them, and to an OTLP collector.
+//! Exports metrics to Prometheus, and metrics and traces to an OTLP collector.
 #![forbid(unsafe_code)]
 
 mod bridge;
@@ -21,8 +21,8 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Records metrics from now on, also for these exporters. `None` if the process has a recorder
-    /// already.
+    /// Installs the global metrics recorder, which also feeds `exporters` if given. Returns `None`
+    /// if the process already has a recorder.
     pub fn install(exporters: Option<&Exporters>) -> Option<Self> {
         let recorder = PrometheusBuilder::new()
             .set_buckets_for_metric(Matcher::Suffix(buckets::SUFFIX.into()), &buckets::SECONDS)

@@ -1,5 +1,5 @@
-//! Export by OTLP over HTTP. It runs on threads of its own, behind a queue that drops spans when it is
-//! full: no request waits for the collector.
+//! OTLP export over HTTP. Exporters run on their own threads, behind a queue that drops spans when
+//! it is full, so no request waits for the collector.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -21,17 +21,17 @@ use crate::trace;
 
 const SERVICE: &str = "keystead";
 
-/// How long a node that stops waits for the collector.
+/// How long a node waits for the collector during shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The settings of `[otlp]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Otlp {
-    /// The collector's URL, before `/v1/traces` and `/v1/metrics`.
+    /// The collector's base URL, to which `/v1/traces` and `/v1/metrics` are appended.
     pub endpoint: String,
     /// The CA of the collector's certificate, if the system does not trust it.
     pub ca_file: Option<PathBuf>,
-    /// Headers for each export, one on each line.
+    /// A file with HTTP headers to send with each export, one per line.
     pub headers_file: Option<PathBuf>,
     /// Time between two exports of the metrics.
     pub interval: Duration,
@@ -40,7 +40,7 @@ pub struct Otlp {
 }
 
 impl Otlp {
-    /// Reads the files that the settings name.
+    /// Checks that the CA file and the headers file are usable.
     ///
     /// # Errors
     /// A file cannot be used.
@@ -51,7 +51,7 @@ impl Otlp {
     /// Starts the exporters of a node, and traces requests from now on.
     ///
     /// # Errors
-    /// A file or a variable cannot be used.
+    /// A configured file or an `OTEL_` environment variable is invalid.
     pub fn start(&self, node: &str, region: &str) -> Result<Exporters, CollectorError> {
         let resource = Resource::builder()
             .with_service_name(SERVICE)
@@ -109,7 +109,7 @@ impl Exporters {
         let Self { traces, metrics } = self;
         let traces = spawn_blocking(move || traces.shutdown());
         let metrics = spawn_blocking(move || metrics.shutdown());
-        // The client logs failures.
+        // Ignore the results, because `Collector` logs failures.
         let _ =
             tokio::time::timeout(SHUTDOWN_TIMEOUT, async { tokio::join!(traces, metrics) }).await;
     }

@@ -1,5 +1,5 @@
-//! The spans of a request. They take constants and the request's id only, so no text of a caller and no
-//! secret can reach the collector.
+//! The spans of a request. They record only constants and the request id, so that no caller input
+//! and no secret can reach the collector.
 
 use std::collections::HashMap;
 use std::sync::OnceLock;
@@ -12,7 +12,7 @@ use opentelemetry::{Context, KeyValue};
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::SdkTracer;
 
-/// The header of W3C Trace Context. Its companion `tracestate` is free text, and is not read.
+/// The W3C Trace Context header. The related `tracestate` header is free text, and is ignored.
 const PARENT: &str = "traceparent";
 
 static TRACER: OnceLock<SdkTracer> = OnceLock::new();
