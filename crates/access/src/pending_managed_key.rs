@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn services_are_named_once_and_have_policies() {
+    fn services_are_sorted_unique_and_have_valid_policies() {
         assert!(SERVICES.is_sorted_by(|a, b| a.name < b.name), "in order, each once");
         for service in SERVICES {
             let alias = AliasArn {

@@ -253,7 +253,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_has_the_type_and_a_message_only_if_there_is_one() {
+    fn json_error_has_a_type_and_omits_an_absent_message() {
         let error = Error::new(ErrorCode::NotFoundException, "Key 'a\"b' does not exist");
         assert_eq!(
             error.to_aws_json(),
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn only_faults_of_the_service_have_another_status_than_400() {
+    fn error_codes_have_the_expected_http_status_and_retryability() {
         for code in ErrorCode::ALL {
             let expected = match code {
                 ErrorCode::KMSInternalException

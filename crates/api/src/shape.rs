@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn patterns_match_whole_texts_and_ascii_only() {
+    fn patterns_match_the_whole_string_with_ascii_classes() {
         let pattern = Pattern::new(r"[\w]+", "[0-9A-Z_a-z]+");
         assert!(pattern.matches("a_9"));
         assert!(!pattern.matches("a b"));

@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn no_text_breaks_the_document() {
+    fn special_characters_are_escaped() {
         let xml = error("urn:x", "C", "</Message>&\"'\0\u{b}\u{ffff}\r\n\té😀", "]]>", true);
         assert!(xml.contains(
             "<Message>&lt;/Message&gt;&amp;&quot;&apos;\u{fffd}\u{fffd}\u{fffd}&#xD;\n\té😀\

@@ -16,7 +16,7 @@ use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, Fi
 const PACKAGES: [&str; 2] = ["keystead.kms.v1", "keystead.options"];
 
 #[test]
-fn the_protos_are_as_locked() {
+fn protos_match_the_lock_file() {
     let path = Path::new("../../proto/kms.lock");
     let now = lock();
     if env::var_os("KEYSTEAD_BLESS").is_some() {
@@ -33,7 +33,7 @@ fn the_protos_are_as_locked() {
 }
 
 #[test]
-fn every_json_name_is_written_out() {
+fn every_field_has_an_explicit_json_name() {
     for file in descriptors().file.iter().filter(|file| file.package() == PACKAGES[0]) {
         for field in file.message_type.iter().flat_map(|message| &message.field) {
             let first = field.json_name().chars().next();

@@ -31,7 +31,7 @@ fn public_sts_operations() -> Vec<OperationShape> {
 }
 
 #[test]
-fn the_operations_are_those_of_the_models() {
+fn operations_match_the_aws_service_models() {
     let sts = public_sts_operations();
     for (operations, model) in
         [(operations(), model()), (iam_operations(), iam_model()), (&sts, sts_model())]
@@ -46,7 +46,7 @@ fn the_operations_are_those_of_the_models() {
 }
 
 #[test]
-fn the_members_are_those_of_the_models() {
+fn members_match_the_aws_service_models() {
     let mut differences = Vec::new();
     let sts = public_sts_operations();
     for (operations, model) in
@@ -64,7 +64,7 @@ fn the_members_are_those_of_the_models() {
 }
 
 #[test]
-fn iam_wraps_what_has_members_and_writes_its_lists() {
+fn iam_result_wrappers_match_the_model_and_empty_lists_are_emitted() {
     let model = iam_model();
     for OperationShape { name, output, .. } in iam_operations() {
         let members = output().members;
@@ -80,7 +80,7 @@ fn iam_wraps_what_has_members_and_writes_its_lists() {
 }
 
 #[test]
-fn errors_have_the_statuses_of_the_models() {
+fn error_statuses_match_the_aws_service_models() {
     for (name, operation) in iam_model().iter().chain(&sts_model()) {
         for (error, status) in operation["errors"].as_object().unwrap() {
             let code = FaultCode::ALL.iter().find(|code| code.as_str() == error);

@@ -44,7 +44,7 @@ fn encrypt_request() -> kms::EncryptRequest {
 }
 
 #[test]
-fn encrypt_reads_and_writes_both_forms() {
+fn encrypt_request_round_trips_in_json_and_protobuf() {
     let body = [
         r#"{"KeyId":"alias/a","Plaintext":"AHNlY3JldP8=","EncryptionContext":{"k":"v"},"#,
         r#""GrantTokens":["tok"],"EncryptionAlgorithm":"RSAES_OAEP_SHA_1","DryRun":false}"#,
@@ -78,7 +78,7 @@ fn null_is_absent_and_unknown_members_are_ignored() {
 }
 
 #[test]
-fn lists_of_pages_are_written_even_if_empty() {
+fn paginated_lists_are_serialised_even_if_empty() {
     let page = kms::ListAliasesResponse { truncated: Some(false), ..Default::default() };
     assert_eq!(encode(Wire::AwsJson, &page), r#"{"Aliases":[],"Truncated":false}"#);
     let alias = kms::AliasListEntry {
@@ -103,7 +103,7 @@ fn lists_of_pages_are_written_even_if_empty() {
 }
 
 #[test]
-fn an_empty_structure_is_written() {
+fn empty_nested_structures_are_serialised() {
     let usage = kms::GetKeyLastUsageResponse {
         key_last_usage: Some(kms::KeyLastUsageData::default()),
         ..Default::default()
@@ -112,7 +112,7 @@ fn an_empty_structure_is_written() {
 }
 
 #[test]
-fn a_missing_member_is_named_as_aws_does() {
+fn missing_member_error_matches_aws_wording() {
     assert_eq!(
         violations(json::<kms::DescribeKeyRequest>("{}")),
         "1 validation error detected: Value null at 'keyId' failed to satisfy constraint: \
@@ -141,7 +141,7 @@ fn all_violations_are_reported_at_once() {
 }
 
 #[test]
-fn items_of_lists_are_named_by_place() {
+fn errors_name_list_items_by_index() {
     let long = "k".repeat(129);
     let body =
         format!(r#"{{"KeyId":"k","Tags":[{{"TagKey":"a","TagValue":""}},{{"TagKey":"{long}"}}]}}"#);
@@ -161,7 +161,7 @@ fn items_of_lists_are_named_by_place() {
 }
 
 #[test]
-fn patterns_hold_for_whole_texts() {
+fn patterns_must_match_the_whole_string() {
     let body = r#"{"AliasName":"alias/a b","TargetKeyId":"k"}"#;
     assert_eq!(
         violations(json::<kms::CreateAliasRequest>(body)),
@@ -175,7 +175,7 @@ fn patterns_hold_for_whole_texts() {
 }
 
 #[test]
-fn lengths_are_of_characters_and_of_bytes() {
+fn string_lengths_count_chars_and_blob_lengths_count_bytes() {
     let description = |count| format!(r#"{{"KeyId":"k","Description":"{}"}}"#, "é".repeat(count));
     assert!(json::<kms::UpdateKeyDescriptionRequest>(&description(8192)).is_ok());
     assert!(json::<kms::UpdateKeyDescriptionRequest>(&description(8193)).is_err());
@@ -202,7 +202,7 @@ fn lengths_are_of_characters_and_of_bytes() {
 }
 
 #[test]
-fn secrets_are_in_no_text() {
+fn secrets_are_redacted_in_errors_and_debug() {
     let body = r#"{"CustomKeyStoreName":"s","KeyStorePassword":"hunter"}"#;
     assert_eq!(
         violations(json::<kms::CreateCustomKeyStoreRequest>(body)),
@@ -228,7 +228,7 @@ fn secrets_are_in_no_text() {
 }
 
 #[test]
-fn long_and_unprintable_values_are_shown_bearably() {
+fn errors_truncate_and_escape_values() {
     let body = format!(r#"{{"KeyId":"\u0007\n{}"}}"#, "x".repeat(3000));
     let text = violations(json::<kms::DescribeKeyRequest>(&body));
     assert!(text.contains(r"Value '\u{7}\nx"), "{text}");
@@ -242,7 +242,7 @@ fn long_and_unprintable_values_are_shown_bearably() {
 }
 
 #[test]
-fn what_is_not_such_an_object_is_refused() {
+fn malformed_and_non_object_bodies_are_rejected() {
     for body in [" ", "{", "{}{}", "{\"KeyId\":\"\\ud800\"}", "nul", "{\"KeyId\":\"a\",}"] {
         let text = unreadable::<kms::EncryptRequest>(body);
         assert!(text.starts_with("The request body is not valid JSON: line 1"), "{text}");
@@ -257,7 +257,7 @@ fn what_is_not_such_an_object_is_refused() {
 }
 
 #[test]
-fn depth_takes_no_stack() {
+fn deep_nesting_does_not_overflow_the_stack() {
     let deep = format!(r#"{{"Other":{}1{}}}"#, "[".repeat(500_000), "]".repeat(500_000));
     assert!(json::<kms::ListKeysRequest>(&deep).is_ok());
     let open = format!(r#"{{"Tags":{}"#, "[".repeat(500_000));
@@ -265,7 +265,7 @@ fn depth_takes_no_stack() {
 }
 
 #[test]
-fn wrong_types_are_refused_with_their_place() {
+fn type_errors_report_the_field_path() {
     for (body, place) in [
         (r#"{"KeyId":5}"#, "keyId"),
         (r#"{"KeyId":"k","Plaintext":[1]}"#, "plaintext"),
@@ -296,7 +296,7 @@ fn base64_is_strict() {
 }
 
 #[test]
-fn nothing_may_be_said_twice() {
+fn duplicate_keys_are_rejected() {
     let text = unreadable::<kms::EncryptRequest>(r#"{"KeyId":"a","KeyId":"a"}"#);
     assert_eq!(text, "Duplicate member at 'keyId'.");
     let text = unreadable::<kms::EncryptRequest>(r#"{"KeyId":null,"KeyId":"a"}"#);
@@ -310,7 +310,7 @@ fn nothing_may_be_said_twice() {
 }
 
 #[test]
-fn timestamps_are_read_in_every_form_of_a_number() {
+fn timestamps_accept_integer_fraction_and_exponent_notation() {
     let request = |number: &str| {
         let required = r#""KeyId":"k","ImportToken":"YQ==","EncryptedKeyMaterial":"YQ==""#;
         let body = format!(r#"{{{required},"ValidTo":{number}}}"#);
@@ -341,7 +341,7 @@ fn timestamps_are_read_in_every_form_of_a_number() {
 }
 
 #[test]
-fn enums_of_protobuf_are_absent_at_zero_and_else_known() {
+fn proto_enum_zero_is_unset_and_unknown_values_are_rejected() {
     let request = |number| kms::CreateKeyRequest { key_spec: Some(number), ..Default::default() };
     assert_eq!(proto(&request(0)).unwrap(), kms::CreateKeyRequest::default());
     let known = request(kms::KeySpec::SymmetricDefault.into());
@@ -368,7 +368,7 @@ fn enums_of_protobuf_are_absent_at_zero_and_else_known() {
 }
 
 #[test]
-fn enums_have_their_texts() {
+fn enums_convert_to_and_from_aws_names() {
     assert_eq!(kms::KeySpec::from_text("RSA_2048"), Some(kms::KeySpec::Rsa2048));
     assert_eq!(kms::KeySpec::from_text("UNSPECIFIED"), None);
     assert_eq!(kms::KeySpec::from_text(""), None);
@@ -429,13 +429,13 @@ fn survives_both_wires<M: Message + PartialEq>(message: &M) {
 
 proptest! {
     #[test]
-    fn messages_survive_both_wires(key in create_key(), import in import()) {
+    fn messages_round_trip_in_json_and_protobuf(key in create_key(), import in import()) {
         survives_both_wires(&key);
         survives_both_wires(&import);
     }
 
     #[test]
-    fn encryption_contexts_survive_both_wires(
+    fn encryption_contexts_round_trip_in_json_and_protobuf(
         context in proptest::collection::btree_map(any::<String>(), any::<String>(), 0..5),
     ) {
         survives_both_wires(&kms::EncryptRequest {
@@ -445,7 +445,7 @@ proptest! {
     }
 
     #[test]
-    fn no_body_panics(body in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn decoding_arbitrary_bytes_never_panics(body in proptest::collection::vec(any::<u8>(), 0..200)) {
         let _ = decode::<kms::CreateGrantRequest>(Wire::AwsJson, &body);
         let _ = decode::<kms::CreateGrantRequest>(Wire::Proto, &body);
     }

@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_encoded() {
+    fn form_values_are_percent_encoded() {
         let fields = [("a", "a-._~Z9/+=& é"), ("b", "")];
         assert_eq!(form(fields.into_iter()), "a=a-._~Z9%2F%2B%3D%26%20%C3%A9&b=");
     }

@@ -364,7 +364,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ages_are_in_days() {
+    fn age_must_be_a_whole_number_of_days() {
         assert_eq!(days("90d").unwrap(), 90 * DAY_MS);
         for text in ["", "d", "90", "-1d", "1.5d", "90 d", "18446744073709551615d"] {
             assert!(days(text).is_err(), "{text}");
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_may_have_an_equals_sign() {
+    fn condition_value_may_contain_an_equals_sign() {
         let read = condition_value("kms:EncryptionContext:a=b=c").unwrap();
         assert_eq!(read, ("kms:EncryptionContext:a".into(), "b=c".into()));
         assert!(condition_value("aws:SourceIp").is_err());

@@ -169,7 +169,7 @@ mod tests {
                        aws_secret_access_key = B\naws_session_token = C\n";
 
     #[test]
-    fn only_the_profile_is_replaced() {
+    fn writing_a_profile_preserves_the_rest_of_the_file() {
         let new = |file: &str| with_section(file, "own", "[own]\nnew\n").map(|new| new.to_string());
         assert_eq!(new("").as_deref(), Some("[own]\nnew\n"));
         assert_eq!(new("[a]\nb = c").as_deref(), Some("[a]\nb = c\n[own]\nnew\n"));
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn what_somebody_else_wrote_is_left_alone() {
+    fn unmarked_or_duplicate_profiles_are_not_overwritten() {
         for file in ["[own]\naws_access_key_id = A\n", "[own]", " [ own ]\n\n", "[own]#\n"] {
             assert!(with_section(file, "own", "").is_none(), "{file:?}");
         }

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn json_says_null_for_what_is_not_there() {
+    fn missing_values_are_null_in_json() {
         let status = as_json(&two_regions());
         assert_eq!(status["Version"], "9.8.7");
         assert_eq!(status.get("Commit"), Some(&Value::Null));

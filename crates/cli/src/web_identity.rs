@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_read() {
+    fn xml_element_text_is_extracted_and_unescaped() {
         let xml = "<A><Code>Denied</Code><Message>a &lt;b&gt; &amp;lt; &apos;</Message></A>";
         assert_eq!(element(xml, "Code").as_deref(), Some("Denied"));
         assert_eq!(element(xml, "Message").as_deref(), Some("a <b> &lt; '"));

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn unwraps_once_and_keeps_no_failure() {
+    fn caches_key_material_but_not_errors() {
         let cache = MaterialCache::new(10);
         let (key, material) = ids(1);
         assert_eq!(cache.get_or_insert_with(key, material, || Err(())).unwrap_err(), ());

@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_length_comes_back() {
+    fn streams_of_any_length_round_trip() {
         let keyring = Keyring::new(&RootKey::generate().unwrap()).unwrap();
         for length in [0, 1, CHUNK_LEN - 1, CHUNK_LEN, CHUNK_LEN + 1, 3 * CHUNK_LEN] {
             let plaintext: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_cannot_be_cut_off_exchanged_or_added() {
+    fn missing_reordered_or_extra_chunks_are_rejected() {
         let keyring = Keyring::new(&RootKey::generate().unwrap()).unwrap();
         let sealed = sealed(&keyring, b"", &vec![7; 2 * CHUNK_LEN + 5]);
         let chunk = HEAD_LEN + CHUNK_LEN + envelope::OVERHEAD;

@@ -65,12 +65,12 @@ mod tests {
     }
 
     #[test]
-    fn empty_equals_absent() {
+    fn empty_context_equals_absent_context() {
         assert_eq!(CanonicalContext::from_map(&map(&[])), Ok(CanonicalContext::empty()));
     }
 
     #[test]
-    fn the_limit_counts_characters() {
+    fn size_limit_counts_characters_not_bytes() {
         let value = "ä".repeat(MAX_CHARACTERS - 1);
         assert!(CanonicalContext::from_map(&map(&[("k", &value)])).is_ok());
         assert!(CanonicalContext::from_map(&map(&[("kk", &value)])).is_err());
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_million_contexts_come_back() {
+    fn a_million_random_contexts_round_trip() {
         let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..1_000_000 {
             let pairs: BTreeMap<String, String> =
@@ -135,7 +135,7 @@ mod tests {
     proptest! {
         /// A round trip proves that no two contexts have the same encoding.
         #[test]
-        fn the_form_is_injective(pairs: BTreeMap<String, String>) {
+        fn canonical_encoding_is_injective(pairs: BTreeMap<String, String>) {
             let context = CanonicalContext::from_map(&pairs);
             prop_assume!(context.is_ok());
             prop_assert_eq!(parse(context.unwrap().bytes()), Some(pairs));

@@ -30,7 +30,7 @@ mod tests {
     use super::{element, sequence};
 
     #[test]
-    fn elements_follow_each_other() {
+    fn consecutive_elements_are_parsed_in_order() {
         let two = [&[0x02, 1, 7][..], &[0x04, 0x81, 130], &[9; 130]].concat();
         let (tag, contents, rest) = element(&two).unwrap();
         assert_eq!((tag, contents), (0x02, &[7][..]));
@@ -41,7 +41,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sequence_is_all_of_the_bytes_and_has_the_shortest_length() {
+    fn sequence_rejects_trailing_bytes_and_non_minimal_lengths() {
         let of = |header: &[u8], len| sequence(&[header, &vec![7; len]].concat()).map(<[u8]>::len);
         assert_eq!(of(&[0x30, 0], 0), Some(0));
         assert_eq!(of(&[0x30, 127], 127), Some(127));

@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn known_answers() {
+    fn digests_match_published_test_vectors() {
         // FIPS 180-4 examples, and RFC 4231 test case 2.
         assert_eq!(
             hex::encode(sha256(b"abc")),

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_key_is_an_error() {
+    fn malformed_keys_are_rejected() {
         for bytes in [&b""[..], b"\x30\x00", &[0x30; 100]] {
             assert_eq!(Pkey::from_pkcs8(bytes).unwrap_err(), CryptoError::Library);
             assert_eq!(Pkey::from_spki(bytes).unwrap_err(), CryptoError::Library);

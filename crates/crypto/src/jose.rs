@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn rsa_signatures_are_of_their_key_and_algorithm() {
+    fn rsa_verifies_only_the_signed_message_and_algorithm() {
         let material = KeyMaterial::generate(KeySpec::Rsa2048).unwrap();
         let (modulus, exponent) = numbers(material.public_key().unwrap().der());
         let key = JwsKey::rsa(&modulus, &exponent).unwrap();
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_sound_rsa_key_is_is_none() {
+    fn invalid_rsa_keys_are_rejected() {
         let modulus = [0xc5; 256];
         assert!(JwsKey::rsa(&modulus, &[1, 0, 1]).is_some());
         assert!(JwsKey::rsa(&[&[0, 0], &modulus[..]].concat(), &[0, 1, 0, 1]).is_some());
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn points_are_on_their_curves_at_full_width() {
+    fn ec_rejects_off_curve_points_and_wrong_lengths() {
         for (spec, curve, width) in
             [(KeySpec::EccNistP256, "P-256", 32), (KeySpec::EccNistP384, "P-384", 48)]
         {

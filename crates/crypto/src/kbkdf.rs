@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn agrees_with_the_definition() {
+    fn matches_the_sp_800_108_reference_implementation() {
         for len in [16, 32, 64, 100] {
             let mut output = vec![0; len];
             derive(&[7; 32], "label", &[b"con", b"text"], &mut output).unwrap();

@@ -51,7 +51,7 @@ mod tests {
     use super::constant_time_eq;
 
     #[test]
-    fn equality_is_of_contents_and_lengths() {
+    fn constant_time_eq_compares_contents_and_lengths() {
         assert!(constant_time_eq(b"", b""));
         assert!(constant_time_eq(b"abc", b"abc"));
         assert!(!constant_time_eq(b"abc", b"abd"));

@@ -255,17 +255,17 @@ mod tests {
     }
 
     #[test]
-    fn too_large_a_secret_is_refused() {
+    fn oversized_secrets_are_rejected() {
         assert_eq!(LockedBytes::zeroed(4097).unwrap_err(), CryptoError::Memory);
     }
 
     #[test]
-    fn debug_shows_no_byte() {
+    fn debug_redacts_the_bytes() {
         assert_eq!(format!("{:?}", LockedBytes::zeroed(3).unwrap()), "LockedBytes(..)");
     }
 
     #[test]
-    fn a_hardened_process_neither_dumps_nor_can_be_dumped() {
+    fn hardening_disables_core_dumps_and_clears_the_dumpable_flag() {
         for failure in harden_process() {
             assert!(failure.to_string().contains("locked memory"), "{failure}");
         }

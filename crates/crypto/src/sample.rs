@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn material_opens_its_own_sample_and_no_other() {
+    fn key_material_matches_only_its_own_sample() {
         let (key, id) = (KeyId::new([1; 16], false), MaterialId::new([2; 32]));
         for spec in KeySpec::ALL.iter().copied().filter(|spec| spec::of(*spec).supported()) {
             let [own, other] = [(); 2].map(|()| KeyMaterial::generate(spec).unwrap());

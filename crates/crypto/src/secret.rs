@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn debug_shows_no_byte() {
+    fn debug_redacts_the_key() {
         let key = Key32::from_bytes(&[0xab; 32]).unwrap();
         assert_eq!(format!("{key:?}"), "Key32(..)");
         assert_eq!(key.expose(), &[0xab; 32]);

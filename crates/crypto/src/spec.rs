@@ -449,7 +449,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_spec_has_its_own_line() {
+    fn every_key_spec_has_a_consistent_table_entry() {
         for &key_spec in KeySpec::ALL {
             let spec = of(key_spec);
             assert_eq!(spec.key_spec, key_spec);
@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_are_those_that_aws_documents() {
+    fn plaintext_limits_match_the_aws_documentation() {
         let max = |spec, algorithm| of(spec).encryption(algorithm).unwrap().max_plaintext;
         let (sha1, sha256) =
             (EncryptionAlgorithm::RsaesOaepSha1, EncryptionAlgorithm::RsaesOaepSha256);
@@ -473,7 +473,7 @@ mod tests {
     }
 
     #[test]
-    fn algorithms_are_found_with_their_spec_only() {
+    fn lookups_find_only_the_algorithms_of_the_key_spec() {
         let ecdsa = of(KeySpec::EccNistP384).signing(SigningAlgorithm::EcdsaSha384).unwrap();
         assert_eq!(ecdsa.digest(), Some(48));
         assert_eq!(ecdsa.message(MessageType::ExternalMu), None);

@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn inputs_have_their_required_members_and_follow_the_seed() {
+    fn inputs_are_deterministic_and_include_required_members() {
         let catalogue = Catalogue::new().unwrap();
         let known = KnownResources { keys: vec!["the key".into()], ..KnownResources::default() };
         for name in catalogue.names() {

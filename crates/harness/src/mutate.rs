@@ -210,7 +210,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mutations_follow_the_seed_and_differ_between_seeds() {
+    fn mutations_are_deterministic_and_vary_by_seed() {
         let input = json!({"KeyId": "x", "Tags": [{"TagKey": "a", "TagValue": "b"}]});
         let body = |seed| mutate(&mut Rng::with_seed(seed), input.clone());
         let bodies: std::collections::HashSet<_> = (0..2000).map(body).collect();

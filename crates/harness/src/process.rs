@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn keeps_what_it_writes_and_takes_signals() {
+    fn restart_appends_to_stderr_and_replaces_stdout() {
         let folder = tempfile::tempdir().unwrap();
         let mut process =
             shell("echo told; echo logged >&2; kill -s STOP $$; exit 3", folder.path());
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn uses_time_while_it_is_busy() {
+    fn cpu_time_grows_while_the_process_is_busy() {
         let folder = tempfile::tempdir().unwrap();
         let mut process = shell("while :; do :; done", folder.path());
         process.start().unwrap();
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn ends_with_its_owner() {
+    fn drop_kills_the_process() {
         let folder = tempfile::tempdir().unwrap();
         let mut process = shell("sleep 1000", folder.path());
         process.start().unwrap();

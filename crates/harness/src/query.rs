@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn forms_are_encoded() {
+    fn form_parameters_are_percent_encoded() {
         let parameters = [("UserName", "a-b"), ("PolicyDocument", "{\"é\": 1}")];
         let form = form(Service::Iam, "PutUserPolicy", &parameters);
         let expected = "Action=PutUserPolicy&Version=2010-05-08&UserName=a-b\
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn elements_are_found() {
+    fn xml_element_text_is_extracted_by_name() {
         assert_eq!(element("<A><Arn>x</Arn></A>", "Arn"), Some("x"));
         assert_eq!(element("<A></A>", "Arn"), None);
     }

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_found_in_every_form() {
+    fn secrets_are_found_raw_in_hex_and_in_base64() {
         let secret: [u8; 32] = std::array::from_fn(|at| 0xF9 ^ (at as u8).wrapping_mul(73));
         let mut scanner = SecretScanner::default();
         scanner.add(&secret);

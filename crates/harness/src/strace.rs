@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn calls_of_several_threads_are_put_together() {
+    fn interleaved_calls_of_several_threads_are_reassembled() {
         let trace = "\
 10 write(5</d/db/4.log>, \"\\x00\\x08ab\\n\\12\\0\"..., 9) = 9
 10 fdatasync(5</d/db/4.log> <unfinished ...>

@@ -363,7 +363,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_action_is_there_twice() {
+    fn supported_and_unsupported_actions_have_no_duplicates() {
         for (features, served) in [
             (IAM_FEATURES, keystead_api::iam_operations()),
             (STS_FEATURES, keystead_api::sts_operations()),

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn all_but_a_few_operations_are_about_keys() {
+    fn operations_have_a_key_action_except_the_listed_ones() {
         let mut names = Names::default();
         visit_all(&mut names);
         let others = names.0.into_iter().filter(|name| action(&format!("kms:{name}")).is_none());
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_say_their_defaults() {
+    fn omitted_parameters_set_default_condition_keys() {
         for (name, key, value) in [
             ("kms:Decrypt", "kms:EncryptionAlgorithm", "SYMMETRIC_DEFAULT"),
             ("kms:reencryptfrom", "kms:EncryptionAlgorithm", "SYMMETRIC_DEFAULT"),

@@ -200,7 +200,7 @@ mod tests {
     use crate::boot::{DataLocation, Setup};
 
     #[tokio::test]
-    async fn what_a_member_would_not_understand_is_never_proposed() {
+    async fn commands_above_the_cluster_version_are_rejected() {
         let (name, seals) = ("eu-central-1".parse().unwrap(), [Seal::in_memory().unwrap()]);
         let setup = Setup::alone(&name, &DataLocation::Memory, &seals);
         let region = setup.open_or_initialise().await.unwrap();

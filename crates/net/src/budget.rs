@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn large_requests_are_refused_and_small_ones_are_not() {
+    fn only_large_requests_are_rejected_when_their_share_is_full() {
         static BUDGET: Budget = Budget::new(4 * MIB);
         let first = holding(&BUDGET, MIB, true);
         let second = holding(&BUDGET, 0, false);
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stale_large_waiter_gives_way() {
+    fn stale_large_waiter_is_evicted_for_a_new_request() {
         static BUDGET: Budget = Budget::new(4 * MIB);
         let stale = holding(&BUDGET, MIB, true);
         lock(&BUDGET.ledger).waiters.values_mut().for_each(|waiter| waiter.since -= STALE_AFTER);

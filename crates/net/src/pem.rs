@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_get_lines_of_their_own() {
+    fn strips_the_bom_and_splits_joined_sections() {
         let joined = b"\xef\xbb\xbf-----BEGIN A-----\nx\n-----END A----------BEGIN B-----\ny\n";
         let apart = b"-----BEGIN A-----\nx\n-----END A-----\n-----BEGIN B-----\ny\n";
         assert_eq!(tidy(joined), apart);

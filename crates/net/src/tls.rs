@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn serves_both_versions_and_prefers_the_hybrid_key_exchange() {
+    async fn serves_tls12_and_tls13_and_prefers_the_hybrid_key_exchange() {
         let pair = pair();
         let identity = Folder::with(&pair).load().unwrap();
         let (version, group, alpn) = connect(&identity, &pair, &[&version::TLS13]).await.unwrap();
@@ -386,7 +386,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_replacement_is_taken_up_when_it_is_whole() {
+    async fn new_certificate_is_served_only_once_its_key_matches() {
         let (old, new) = (pair(), pair());
         let folder = Folder::with(&old);
         let identity = folder.load().unwrap();
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_pair_that_is_not_whole_is_read_again_though_nothing_seems_to_change() {
+    async fn failed_reload_is_retried_even_if_file_metadata_is_unchanged() {
         let (old, new) = (pair(), pair());
         let folder = Folder::with(&old);
         let identity = folder.load().unwrap();
@@ -436,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_cannot_serve() {
+    fn invalid_certificate_or_key_files_are_rejected() {
         let (one, two) = (pair(), pair());
         let folder = Folder::with(&one);
         let failure = || folder.load().map(drop).unwrap_err();

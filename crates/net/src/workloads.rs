@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_are_well_formed() {
+    fn parses_valid_spiffe_ids_and_rejects_malformed_ones() {
         for text in ["spiffe://example.org", "spiffe://a/b", "spiffe://a-b.c_1/ns/Shop/sa/web.1"] {
             assert_eq!(text.parse::<SpiffeId>().unwrap().to_string(), text);
         }
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nearest_decides() {
+    fn most_specific_workload_pattern_wins() {
         let workloads = [
             workload("spiffe://a/ns/*", "all"),
             workload("spiffe://a/ns/shop/*", "shop"),

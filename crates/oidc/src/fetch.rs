@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_issuer_with_https_names_no_url_with_http() {
+    fn https_issuer_cannot_name_an_http_jwks_uri() {
         let (secure, local) = ("https://idp.example.com/", "http://127.0.0.1:1/");
         let names = |issuer: &str, keys| discovered(&issuer.parse().unwrap(), keys).is_ok();
         assert!(names(secure, secure) && names(local, secure) && names(local, local));
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_come_by_https_or_from_the_loopback() {
+    fn key_urls_must_be_https_or_loopback() {
         for url in [
             "https://idp.example.com/keys?a=b",
             "https://127.0.0.1:8443/",

@@ -80,7 +80,7 @@ fn with(mut value: Value, name: &str, member: Value) -> Value {
 }
 
 #[test]
-fn a_token_is_taken_as_it_was_made_and_with_no_bit_changed() {
+fn valid_token_verifies_and_any_modification_is_rejected() {
     let signer = Signer::new("a");
     let keys = set(&[signer.jwk()]);
     let token = signer.token(&header(&signer), &claims());
@@ -103,7 +103,7 @@ fn a_token_is_taken_as_it_was_made_and_with_no_bit_changed() {
 }
 
 #[test]
-fn the_algorithm_is_one_of_the_key() {
+fn header_algorithm_and_key_id_must_match_the_signing_key() {
     let (signer, other) = (Signer::new("a"), Signer::new("b"));
     let keys = set(&[signer.jwk(), other.jwk()]);
     for (name, refused) in [
@@ -134,7 +134,7 @@ fn the_algorithm_is_one_of_the_key() {
 }
 
 #[test]
-fn what_a_key_is_for_counts() {
+fn unusable_jwks_are_skipped_and_invalid_key_sets_are_rejected() {
     let signer = Signer::new("a");
     let token = signer.token(&header(&signer), &claims());
     let judged_by = |name: &str, member: Value| {
@@ -164,7 +164,7 @@ fn what_a_key_is_for_counts() {
 }
 
 #[test]
-fn claims_must_be_there_and_be_of_their_kinds() {
+fn missing_mistyped_and_out_of_range_claims_are_rejected() {
     let signer = Signer::new("a");
     let keys = set(&[signer.jwk()]);
     let judged_with = |name: &str, member: Value| {
@@ -208,7 +208,7 @@ fn claims_must_be_there_and_be_of_their_kinds() {
 }
 
 #[test]
-fn conditions_know_no_claim_by_the_name_of_another() {
+fn claims_with_colliding_names_do_not_become_condition_keys() {
     let signer = Signer::new("a");
     let keys = set(&[signer.jwk()]);
     let conditions = |claims: &Value| {
@@ -246,7 +246,7 @@ fn conditions_know_no_claim_by_the_name_of_another() {
 }
 
 #[test]
-fn a_member_comes_once_at_every_depth() {
+fn duplicate_json_keys_are_rejected_at_any_depth() {
     assert!(Json::object(br#"{"a":{"b":[1,{"c":null,"d":true}]}}"#).is_some());
     for text in [r#"{"a":1,"a":1}"#, r#"{"a":[{"b":1,"b":2}]}"#, r#"{"a":1,"\u0061":1}"#] {
         assert!(Json::object(text.as_bytes()).is_none(), "{text}");

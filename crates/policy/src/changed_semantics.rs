@@ -63,7 +63,7 @@ mod tests {
     use crate::kind::Kind;
 
     #[test]
-    fn statements_with_a_variable_without_a_value_are_found() {
+    fn statements_changed_by_unresolved_variables_are_reported() {
         let mut known = Context::new();
         known.add("aws:username", "alice");
         for (rest, found) in [
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn what_other_accounts_cannot_be_allowed_is_found() {
+    fn cross_account_allows_of_owner_only_actions_are_reported() {
         let owner = "111122223333".parse().unwrap();
         for (principal, action, found) in [
             ("444455556666", "kms:*", 1),

@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn wildcards_match_whole_texts() {
+    fn patterns_must_match_the_whole_string() {
         for (pattern, text, expected) in [
             ("", "", true),
             ("", "a", false),
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn sections_do_not_cut_variables() {
+    fn colons_in_variables_do_not_split_arn_sections() {
         let pattern = Pattern::parse("arn:aws:iam::*:user/${aws:username}:x:y", ALL).unwrap();
         let sections = pattern.sections(6);
         assert_eq!(sections.len(), 6);

@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn everybody_is_everybody() {
+    fn only_the_wildcard_principal_is_public() {
         assert!(is_open(r#""*""#, ""));
         assert!(is_open(r#"{"AWS": ["111122223333", "*"]}"#, ""));
         assert!(!is_open(r#"{"AWS": "111122223333"}"#, ""));
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_condition_narrows_that_keeps_strangers_out() {
+    fn only_conditions_that_exclude_outsiders_prevent_public_access() {
         for (condition, narrows) in [
             (r#""StringEquals": {"kms:CallerAccount": "111122223333"}"#, true),
             (r#""StringEquals": {"aws:PrincipalOrgID": "o-1"}"#, true),

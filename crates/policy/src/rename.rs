@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn only_principals_are_renamed_each_once() {
+    fn only_aws_principals_are_renamed_and_only_once() {
         for (given, wanted) in [
             (
                 r#" { "Id" : "B", "Statement" : [ { "Principal" : { "AWS" : [ "a/b" , "B", "C" ] } } ] } "#,
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_json_stays_as_it_is() {
+    fn invalid_json_is_returned_unchanged() {
         for text in ["", "{", "{\"", "{\"a\"}", "[1 2]", "{\"a\":\"\\\"}", "{\"Statement\":[{]}"] {
             assert_eq!(renamed(text), text);
         }

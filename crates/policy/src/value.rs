@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read() {
+    fn valid_timestamps_parse_and_invalid_ones_are_rejected() {
         for (text, seconds) in [
             ("1970-01-01", 0),
             ("2000-02-29T00:00Z", 951_782_400),
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_exact() {
+    fn decimals_parse_without_rounding() {
         assert_eq!(decimal("1.10"), decimal("1.1"));
         assert_eq!(decimal("-0"), decimal("0"));
         assert!(decimal("999999999999999999.999999999") > decimal("999999999999999999.999999998"));
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn base64_has_one_form() {
+    fn only_canonical_base64_is_accepted() {
         for good in ["", "QQ==", "QUI=", "QUJD"] {
             assert!(is_base64(good), "{good}");
         }

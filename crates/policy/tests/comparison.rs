@@ -12,7 +12,7 @@ fn setting(name: &str, default: u64) -> u64 {
 }
 
 #[test]
-fn both_evaluators_agree() {
+fn evaluator_agrees_with_the_reference_on_random_cases() {
     let count = setting("KEYSTEAD_POLICY_CASES", 50_000);
     let first = setting("KEYSTEAD_POLICY_SEED", 0);
     let mut answers: HashMap<Answer, u64> = HashMap::new();

@@ -12,7 +12,7 @@ use support::{Compiled, naive};
 const VERDICTS: &str = include_str!("data/verdicts.txt");
 
 #[test]
-fn documented_policies_decide_as_documented() {
+fn example_policies_give_their_documented_decisions() {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/policies");
     let (mut files, mut decisions, mut wrong) = (0, 0, vec![]);
     for entry in std::fs::read_dir(directory).unwrap() {
@@ -35,7 +35,7 @@ fn documented_policies_decide_as_documented() {
 }
 
 #[test]
-fn verdicts_stay_as_clusters_have_stored_by_them() {
+fn recorded_verdicts_are_unchanged_under_both_rule_versions() {
     for line in VERDICTS.lines() {
         let [of_version_8, current, file] = line.splitn(3, ' ').collect::<Vec<_>>()[..] else {
             panic!("{line}")

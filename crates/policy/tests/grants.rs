@@ -164,7 +164,7 @@ impl TestRequest {
 }
 
 #[test]
-fn grants_made_from_grants_allow_no_more() {
+fn child_grants_allow_no_more_than_their_ancestors() {
     let count = setting("KEYSTEAD_GRANT_TREES", 100_000);
     let first = setting("KEYSTEAD_POLICY_SEED", 0);
     let world = World::new();
@@ -222,7 +222,7 @@ fn user(account: &str, name: &str) -> String {
 }
 
 #[test]
-fn who_may_retire_a_grant() {
+fn only_authorised_principals_may_retire_a_grant() {
     let alice = || Caller::user(account(HOME), "alice");
     let root = |of| Caller::root(account(of));
     let nobody = None;

@@ -170,14 +170,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keeps_the_smaller_of_a_gibibyte_and_five_percent() {
+    fn automatic_minimum_is_the_smaller_of_1_gib_and_5_percent() {
         assert_eq!(MinFree::Automatic.bytes(10 * GIB), GIB / 2);
         assert_eq!(MinFree::Automatic.bytes(1000 * GIB), GIB);
         assert_eq!(MinFree::Bytes(5).bytes(1000 * GIB), 5);
     }
 
     #[test]
-    fn recovers_by_itself() {
+    fn recovers_when_space_is_freed() {
         let free = Arc::new(AtomicU64::new(0));
         let seen = Arc::clone(&free);
         let probe = move || Ok(Space { free: seen.load(Ordering::SeqCst), total: 100 });
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_reserve_is_given_up_last_and_taken_again() {
+    fn reserve_is_released_when_almost_full_and_restored_later() {
         let folder = tempfile::tempdir().unwrap();
         let free = Arc::new(AtomicU64::new(1000 << 20));
         let seen = Arc::clone(&free);
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn measures_a_real_folder() {
+    fn measures_free_space_of_a_real_directory() {
         let space = space_of(Path::new("/")).unwrap();
         assert!(space.total > 0 && space.free <= space.total);
         assert!(

@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_majority_of_all_voters_decides() {
+    fn verdict_requires_a_majority_of_all_voters() {
         for (states, expected) in [
             ("aaa", Verdict::Agrees),
             ("aab", Verdict::Agrees),
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changing_membership_needs_both_majorities() {
+    fn joint_membership_requires_both_majorities() {
         assert_eq!(verdict("abba", &[&[1, 2, 3], &[1, 2, 4]]), Verdict::NoMajority);
         assert_eq!(verdict("abbb", &[&[1, 2, 3], &[1, 2, 4]]), Verdict::Diverged);
     }

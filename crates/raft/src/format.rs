@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn is_written_once() {
+    fn format_cannot_be_overwritten() {
         let store = MemStore::new();
         assert_eq!(Format::read(&store).unwrap(), None);
         format().write(&store).unwrap();
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn seals_that_came_later_count() {
+    fn read_returns_the_updated_sealed_roots() {
         let store = MemStore::new();
         format().write(&store).unwrap();
         let later = SealedRoot { seal_id: "shares-1".into(), ..format().sealed_roots[0].clone() };
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn newer_and_foreign_folders_are_refused() {
+    fn newer_and_foreign_formats_are_rejected() {
         let store = MemStore::new();
         put(&store, [&MAGIC[..], &2u32.to_be_bytes(), b"whatever comes"].concat());
         assert!(matches!(Format::read(&store), Err(FormatError::TooNew { found: 2 })));

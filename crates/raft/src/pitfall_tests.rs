@@ -130,7 +130,7 @@ fn rows(view: &View) -> Vec<(Vec<u8>, Vec<u8>)> {
 }
 
 #[tokio::test]
-async fn trap_12_an_installed_snapshot_is_what_its_label_says() {
+async fn trap_12_snapshot_must_match_its_metadata_and_cluster() {
     let mut source = Fixture::with_accounts(5).await;
     let (meta, bytes) = source.snapshot().await;
     let mut target = Fixture::new(Arc::clone(&source.keyring), 7).await;
@@ -154,7 +154,7 @@ async fn trap_12_an_installed_snapshot_is_what_its_label_says() {
 }
 
 #[tokio::test]
-async fn a_request_is_known_to_whoever_got_the_snapshot() {
+async fn request_deduplication_survives_snapshot_installation() {
     let create = CreateAccount {
         account: 6,
         access_key_id: "AK6".into(),
@@ -208,7 +208,7 @@ async fn a_damaged_snapshot_changes_nothing() {
 
 /// A node that missed a root key rotation restarts with the seals from a snapshot.
 #[tokio::test]
-async fn a_damaged_snapshot_brings_no_seals() {
+async fn damaged_snapshot_does_not_replace_the_sealed_roots() {
     let root = RootKey::generate().unwrap();
     let [mut source, mut target] = [Fixture::of(&root).await, Fixture::of(&root).await];
     let next = Arc::new(source.keyring.next_root().unwrap());
@@ -233,7 +233,7 @@ async fn a_damaged_snapshot_brings_no_seals() {
 
 /// The root key may be rotated between taking a snapshot's View and writing the snapshot.
 #[tokio::test]
-async fn a_snapshot_is_for_the_seals_it_names() {
+async fn snapshot_is_encrypted_with_the_root_key_in_its_header() {
     let root = RootKey::generate().unwrap();
     let [mut source, mut target] = [Fixture::of(&root).await, Fixture::of(&root).await];
     let (cluster, seal) = (source.codec.cluster_id(), Seal::in_memory().unwrap());
@@ -250,7 +250,7 @@ async fn a_snapshot_is_for_the_seals_it_names() {
 /// A power failure at any moment of an installation leaves the old state, the new state, or a state
 /// that is marked as invalid.
 #[tokio::test]
-async fn an_interrupted_installation_is_noticed() {
+async fn interrupted_snapshot_installation_leaves_no_partial_state() {
     let mut source = Fixture::with_accounts(5).await;
     let (meta, bytes) = source.snapshot().await;
     let mut old = Fixture::new(Arc::clone(&source.keyring), 7).await;
@@ -274,7 +274,7 @@ async fn an_interrupted_installation_is_noticed() {
 }
 
 #[tokio::test]
-async fn trap_17_a_peer_that_cannot_be_reached_has_granted_nothing() {
+async fn trap_17_unreachable_peer_grants_no_vote() {
     let peer = NoPeers.peer(Some(NodeId(2)), "nowhere", Link::Replication);
     let limit = Duration::from_secs(1);
     let request = || VoteRequest::new(Vote::new(2, 1), Some(log_id(1)));
@@ -285,7 +285,7 @@ async fn trap_17_a_peer_that_cannot_be_reached_has_granted_nothing() {
 
 /// A leader of term 1 sends uncommitted entries with a commit index from term 3.
 #[tokio::test]
-async fn a_commit_position_of_a_later_leader_commits_nothing() {
+async fn commit_index_from_a_later_term_is_ignored() {
     let keyring = Arc::new(Keyring::new(&RootKey::generate().unwrap()).unwrap());
     let format = Format {
         cluster_id: ClusterId::new([7; 16]),
@@ -343,7 +343,7 @@ async fn trap_26_batches_are_bounded_by_bytes() {
 }
 
 #[tokio::test]
-async fn a_hole_in_the_log_is_an_error() {
+async fn a_gap_in_the_log_is_an_error() {
     let store: Arc<dyn Store> = Arc::new(MemStore::new());
     let mut log = LogStore::open(Arc::clone(&store), Health::new(), Arc::new(SystemClock)).unwrap();
     let entries: Vec<Entry> = (0..10).map(|index| proposal(index, vec![1])).collect();
@@ -366,7 +366,7 @@ async fn a_hole_in_the_log_is_an_error() {
 
 /// If one batch changes a row several times, the last change is stored.
 #[tokio::test]
-async fn the_rows_on_disk_are_the_views() {
+async fn stored_rows_match_the_view_after_a_batch() {
     let mut fixture = Fixture::of(&RootKey::generate().unwrap()).await;
     let wrapped = fixture.keyring.wrap_domain_key(&DomainKey::generate(1).unwrap()).unwrap();
     let initialise = Operation::Initialise(Initialise {

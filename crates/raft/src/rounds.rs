@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_confirmed_ages_while_the_machine_is_suspended() {
+    fn confirmation_age_includes_suspended_time() {
         let (waiting, laptop) = (RoundQueue::<u64>::new(), Laptop::default());
         assert_eq!(waiting.age(&laptop), None);
         waiting.record_confirmed(laptop.boottime());
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nobody_joins_a_round_in_flight() {
+    async fn late_requests_wait_for_the_next_round() {
         let (barrier, mut rounds) = start();
         let first = wait_for_round(&barrier);
         let end_first = rounds.recv().await.unwrap();
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn waits_for_a_leader_but_not_for_ever() {
+    async fn requests_fail_after_the_leader_wait_expires() {
         let (barrier, mut rounds) = start();
         let patient = wait_for_round(&barrier);
         rounds.recv().await.unwrap().send(Err(Unavailable::NoLeader)).unwrap();
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_before_a_leader_is_forgotten() {
+    async fn only_a_newly_known_leader_resets_the_leader_wait() {
         let (changes, leader) = mpsc::unbounded_channel();
         let (barrier, mut rounds) = start_with(leader);
         changes.send(false).unwrap();

@@ -64,7 +64,7 @@ impl StoreBuilder<TypeConfig, LogStore, Machine, TempDir> for Builder {
 }
 
 #[tokio::test]
-async fn on_rocksdb() {
+async fn suite_passes_on_rocksdb() {
     let builder = Builder::new(Kind::Rocks);
     let opened = Arc::clone(&builder.opened);
     Suite::test_all(builder).await.unwrap();
@@ -83,16 +83,16 @@ async fn on_rocksdb() {
 }
 
 #[tokio::test]
-async fn in_memory() {
+async fn suite_passes_in_memory() {
     Suite::test_all(Builder::new(Kind::Memory)).await.unwrap();
 }
 
 #[tokio::test]
-async fn on_the_simulated_disk() {
+async fn suite_passes_on_the_simulated_disk() {
     Suite::test_all(Builder::new(Kind::Simulated)).await.unwrap();
 }
 
 #[tokio::test]
-async fn on_the_simulated_disk_with_a_flusher_thread() {
+async fn suite_passes_on_the_simulated_disk_with_a_flusher_thread() {
     Suite::test_all(Builder::new(Kind::SimulatedBlocking)).await.unwrap();
 }

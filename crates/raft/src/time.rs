@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn one_wrong_clock_moves_nothing_not_even_the_leaders() {
+    fn one_skewed_clock_is_ignored_even_on_the_leader() {
         let hour = i64::try_from(HOUR).unwrap();
         for wrong in [hour, -hour] {
             for voter in 0..3 {
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_that_jumps_is_followed_slowly() {
+    fn clock_jump_of_a_majority_is_rate_limited() {
         let mut region = Region::new();
         region.propose(0, [0, 0, 0]);
         let jumped = region.propose(100, [3_600_000; 3]);
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_clock_that_was_heard_first_holds_nothing_up() {
+    fn slow_clock_that_reports_first_does_not_delay_the_time() {
         let mut region = Region::new();
         let (own, voters) = ((NodeId(1), START), [BTreeSet::from([1, 2, 3])]);
         let (day, now) = (24 * HOUR, region.began);
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_majority_the_measured_time_goes_on() {
+    fn without_a_majority_time_follows_the_monotonic_clock() {
         let mut region = Region::new();
         region.propose(0, [0, 0, 0]);
         let now = region.began + Duration::from_secs(60);
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_majority_has_reached_is_told_whatever_the_own_clock_says() {
+    fn reached_returns_the_majority_time_despite_local_skew() {
         let hour = i64::try_from(HOUR).unwrap();
         for wrong in [hour, -hour] {
             let mut region = Region::new();
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_of_this_node_makes_no_clock_wrong() {
+    fn local_pause_is_not_reported_as_clock_skew() {
         let mut region = Region::new();
         region.propose(0, [0, 0, 0]);
         let woken = region.began + Duration::from_secs(60);
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_off_is_noticed() {
+    fn skewed_clock_is_detected() {
         let mut region = Region::new();
         region.propose(0, [0, 0, 2500]);
         let voters = BTreeSet::from([1, 2, 3]);

@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_survive_the_encoding() {
+    fn entries_round_trip() {
         let nodes = BTreeMap::from([(1, member("a", "a:1")), (2, member("b", "b:2"))]);
         let voters = vec![BTreeSet::from([1]), BTreeSet::from([1, 2])];
         let membership = Membership::new(voters, nodes).unwrap();
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn votes_and_log_ids_survive_the_encoding() {
+    fn votes_and_log_ids_round_trip() {
         for vote in [Vote::new(1, 2), Vote::new_committed(u64::MAX, 0)] {
             assert_eq!(Vote::decode(vote.encode(), "vote").unwrap(), vote);
         }
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_an_error_that_names_the_row() {
+    fn decode_errors_name_the_damaged_row() {
         for bytes in [&b""[..], &[9], &[VERSION, 0xff], &[VERSION]] {
             let error = Entry::decode(bytes.to_vec(), "log entry 5").unwrap_err();
             assert_eq!(error.kind(), io::ErrorKind::InvalidData);

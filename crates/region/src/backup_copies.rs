@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_are_folders_or_buckets() {
+    fn parses_directory_and_s3_destinations() {
         let read = |text: &str| CopyDestination::new(text.to_owned(), None, None);
         assert_eq!(read("/mnt/backups").unwrap().s3(), None);
         for (text, bucket, prefix) in [
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn the_age_is_that_of_the_newest() {
+    fn status_reports_the_age_of_the_newest_backup() {
         let place = CopyDestination::new("s3://kept".to_owned(), None, None).unwrap();
         assert_eq!(place.status().age, None);
         let now = SystemTime::now();

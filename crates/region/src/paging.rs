@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_cover_everything_once() {
+    fn pagination_returns_each_item_exactly_once() {
         let keyring = keyring();
         let list = List::new(&keyring, "List", account(1), &[]);
         for limit in 1..12 {
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_marker_fits_its_own_list_alone() {
+    fn forged_markers_and_markers_of_other_lists_are_rejected() {
         let keyring = keyring();
         let of = |operation, number, arguments: &[Option<&str>]| {
             List::new(&keyring, operation, account(number), arguments)

@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn runs_one_by_one_and_refuses_a_crowd() {
+    async fn rejects_work_when_the_queue_is_full() {
         let slow = Arc::new(SlowWork::with_threads(1));
         let account = AccountId::from_number(1).unwrap();
         let (release, released) = mpsc::channel::<()>();

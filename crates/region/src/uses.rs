@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn the_latest_use_is_noted_and_told_until_the_state_knows_it() {
+    fn latest_use_is_kept_until_it_is_reported() {
         let (uses, mut view) = (KeyUses::new(), region(0..1));
         for at in [2 * MINUTE, 3 * MINUTE, MINUTE] {
             uses.record(used(0, at));
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_use_that_changes_little_waits() {
+    fn use_within_the_minimum_lag_is_not_reported() {
         let (uses, mut view) = (KeyUses::new(), region(0..1));
         tell(&mut view, &[used(0, 10 * MINUTE)]);
         uses.record(used(0, 11 * MINUTE - 1));
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_state_knows_or_has_no_key_for_is_forgotten() {
+    fn already_reported_uses_and_uses_of_missing_keys_are_dropped() {
         let (uses, mut view) = (KeyUses::new(), region(0..1));
         tell(&mut view, &[used(0, 10 * MINUTE)]);
         uses.record(used(0, 10 * MINUTE));
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_has_as_many_uses_as_it_takes_and_the_most_wrong_first() {
+    fn report_is_capped_and_prefers_uses_with_the_largest_lag() {
         let all = u16::try_from(KEY_USES_PER_COMMAND).unwrap() + 10;
         let (uses, view) = (KeyUses::new(), region(0..all));
         for number in 0..all {

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn follows_the_barrier() {
+    async fn not_ready_when_linearizable_reads_fail() {
         let region = region().await;
         let readiness = Arc::new(Readiness::new(vec![region.clone()]));
         let mut watching = Box::pin(readiness.clone().watch());
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn draining_is_told_at_once_and_last() {
+    async fn drain_is_reported_immediately_and_ends_the_stream() {
         let readiness = Arc::new(Readiness::new(vec![region().await]));
         let mut watching = Box::pin(readiness.clone().watch());
         assert_eq!(watching.next().await, Some(true));

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_arns_are_refused() {
+    fn malformed_arns_are_rejected() {
         for text in ["", "arn", "arn:aws:kms:::", "arn:aws:kms:x:y", "urn:aws:kms:a:b:c"] {
             assert!(Arn::parse(text).is_none(), "{text}");
         }

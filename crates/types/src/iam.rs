@@ -298,7 +298,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unique_ids_have_one_text_form() {
+    fn unique_ids_round_trip_and_malformed_ones_are_rejected() {
         let text = "AIDAQ3EGVXKZ7N2YH5W40";
         assert_eq!(text.parse::<UserId>().unwrap().to_string(), text);
         assert!(text.parse::<GroupId>().is_err());
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn names_keep_their_case_and_compare_without_it() {
+    fn names_are_validated_and_preserve_case_until_folded() {
         let name: UserName = "Alice@Example.com".parse().unwrap();
         assert_eq!(name.as_str(), "Alice@Example.com");
         assert_eq!(&*name.folded(), "alice@example.com");

@@ -434,7 +434,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn key_ids_have_one_text_form() {
+    fn key_ids_parse_only_in_canonical_form() {
         for text in ["1234abcd-12ab-34cd-56ef-1234567890ab", "mrk-1234abcd12ab34cd56ef1234567890ab"]
         {
             assert_eq!(text.parse::<KeyId>().unwrap().to_string(), text);
@@ -454,7 +454,7 @@ mod tests {
     }
 
     #[test]
-    fn regions_follow_the_pattern() {
+    fn region_names_must_match_the_aws_format() {
         for text in ["us-east-1", "eu-central-1", "us-gov-west-12"] {
             assert!(text.parse::<Region>().is_ok(), "{text}");
         }
@@ -465,7 +465,7 @@ mod tests {
     }
 
     #[test]
-    fn accounts_are_twelve_digits() {
+    fn account_ids_must_have_twelve_digits() {
         assert_eq!("000000000000".parse::<AccountId>().unwrap().to_string(), "000000000000");
         for text in ["", "1", "+00000000000", "1234567890123", "12345678901a"] {
             assert!(text.parse::<AccountId>().is_err(), "{text}");
@@ -473,7 +473,7 @@ mod tests {
     }
 
     #[test]
-    fn alias_names_keep_their_prefix() {
+    fn alias_names_need_the_prefix_and_valid_characters() {
         assert!("alias/a".parse::<AliasName>().is_ok());
         assert!("alias/aws/s3".parse::<AliasName>().unwrap().is_reserved());
         for text in ["alias/", "a", "alias/a:b", "alias/ä"] {

@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_and_codes_are_unique_and_round_trip() {
+    fn enum_names_and_codes_are_unique_and_round_trip() {
         check!(KeySpec KeyUsage Origin KeyManager KeyState EncryptionAlgorithm SigningAlgorithm);
         check!(CryptographicOperation GrantOperation);
         check!(MacAlgorithm KeyAgreementAlgorithm EncapsulationAlgorithm MessageType);

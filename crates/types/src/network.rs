@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn networks_contain_addresses() {
+    fn cidr_ranges_parse_and_match_addresses() {
         for (network, address, expected) in [
             ("203.0.113.0/24", "203.0.113.255", true),
             ("203.0.113.9/24", "203.0.113.1", true),

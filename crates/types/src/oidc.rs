@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn issuers_are_https_urls_that_policies_can_name() {
+    fn issuers_must_be_https_urls_without_special_characters() {
         for url in [
             "https://idp.example.com",
             "https://idp.example.com/",

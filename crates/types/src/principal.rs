@@ -282,7 +282,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sessions_are_known_by_their_roles() {
+    fn role_session_arns_format_and_parse() {
         let account = "111122223333".parse().unwrap();
         let text = "arn:aws:sts::111122223333:assumed-role/deploy/ci-1";
         let role: Arc<str> = "team/deploy".into();
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn principal_arns_have_one_text_form() {
+    fn principal_arns_round_trip_and_malformed_ones_are_rejected() {
         for text in [
             "arn:aws:iam::111122223333:root",
             "arn:aws:iam::111122223333:user/alice",

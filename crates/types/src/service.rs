@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn services_are_named_with_and_without_their_region() {
+    fn service_names_parse_into_signing_name_and_via_service() {
         let region: Region = "eu-central-1".parse().unwrap();
         for (name, scope, via) in [
             ("s3.amazonaws.com", "s3", "s3.eu-central-1.amazonaws.com"),

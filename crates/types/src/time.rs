@@ -60,13 +60,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shown_as_rfc_3339_seconds() {
+    fn formats_as_rfc_3339_in_whole_seconds() {
         assert_eq!(UnixMillis(1_700_000_000_999).to_string(), "2023-11-14T22:13:20Z");
         assert_eq!(UnixMillis(u64::MAX).to_string(), "9999-12-31T23:59:59Z");
     }
 
     #[test]
-    fn read_from_rfc_3339() {
+    fn parses_rfc_3339_and_rejects_other_formats() {
         let read = |text: &str| text.parse().ok();
         assert_eq!(read("2023-11-14T22:13:20Z"), Some(UnixMillis(1_700_000_000_000)));
         assert_eq!(read("2023-11-14T23:13:20.999+01:00"), Some(UnixMillis(1_700_000_000_999)));

@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_says_what_was_sealed() {
+    fn sessions_round_trip_through_their_tokens() {
         let keyring = keyring();
         let user = Holder::User("AIDAQ3EGVXKZ7N2YH5W40".parse().unwrap());
         let plain = Session { issuer: None, chained: false, ..session(Holder::Root) };
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn no_secret_fits_two_tokens() {
+    fn each_token_has_its_own_secret_access_key() {
         let keyring = keyring();
         let [one, two] = [(); 2].map(|()| seal(&keyring, &of_role()).unwrap());
         assert_ne!(one.token, two.token);
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_changed_or_made_elsewhere_is_no_token() {
+    fn tampered_truncated_and_foreign_tokens_are_rejected() {
         let keyring = keyring();
         let token = seal(&keyring, &of_role()).unwrap().token;
         for at in 0..token.len() {
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn content_is_read_strictly() {
+    fn malformed_session_encodings_are_rejected() {
         let content = content::write(&forwarded()).unwrap();
         assert_eq!(content::read(&content), Some(forwarded()));
         for length in 0..content.len() {
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_session_fits() {
+    fn largest_session_fits_the_token_size_limit() {
         let mut session = of_role();
         let name = "x".repeat(64);
         if let Holder::Role { session, .. } = &mut session.holder {

@@ -16,7 +16,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_unreserved_stays() {
+    fn all_but_unreserved_characters_are_percent_encoded() {
         assert_eq!(
             encode_document("{\"a\": [\"-._~é+\"]}"),
             "%7B%22a%22%3A%20%5B%22-._~%C3%A9%2B%22%5D%7D"

@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_at_fault_follows_from_the_status() {
+    fn http_status_selects_the_sender_or_receiver_error_type() {
         let fault = Fault::new(FaultCode::NoSuchEntity, "No <user>.");
         assert_eq!(
             fault.to_xml("urn:x", "id-1"),
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn common_errors_keep_their_meaning() {
+    fn shared_error_codes_map_to_equivalent_query_codes() {
         for code in ErrorCode::ALL.iter().copied() {
             let same = FaultCode::from(code);
             let name = code.as_str().trim_end_matches("Exception");

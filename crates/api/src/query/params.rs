@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_what_clients_send() {
+    fn parses_url_encoded_forms() {
         let params =
             parse(b"Version=2011-06-15&Action=GetCallerIdentity&A.1=a+b%2Bc%C3%A9&E=").unwrap();
         let pairs: Vec<_> = params.iter().collect();
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_is_ambiguous_or_damaged() {
+    fn ambiguous_or_malformed_forms_are_rejected() {
         assert_eq!(parse(b"A=1&B=2&%41=3"), Err(FormError::Repeated("A".into())));
         for body in [&b"A"[..], b"=1", b"A=1&", b"&A=1", b"A=1&&B=2"] {
             assert_eq!(parse(body), Err(FormError::NotAPair), "{body:?}");
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn is_bounded() {
+    fn parameter_count_name_length_and_body_size_are_limited() {
         let many = |count: usize| {
             (0..count).map(|i| format!("P{i}=")).collect::<Vec<_>>().join("&").into_bytes()
         };

@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_headers_give_the_same_instant() {
+    fn x_amz_date_and_date_headers_parse_to_the_same_instant() {
         let amz = AmzDate::from_amz_date("20150830T123600Z").unwrap();
         let http = AmzDate::from_http_date("Sun, 30 Aug 2015 12:36:00 GMT").unwrap();
         assert_eq!((amz.seconds, &amz.text), (http.seconds, &http.text));
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_is_no_date() {
+    fn malformed_dates_are_rejected() {
         for text in [
             "",
             "20150830",
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn formats_any_number_of_seconds() {
+    fn formatting_clamps_out_of_range_timestamps() {
         assert_eq!(format_basic(i64::MAX), "99991231T235959Z");
         assert_eq!(format_basic(-1), "19691231T235959Z");
         assert_eq!(format_basic(i64::MIN), "00000101T000000Z");

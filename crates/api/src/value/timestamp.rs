@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn xml_has_iso_8601() {
+    fn xml_timestamps_are_formatted_as_iso_8601() {
         assert_eq!(iso8601(1_795_525_200), "2026-11-24T13:00:00Z");
         assert_eq!(iso8601(i64::MIN), "0001-01-01T00:00:00Z");
         assert_eq!(iso8601(i64::MAX), "9999-12-31T23:59:59Z");

@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 use crate::operations::{self, Visitor};
 
 #[test]
-fn forms_of_botocore_are_read_as_meant() {
+fn botocore_forms_decode_to_the_expected_requests() {
     struct Forms(Map<String, Value>);
 
     impl Visitor for Forms {
@@ -32,7 +32,7 @@ fn forms_of_botocore_are_read_as_meant() {
 }
 
 #[test]
-fn replies_are_as_kept() {
+fn responses_match_the_golden_file() {
     struct Replies(Map<String, Value>);
 
     impl Visitor for Replies {

@@ -86,7 +86,7 @@ fn has_empty_structure(value: &Value) -> bool {
 }
 
 #[test]
-fn forms_say_what_json_says() {
+fn forms_decode_like_the_equivalent_json() {
     struct Compared {
         accepted: usize,
     }
@@ -169,7 +169,7 @@ const STEPS: [&str; 22] = [
 ];
 
 #[test]
-fn no_form_does_anything_but_be_read_or_refused() {
+fn arbitrary_forms_decode_or_return_a_client_error() {
     let name =
         proptest::collection::vec(select(&STEPS[..]), 1..7).prop_map(|steps| steps.join("."));
     let text =
@@ -191,7 +191,7 @@ fn no_form_does_anything_but_be_read_or_refused() {
 }
 
 #[test]
-fn depth_and_number_are_bounded_by_the_form() {
+fn deeply_nested_and_very_long_forms_do_not_panic() {
     let deep = "Tags".to_owned() + &".member.1".repeat(28);
     let many: Vec<_> = (1..=1000).map(|i| (format!("Tags.member.{i}.Key"), "k".into())).collect();
     let alone = vec![(deep, "x".to_owned())];

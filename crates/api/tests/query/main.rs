@@ -45,7 +45,7 @@ fn tag(key: &str, value: &str) -> iam::Tag {
 }
 
 #[test]
-fn requests_are_read_with_their_lists_and_structures() {
+fn lists_and_nested_structures_are_decoded() {
     let request: iam::CreateUserRequest = read(&[
         ("Action", "CreateUser"),
         ("Version", "2010-05-08"),
@@ -69,7 +69,7 @@ fn requests_are_read_with_their_lists_and_structures() {
 }
 
 #[test]
-fn numbers_booleans_and_enumerations_are_read_from_texts() {
+fn numbers_booleans_and_enums_are_parsed_from_strings() {
     let request: iam::ListPoliciesRequest =
         read(&[("MaxItems", "7"), ("OnlyAttached", "true"), ("Scope", "Local")]).unwrap();
     assert_eq!(request.max_items, Some(7));
@@ -91,7 +91,7 @@ fn numbers_booleans_and_enumerations_are_read_from_texts() {
 }
 
 #[test]
-fn what_has_a_text_has_no_parts() {
+fn scalar_parameters_with_nested_members_are_rejected() {
     for [value, part] in [
         [("UserName", "bob"), ("UserName.x", "eve")],
         [("MaxItems", "7"), ("MaxItems.member.1", "8")],
@@ -103,7 +103,7 @@ fn what_has_a_text_has_no_parts() {
 }
 
 #[test]
-fn long_lists_are_in_order() {
+fn list_items_are_ordered_by_numeric_index() {
     let pairs: Vec<_> =
         (1..=50).map(|i| (format!("TagKeys.member.{i}"), format!("k{i}"))).collect();
     let mut pairs: Vec<_> = pairs.iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
@@ -149,7 +149,7 @@ fn items_are_numbered_from_one_without_gaps() {
 }
 
 #[test]
-fn an_item_that_is_no_structure_is_named() {
+fn list_item_type_errors_report_the_item_path() {
     for pair in [("Tags.member.2", "a"), ("Tags.member.2.Key.member.1", "a")] {
         let pairs = [("UserName", "bob"), ("Tags.member.1.Key", "a"), pair];
         let text = malformed::<iam::TagUserRequest>(&pairs);
@@ -160,7 +160,7 @@ fn an_item_that_is_no_structure_is_named() {
 }
 
 #[test]
-fn an_empty_list_is_written_as_nothing() {
+fn empty_parameter_value_decodes_as_an_empty_list() {
     let request: iam::CreateUserRequest = read(&[("UserName", "bob"), ("Tags", "")]).unwrap();
     assert_eq!(request.tags, []);
     let text = violations::<iam::TagUserRequest>(&[("UserName", "bob"), ("Tags", "")]);
@@ -168,7 +168,7 @@ fn an_empty_list_is_written_as_nothing() {
 }
 
 #[test]
-fn unknown_parameters_are_ignored_however_they_look() {
+fn unknown_parameters_are_ignored() {
     let deep = "X".to_owned() + &".member.1".repeat(27);
     let request: iam::GetUserRequest = read(&[
         ("UserName", "bob"),
@@ -184,7 +184,7 @@ fn unknown_parameters_are_ignored_however_they_look() {
 }
 
 #[test]
-fn all_violations_are_reported_at_once_in_iams_words() {
+fn all_violations_are_reported_together_in_iam_wording() {
     assert_eq!(
         violations::<iam::CreateUserRequest>(&[]),
         "1 validation error detected: Value null at 'userName' failed to satisfy constraint: \
@@ -255,7 +255,7 @@ fn replies_without_members_have_no_result() {
 }
 
 #[test]
-fn pages_have_their_lists_even_if_empty_and_other_values_their_texts() {
+fn xml_encodes_empty_paginated_lists_scalars_and_enums() {
     let page = iam::ListPoliciesResponse { is_truncated: Some(false), ..Default::default() };
     let xml = encode("ListPolicies", "urn:x", "id-1", &page);
     let expected = "<Policies></Policies><IsTruncated>false</IsTruncated></ListPoliciesResult>";
@@ -278,7 +278,7 @@ fn pages_have_their_lists_even_if_empty_and_other_values_their_texts() {
 }
 
 #[test]
-fn secrets_are_written_and_not_shown() {
+fn secrets_are_encoded_in_responses_but_redacted_in_debug() {
     let key = iam::AccessKey { secret_access_key: Some("hush".to_owned()), ..Default::default() };
     let reply = iam::CreateAccessKeyResponse { access_key: Some(key) };
     assert!(encode("CreateAccessKey", "urn:x", "id-1", &reply).contains(">hush</"));

@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn proxies_are_trusted_by_address_and_for_something() {
+    fn trusted_proxies_need_addresses_and_a_forwarding_method() {
         assert_eq!(parse("").unwrap(), ProxyOptions::default());
         let some = "[proxies]\ntrusted = [\"10.0.0.0/8\", \"2001:db8::1\"]";
         let proxies = parse(&format!("{some}\nprotocol = true")).unwrap();

@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn resources_have_what_aws_gives_or_less() {
+    fn resource_quotas_default_to_aws_values_and_are_range_checked() {
         assert_eq!(parse("").unwrap(), Quotas::default());
         let small = parse("[quotas]\naliases_per_key = 2\npolicy_size = 900").unwrap();
         assert_eq!((small.resources.aliases_per_key, small.policy_size), (2, 900));
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_are_counted_by_account_and_else_by_what_all_others_have() {
+    fn account_request_quotas_fall_back_to_the_default_table() {
         let text = "[[request_quota]]\nrsa = 7\nsymmetric = 9\n[[request_quota]]\n\
                     account = \"111122223333\"\nrsa = 5\n";
         let requests = parse(text).unwrap().requests;
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn every_class_can_be_configured() {
+    fn every_request_class_has_a_quota_setting() {
         for class in Class::ALL {
             let known = |(list, name, _): &(&str, &str, &str)| {
                 (*list, *name) == ("request_quota", class.name())

@@ -327,7 +327,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_and_durations_carry_units() {
+    fn durations_need_a_whole_number_and_a_unit() {
         assert_eq!(duration("250ms").unwrap(), Duration::from_millis(250));
         for text in ["10", "s", "1.5s", "-1s", "99999999999999999999h", "5 fortnights"] {
             assert!(duration(text).is_err(), "{text}");

@@ -16,14 +16,14 @@ fn parse(text: &str) -> Result<Config> {
 }
 
 #[test]
-fn a_minimal_file_listens_on_loopback() {
+fn minimal_config_listens_on_loopback() {
     let config = parse(MINIMAL).unwrap();
     assert!(config.clients.ip().is_loopback());
     assert_eq!(config.shutdown_grace, Duration::from_secs(10));
 }
 
 #[test]
-fn plain_http_off_loopback_is_refused_unless_said_in_as_many_words() {
+fn plain_http_on_non_loopback_address_needs_allow_plain_http() {
     let open = format!("{MINIMAL}\n[listen]\nclients = \"0.0.0.0:9470\"");
     let error = format!("{:#}", parse(&open).unwrap_err());
     assert!(error.contains("listen.allow_plain_http = true"), "{error}");
@@ -33,20 +33,20 @@ fn plain_http_off_loopback_is_refused_unless_said_in_as_many_words() {
 }
 
 #[test]
-fn unknown_keys_are_answered_with_the_nearest_name() {
+fn unknown_setting_error_suggests_the_nearest_name() {
     let error = parse(&format!("{MINIMAL}\n[tls]\ncertifcate = \"c\"")).unwrap_err();
     assert!(format!("{error:#}").contains("\"tls.certificate\""), "{error:#}");
 }
 
 #[test]
-fn variables_overlay_the_file() {
+fn environment_variables_override_the_file() {
     let variable = |name: &str| (name == "KEYSTEAD_STORAGE_MIN_FREE").then(|| "5GiB".into());
     let config = Config::parse(MINIMAL, variable).unwrap();
     assert_eq!(config.min_free, Some(5 << 30));
 }
 
 #[test]
-fn a_member_says_where_it_is_and_where_others_are() {
+fn cluster_seeds_are_parsed_and_expect_requires_a_join_secret() {
     let text = format!(
         "{MINIMAL}\n[cluster]\nseeds = [\"a:1\", \"b:2\"]\njoin_secret = \"s\"\nexpect = 3"
     );
@@ -59,7 +59,7 @@ fn a_member_says_where_it_is_and_where_others_are() {
 }
 
 #[test]
-fn client_authorities_are_lists_and_need_tls() {
+fn client_ca_tables_are_parsed_and_require_tls() {
     let authority = "[[client_ca]]\nfile = \"a.pem\"\naccounts = [\"111122223333\"]";
     assert!(parse(&format!("{MINIMAL}\n{authority}")).is_err());
     let tls = "[tls]\ncertificate = \"c\"\nkey = \"k\"";
@@ -71,7 +71,7 @@ fn client_authorities_are_lists_and_need_tls() {
 }
 
 #[test]
-fn operators_elsewhere_need_an_authority_and_a_certificate() {
+fn admin_listener_requires_a_client_ca_and_a_certificate() {
     let refused = |text: &str| format!("{:#}", parse(text).unwrap_err());
     assert_eq!(parse(MINIMAL).unwrap().admin, None);
     let open = format!("{MINIMAL}\n[admin]\nlisten = \"0.0.0.0:9473\"");
@@ -97,7 +97,7 @@ fn operators_elsewhere_need_an_authority_and_a_certificate() {
 }
 
 #[test]
-fn another_kms_keeps_a_seal_by_a_key_and_not_by_an_alias() {
+fn kms_seal_accepts_a_key_id_and_rejects_an_alias() {
     let seal = |key: &str| {
         parse(&MINIMAL.replace("[seal]", &format!("[seal]\nkms_key = {key:?}\nkms_region = \"r\"")))
     };
@@ -109,7 +109,7 @@ fn another_kms_keeps_a_seal_by_a_key_and_not_by_an_alias() {
 }
 
 #[test]
-fn uses_of_keys_are_told_neither_all_the_time_nor_never() {
+fn use_interval_defaults_to_60s_and_is_range_checked() {
     let interval = |text: &str| {
         parse(&format!("{MINIMAL}\n[keys]\nuse_interval = \"{text}\"")).map(|c| c.use_interval)
     };
@@ -121,7 +121,7 @@ fn uses_of_keys_are_told_neither_all_the_time_nor_never() {
 }
 
 #[test]
-fn lost_material_is_erased_within_an_hour_unless_said_otherwise() {
+fn erase_within_defaults_to_one_hour_and_is_range_checked() {
     let within = |text: &str| {
         parse(&format!("{MINIMAL}\n[keys]\nerase_within = \"{text}\"")).map(|c| c.erase_within)
     };
@@ -133,7 +133,7 @@ fn lost_material_is_erased_within_an_hour_unless_said_otherwise() {
 }
 
 #[test]
-fn issuers_say_where_their_keys_are() {
+fn oidc_issuer_key_sources_are_parsed_and_validated() {
     let issuers = |text: &str| parse(&format!("{MINIMAL}\n{text}")).map(|c| c.issuers);
     let one = "[[oidc.issuer]]\nurl = \"https://idp.example.com/a\"";
     let found = issuers(&format!("{one}\n[[oidc.issuer]]\nurl = \"https://b\"")).unwrap();
@@ -160,7 +160,7 @@ fn issuers_say_where_their_keys_are() {
 }
 
 #[test]
-fn reads_are_strict_unless_told_otherwise() {
+fn read_mode_defaults_to_strict_and_can_be_bounded() {
     assert_eq!(parse(MINIMAL).unwrap().reads, Reads::Strict);
     let bounded = format!("{MINIMAL}\n[reads]\nmode = \"bounded\"\nbound = \"50ms\"");
     assert_eq!(parse(&bounded).unwrap().reads, Reads::Bounded(Duration::from_millis(50)));

@@ -114,7 +114,7 @@ fn parts() -> impl Strategy<Value = (Vec<Tree>, Tree)> {
 
 proptest! {
     #[test]
-    fn every_way_of_ber_is_the_one_of_der((mut parts, key) in parts(), seed: u64) {
+    fn every_ber_encoding_converts_to_the_same_der((mut parts, key) in parts(), seed: u64) {
         let rng = &mut fastrand::Rng::with_seed(seed);
         let mut same = parts.clone();
         parts.insert(2, Tree::Octets(key.der()));
@@ -132,7 +132,7 @@ proptest! {
 
     /// If damaged BER is accepted at all, the output is DER.
     #[test]
-    fn what_comes_out_stays_as_it_is(
+    fn conversion_to_der_is_idempotent(
         (mut parts, key) in parts(),
         seed: u64,
         changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..4),
@@ -150,7 +150,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn converting_arbitrary_bytes_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let _ = pkcs8_to_der(&[&[SEQUENCE, 0x80], &bytes[..]].concat());
         let _ = pkcs8_to_der(&bytes);
     }
@@ -162,7 +162,7 @@ fn with(second: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn what_is_no_ber_is_refused() {
+fn malformed_ber_is_rejected() {
     assert!(pkcs8_to_der(&with(&[0x05, 0])).is_some());
     for (what, second) in [
         ("a number in elements", &[0x22, 3, 0x02, 1, 0][..]),
@@ -195,7 +195,7 @@ fn what_is_no_ber_is_refused() {
 }
 
 #[test]
-fn depth_and_size_have_an_end() {
+fn nesting_depth_and_size_are_limited() {
     let deep = |levels| (0..levels).fold(Vec::new(), |inner, _| tlv(SEQUENCE, &inner));
     assert!(pkcs8_to_der(&with(&deep(MAX_DEPTH - 1))).is_some());
     assert!(pkcs8_to_der(&with(&deep(MAX_DEPTH))).is_none());

@@ -265,7 +265,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_depend_on_material_key_and_flag_only() {
+    fn material_id_depends_on_secret_key_id_and_multi_region_flag() {
         let material = |byte| KeyMaterial::Symmetric(Key32::from_bytes(&[byte; 32]).unwrap());
         let id = |material: &KeyMaterial, key: KeyId| {
             material.id(&key, KeySpec::SymmetricDefault).unwrap()
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn material_of_other_specs_is_refused() {
+    fn unsupported_or_mismatched_specs_are_rejected() {
         assert_eq!(
             KeyMaterial::generate(KeySpec::Sm2).unwrap_err(),
             MaterialError::Unsupported(KeySpec::Sm2)
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn debug_shows_no_byte() {
+    fn debug_redacts_key_material() {
         let material = KeyMaterial::Symmetric(Key32::from_bytes(&[0xab; 32]).unwrap());
         assert_eq!(format!("{material:?}"), "Symmetric(Key32(..))");
     }

@@ -105,7 +105,7 @@ mod tests {
     use keystead_types::ClusterId;
 
     #[test]
-    fn accents_are_the_same_however_they_are_typed() {
+    fn passphrases_are_unicode_normalised() {
         let (composed, decomposed) = ("caf\u{e9} au lait", "cafe\u{301} au lait");
         let cluster = ClusterId::from_random([1; 16]);
         let root = RootKey::generate().unwrap();

@@ -295,7 +295,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_field_is_that_of_aes() {
+    fn gf256_arithmetic_matches_fips_197() {
         // FIPS 197, section 4.2.
         assert_eq!(multiply(0x57, 0x83), 0xc1);
         assert_eq!(multiply(0x57, 0x13), 0xfe);

@@ -28,7 +28,7 @@ fn decrypt(with: u8, context: &CanonicalContext, bytes: &[u8]) -> Result<Vec<u8>
 }
 
 #[test]
-fn opens_and_names_its_key() {
+fn ciphertext_round_trips_and_contains_its_key_id() {
     for multi_region in [false, true] {
         let key_id = KeyId::new(KEY, multi_region);
         let id = material(1).id(&key_id, KeySpec::SymmetricDefault).unwrap();
@@ -45,7 +45,7 @@ fn opens_and_names_its_key() {
 }
 
 #[test]
-fn lengths_outside_the_limits_are_refused() {
+fn lengths_outside_the_limits_are_rejected() {
     let (key_id, id) = (KeyId::new(KEY, false), MaterialId::new([2; 32]));
     for plaintext in [vec![], vec![0; MAX_PLAINTEXT + 1]] {
         let result =
@@ -60,7 +60,7 @@ fn lengths_outside_the_limits_are_refused() {
 }
 
 #[test]
-fn every_change_is_refused() {
+fn tampered_ciphertexts_are_rejected() {
     let context = context(&[("purpose", "test"), ("", "")]);
     let original = encrypt(1, KeyId::new(KEY, true), &context, b"the plaintext");
     assert!(decrypt(1, &context, &original).is_ok());
@@ -70,7 +70,7 @@ fn every_change_is_refused() {
 }
 
 #[test]
-fn unknown_versions_suites_and_flags_are_no_ciphertexts() {
+fn unknown_versions_suites_and_flags_are_rejected() {
     let original = encrypt(1, KeyId::new(KEY, false), &CanonicalContext::empty(), b"plain");
     for (offset, right) in [(0, 0x4b..=0x4b), (1, 1..=1), (2, 0..=1), (3, 0..=0)] {
         for value in 0..=255 {
@@ -99,7 +99,7 @@ fn fields_of_two_ciphertexts_cannot_be_exchanged() {
 }
 
 #[test]
-fn another_material_or_context_is_refused() {
+fn wrong_key_material_or_context_is_rejected() {
     let right = context(&[("a", "b")]);
     let bytes = encrypt(1, KeyId::new(KEY, false), &right, b"plain");
     assert_eq!(decrypt(2, &right, &bytes), Err(OpenError));
@@ -117,7 +117,7 @@ fn another_material_or_context_is_refused() {
 }
 
 #[test]
-fn agrees_with_the_description() {
+fn ciphertext_matches_the_reference_implementation() {
     let context = context(&[("a", "b")]);
     let bytes = encrypt(1, KeyId::new(KEY, false), &context, b"plain");
     let reference = Message {
@@ -133,7 +133,7 @@ fn agrees_with_the_description() {
 
 /// The tag alone would accept this ciphertext. Only the commitment rejects it.
 #[test]
-fn a_right_tag_with_a_wrong_commitment_is_refused() {
+fn valid_tag_with_a_wrong_commitment_is_rejected() {
     let context = context(&[("a", "b")]);
     let bytes = encrypt(1, KeyId::new(KEY, false), &context, b"plain");
     let forged = Message {
@@ -168,7 +168,7 @@ fn small_context() -> impl Strategy<Value = BTreeMap<String, String>> {
 
 proptest! {
     #[test]
-    fn opens_with_the_same_context_only(
+    fn decryption_requires_the_same_encryption_context(
         sealed in small_context(),
         tried in small_context(),
         plaintext in proptest::collection::vec(any::<u8>(), 1..100),
@@ -181,7 +181,7 @@ proptest! {
     }
 
     #[test]
-    fn no_input_is_too_strange_to_refuse(mut bytes: Vec<u8>, header in any::<bool>()) {
+    fn arbitrary_bytes_are_rejected(mut bytes: Vec<u8>, header in any::<bool>()) {
         if header && bytes.len() >= 4 {
             bytes[..4].copy_from_slice(&[0x4b, 1, 0, 0]);
             bytes.resize(bytes.len() + 121, 0);

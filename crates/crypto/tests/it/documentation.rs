@@ -13,7 +13,7 @@ const BEGIN: &str = "<!-- The table of crates/crypto/src/spec.rs; do not edit by
 const END: &str = "<!-- End of the table. -->\n";
 
 #[test]
-fn the_document_has_the_table() {
+fn documented_key_spec_table_matches_the_code() {
     let (_, table, _) = parts();
     assert_eq!(table, self::table(), "write_table brings them together");
 }

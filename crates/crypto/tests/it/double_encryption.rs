@@ -9,7 +9,7 @@ use crate::reference::Message;
 use crate::{context, damaged, material};
 
 #[test]
-fn the_documented_blob_opens_and_no_other() {
+fn documented_format_decrypts_and_tampering_is_rejected() {
     let (key, material, context) = ([7; 32], material(7), context(&[("a", "b")]));
     let header = [&[0x4B, 2, 0, 0][..], &[1; 16], &[2; 16], &[3; 16]].concat();
     let message = Message {

@@ -7,7 +7,7 @@ use crate::{damaged, key};
 const LABELS: [Label; 4] = [Label::Root, Label::DomainKey, Label::Material, Label::Value];
 
 #[test]
-fn opens_with_its_own_key_label_and_binding_only() {
+fn decryption_requires_the_same_key_label_and_binding() {
     for label in LABELS {
         let sealed = envelope::seal(label, &key(1), 7, b"place", b"value").unwrap();
         assert_eq!(sealed.len(), 5 + OVERHEAD);
@@ -26,7 +26,7 @@ fn opens_with_its_own_key_label_and_binding_only() {
 }
 
 #[test]
-fn empty_and_large_values_are_fine() {
+fn empty_and_large_values_round_trip() {
     for len in [0, 1, 1 << 20] {
         let sealed = envelope::seal(Label::Value, &key(1), 0, b"", &vec![3; len]).unwrap();
         let opened = envelope::open(Label::Value, &key(1), b"", &sealed).unwrap();
@@ -35,7 +35,7 @@ fn empty_and_large_values_are_fine() {
 }
 
 #[test]
-fn every_change_is_refused() {
+fn tampered_envelopes_are_rejected() {
     let original = envelope::seal(Label::Value, &key(1), 1, b"place", b"value").unwrap();
     for bytes in damaged(&original) {
         let result = envelope::open(Label::Value, &key(1), b"place", &bytes);
@@ -44,7 +44,7 @@ fn every_change_is_refused() {
 }
 
 #[test]
-fn agrees_with_the_description_and_checks_the_commitment() {
+fn matches_the_reference_implementation_and_checks_the_commitment() {
     let sealed = envelope::seal(Label::Value, &key(1), 5, b"place", b"value").unwrap();
     assert_eq!(sealed[..8], [0x57, 1, 0, 0, 0, 0, 0, 5]);
     let reference = Message {

@@ -83,7 +83,7 @@ fn print_counts(what: &str, refused: &BTreeMap<&str, usize>) {
 }
 
 #[test]
-fn no_damage_is_accepted() {
+fn corrupted_ciphertexts_are_rejected() {
     let mut rng = Rng::with_seed(1);
     let mut refused = BTreeMap::new();
     for number in 0..BLOBS {
@@ -101,7 +101,7 @@ fn no_damage_is_accepted() {
 
 /// Tries every mix of the fields of two ciphertexts, with equal or different keys and contexts.
 #[test]
-fn no_recombination_is_accepted() {
+fn ciphertexts_spliced_from_two_others_are_rejected() {
     let mut rng = Rng::with_seed(2);
     let mut refused = BTreeMap::new();
     let all: Vec<Sealed> = (0..12).map(|one| Sealed::new(&mut rng, one % 4 + 1, 32)).collect();
@@ -136,7 +136,7 @@ fn no_recombination_is_accepted() {
 /// Grubbs, Ristenpart, Woodage 2018): the tag is linear in each ciphertext block, so one block can
 /// be chosen to suit both keys. The commitment rejects such a ciphertext.
 #[test]
-fn what_gcm_opens_under_two_keys_is_refused() {
+fn commitment_rejects_gcm_ciphertexts_valid_under_two_keys() {
     let mut rng = Rng::with_seed(3);
     let (mut under_both, mut accepted) = (0, 0);
     for number in 0..1000 {
@@ -226,7 +226,7 @@ fn inverse(x: u128) -> u128 {
 }
 
 #[test]
-fn the_field_is_a_field() {
+fn gf128_multiplication_has_identity_and_inverses() {
     let mut rng = Rng::with_seed(4);
     let one = 1 << 127;
     for _ in 0..100 {

@@ -49,7 +49,7 @@ fn wrap(
 }
 
 #[test]
-fn what_is_wrapped_is_unwrapped_by_the_same_key_and_algorithm_only() {
+fn unwrapping_requires_the_same_key_and_algorithm() {
     for (spec, key) in KEYS.iter() {
         let stored = WrappingKey::from_secret(*spec, key.secret()).unwrap();
         assert_eq!(stored.public_key(), key.public_key());
@@ -71,7 +71,7 @@ fn what_is_wrapped_is_unwrapped_by_the_same_key_and_algorithm_only() {
 }
 
 #[test]
-fn what_this_crate_wraps_it_unwraps() {
+fn wrap_and_unwrap_round_trip() {
     for (spec, key) in KEYS.iter() {
         let public = PublicKey::parse(*spec, key.public_key()).unwrap();
         for algorithm in WrappingAlgorithm::ALL {
@@ -96,7 +96,7 @@ fn what_this_crate_wraps_it_unwraps() {
 }
 
 #[test]
-fn what_is_taken_unless_said_takes_the_material() {
+fn default_algorithm_can_wrap_every_importable_spec() {
     for &spec in KeySpec::ALL.iter().filter(|spec| KeyMaterial::is_importable(**spec)) {
         let algorithm = WrappingAlgorithm::for_material(spec);
         for wrapping in [KeySpec::Rsa2048, KeySpec::Rsa3072, KeySpec::Rsa4096] {
@@ -106,7 +106,7 @@ fn what_is_taken_unless_said_takes_the_material() {
 }
 
 #[test]
-fn nothing_damaged_is_unwrapped() {
+fn corrupted_wrapped_material_is_rejected() {
     let (spec, key) = &KEYS[0];
     for algorithm in WrappingAlgorithm::ALL {
         let wrapped = wrap(*spec, key, algorithm, &[5; 32]);
@@ -118,7 +118,7 @@ fn nothing_damaged_is_unwrapped() {
 }
 
 #[test]
-fn the_inner_key_has_256_bits() {
+fn rsa_aes_key_wrap_rejects_a_128_bit_aes_key() {
     let (spec, key) = &KEYS[0];
     let public = PublicKey::parse(*spec, key.public_key()).unwrap();
     let mut wrapped = [0; 48];
@@ -130,7 +130,7 @@ fn the_inner_key_has_256_bits() {
 }
 
 #[test]
-fn oaep_takes_what_is_short_enough_for_it() {
+fn oaep_can_wrap_only_material_within_its_size_limit() {
     let longest = |spec| match spec {
         KeySpec::Hmac224 | KeySpec::Hmac256 | KeySpec::Hmac384 | KeySpec::Hmac512 => 128,
         KeySpec::SymmetricDefault => 32,
@@ -152,7 +152,7 @@ fn oaep_takes_what_is_short_enough_for_it() {
 }
 
 #[test]
-fn nothing_shows_the_private_key() {
+fn debug_redacts_the_wrapping_key() {
     assert_eq!(format!("{:?}", KEYS[0].1), "WrappingKey(..)");
 }
 
@@ -218,7 +218,7 @@ fn tlv(tag: u8, contents: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn rsa_keys_whose_numbers_do_not_fit_are_refused() {
+fn rsa_keys_with_inconsistent_components_are_rejected() {
     let pair = DataKeyPair::generate(KeySpec::Rsa2048).unwrap();
     let good = Numbers::of(&pair.private_key);
     let import = |pkcs8: &[u8]| KeyMaterial::import(KeySpec::Rsa2048, pkcs8).map(|_| ());

@@ -35,7 +35,7 @@ fn bytes_of(material: &KeyMaterial) -> [u8; 32] {
 }
 
 #[test]
-fn values_open_for_their_purpose_and_place_only() {
+fn values_decrypt_only_with_the_same_purpose_and_binding() {
     let keyring = keyring();
     for purpose in Purpose::ALL {
         let sealed = keyring.seal_value(purpose, b"row", b"value").unwrap();
@@ -50,7 +50,7 @@ fn values_open_for_their_purpose_and_place_only() {
 }
 
 #[test]
-fn all_nodes_with_the_root_key_read_the_same() {
+fn keyrings_with_the_same_root_key_decrypt_each_others_data() {
     let root = RootKey::generate().unwrap();
     let [one, two] = [&root, &root].map(|root| Keyring::new(root).unwrap());
     let domain = one.wrap_domain_key(&DomainKey::generate(1).unwrap()).unwrap();
@@ -64,7 +64,7 @@ fn all_nodes_with_the_root_key_read_the_same() {
 }
 
 #[test]
-fn the_latest_epoch_wraps_and_all_unwrap() {
+fn newest_domain_key_wraps_and_older_ones_still_unwrap() {
     let keyring = keyring();
     let old = keyring.wrap_material(&binding(), &material(1)).unwrap();
     add_epoch(&keyring, 9);
@@ -77,7 +77,7 @@ fn the_latest_epoch_wraps_and_all_unwrap() {
 }
 
 #[test]
-fn without_a_domain_key_nothing_is_wrapped() {
+fn wrapping_fails_without_a_domain_key() {
     let keyring = Keyring::new(&RootKey::generate().unwrap()).unwrap();
     assert_eq!(keyring.wrap_material(&binding(), &material(1)), Err(WrapError::NoDomainKey));
     assert_eq!(keyring.current_epoch(), None);
@@ -86,7 +86,7 @@ fn without_a_domain_key_nothing_is_wrapped() {
 }
 
 #[test]
-fn a_domain_key_of_another_epoch_or_root_is_refused() {
+fn domain_key_with_a_wrong_epoch_or_root_key_is_rejected() {
     let keyring = keyring();
     let wrapped = keyring.wrap_domain_key(&DomainKey::generate(2).unwrap()).unwrap();
     assert!(keyring.add_domain_key(3, &wrapped).is_err());
@@ -98,7 +98,7 @@ fn a_domain_key_of_another_epoch_or_root_is_refused() {
 }
 
 #[test]
-fn every_change_to_a_wrap_is_refused() {
+fn tampered_wrapped_material_is_rejected() {
     let keyring = keyring();
     let original = keyring.wrap_material(&binding(), &material(1)).unwrap();
     for bytes in damaged(&original) {
@@ -127,7 +127,7 @@ fn material_is_bound_to_each_attribute_of_its_key() {
 }
 
 #[test]
-fn wraps_and_values_are_not_one_another() {
+fn wrapped_domain_keys_and_sealed_values_are_not_interchangeable() {
     let keyring = keyring();
     let domain = keyring.wrap_domain_key(&DomainKey::generate(0).unwrap()).unwrap();
     for purpose in Purpose::ALL {
@@ -155,7 +155,7 @@ fn rotation() -> RootRotation {
 }
 
 #[test]
-fn another_root_key_seals_what_comes_after_it_and_opens_what_was_before() {
+fn rotation_encrypts_with_the_new_root_key_and_keeps_old_data_readable() {
     let RootRotation { keyring, next, sealed, .. } = rotation();
     let [old, token] = [Purpose::StateValue, Purpose::Token]
         .map(|purpose| keyring.seal_value(purpose, b"row", b"old").unwrap());
@@ -183,7 +183,7 @@ fn another_root_key_seals_what_comes_after_it_and_opens_what_was_before() {
 }
 
 #[test]
-fn a_node_follows_by_a_seal_that_it_has_open_or_not_at_all() {
+fn switching_to_an_unannounced_root_key_requires_its_seal() {
     let RootRotation { keyring, seal, sealed, next } = rotation();
     assert!(keyring.follow(&sealed, CLUSTER).is_err());
     // The announced sealed root differs from the one that takes effect.
@@ -200,7 +200,7 @@ fn a_node_follows_by_a_seal_that_it_has_open_or_not_at_all() {
 }
 
 #[test]
-fn a_node_that_was_told_of_two_root_keys_follows_from_one_to_the_other() {
+fn two_pending_root_keys_take_effect_in_turn() {
     let RootRotation { keyring, seal, sealed, next } = rotation();
     let after = Keyring::new(&next).unwrap().next_root().unwrap();
     let sealed_after = vec![seal.wrap(&after, CLUSTER).unwrap()];
@@ -212,7 +212,7 @@ fn a_node_that_was_told_of_two_root_keys_follows_from_one_to_the_other() {
 }
 
 #[test]
-fn the_next_root_key_is_under_no_seal_that_goes() {
+fn next_root_key_is_not_wrapped_by_removed_or_manual_seals() {
     let RootRotation { keyring, seal, next, .. } = rotation();
     let (removed, people) =
         (Seal::in_memory().unwrap(), passphrase::create("correct horse battery staple").unwrap());
@@ -224,7 +224,7 @@ fn the_next_root_key_is_under_no_seal_that_goes() {
 }
 
 #[test]
-fn a_root_key_that_does_not_follow_the_one_there_is_is_refused() {
+fn root_key_that_does_not_extend_the_current_one_is_rejected() {
     let keyring = keyring();
     let stranger = rotation();
     keyring.expect_root(stranger.next, stranger.sealed.clone());

@@ -41,7 +41,7 @@ static MATERIALS: LazyLock<Vec<KeyMaterial>> = LazyLock::new(|| {
 });
 
 #[test]
-fn curves_must_be_named() {
+fn explicit_curve_parameters_are_rejected() {
     let spec = KeySpec::EccNistP256;
     let private = hex::decode(EXPLICIT_PRIVATE).unwrap();
     let public = hex::decode(EXPLICIT_PUBLIC).unwrap();
@@ -75,7 +75,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(500))]
 
     #[test]
-    fn no_bytes_make_a_panic(bytes in bytes(), kind in 0..9u8) {
+    fn malformed_input_never_panics(bytes in bytes(), kind in 0..9u8) {
         for &spec in KeySpec::ALL {
             if let Ok(key) = PublicKey::parse(spec, &bytes) {
                 prop_assert_eq!(key.der(), &bytes[..]);

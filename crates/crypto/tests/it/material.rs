@@ -22,7 +22,7 @@ fn material(spec: KeySpec) -> &'static KeyMaterial {
 }
 
 #[test]
-fn encoded_material_is_read_back_as_its_own_spec_only() {
+fn encoded_material_round_trips_and_its_id_requires_its_spec() {
     let key_id = KeyId::new([1; 16], false);
     for material in MATERIALS.iter() {
         let encoded = material.encode();
@@ -64,7 +64,7 @@ fn debug_shows_no_secret() {
 }
 
 #[test]
-fn public_keys_are_of_their_spec_only_and_in_one_form() {
+fn public_key_parsing_requires_the_right_spec_and_exact_encoding() {
     for material in MATERIALS.iter() {
         let spec = spec::of(material.spec());
         assert_eq!(material.public_key().is_some(), spec.public_key, "{spec:?}");
@@ -88,7 +88,7 @@ fn public_keys_are_of_their_spec_only_and_in_one_form() {
 }
 
 #[test]
-fn signatures_verify_as_the_table_says() {
+fn sign_and_verify_follow_the_spec_table() {
     for material in MATERIALS.iter() {
         for &algorithm in SigningAlgorithm::ALL {
             for &message_type in MessageType::ALL {
@@ -151,7 +151,7 @@ fn check_signature(
 }
 
 #[test]
-fn a_message_and_its_digest_have_the_same_signatures() {
+fn raw_and_digest_signatures_are_interchangeable() {
     let message = b"message";
     for (spec, algorithm) in [
         (KeySpec::Rsa2048, SigningAlgorithm::RsassaPkcs1V15Sha256),
@@ -169,7 +169,7 @@ fn a_message_and_its_digest_have_the_same_signatures() {
 }
 
 #[test]
-fn one_material_serves_many_threads() {
+fn key_material_can_be_used_concurrently() {
     // Use fresh keys, so that all threads race to initialise the lazily parsed keys.
     let specs = [KeySpec::Rsa2048, KeySpec::EccNistP256, KeySpec::MlDsa44, KeySpec::MlKem512];
     for material in specs.map(|spec| KeyMaterial::generate(spec).unwrap()) {
@@ -219,7 +219,7 @@ fn ed25519_and_ed25519ph_are_different_algorithms() {
 }
 
 #[test]
-fn rsa_encrypts_up_to_the_length_that_the_table_says() {
+fn rsa_encrypts_up_to_the_maximum_plaintext_length() {
     for material in MATERIALS.iter() {
         for &algorithm in EncryptionAlgorithm::ALL {
             let entry = spec::of(material.spec()).encryption(algorithm);
@@ -247,7 +247,7 @@ fn rsa_encrypts_up_to_the_length_that_the_table_says() {
 }
 
 #[test]
-fn every_bad_rsa_ciphertext_is_the_same_error() {
+fn all_invalid_rsa_ciphertexts_return_the_same_error() {
     let material = material(KeySpec::Rsa2048);
     let (sha1, sha256) = (EncryptionAlgorithm::RsaesOaepSha1, EncryptionAlgorithm::RsaesOaepSha256);
     let good = material.encrypt(sha256, b"plaintext").unwrap();
@@ -265,7 +265,7 @@ fn every_bad_rsa_ciphertext_is_the_same_error() {
 }
 
 #[test]
-fn macs_have_the_length_that_the_table_says_and_no_part_of_one_is_valid() {
+fn macs_have_the_specified_length_and_truncated_macs_are_rejected() {
     for material in MATERIALS.iter() {
         for &algorithm in MacAlgorithm::ALL {
             let Some(entry) = spec::of(material.spec()).mac(algorithm) else {
@@ -288,7 +288,7 @@ fn macs_have_the_length_that_the_table_says_and_no_part_of_one_is_valid() {
 }
 
 #[test]
-fn both_sides_agree_on_a_secret() {
+fn ecdh_derives_a_shared_secret_and_rejects_invalid_peer_keys() {
     let ecdh = KeyAgreementAlgorithm::Ecdh;
     let public = |material: &KeyMaterial| material.public_key().unwrap().der().to_vec();
     for material in MATERIALS.iter() {
@@ -312,7 +312,7 @@ fn both_sides_agree_on_a_secret() {
 }
 
 #[test]
-fn both_sides_have_the_encapsulated_secret_and_nobody_else() {
+fn ml_kem_recovers_the_secret_only_with_the_right_key_and_ciphertext() {
     let ml_kem = EncapsulationAlgorithm::MlKem;
     for material in MATERIALS.iter() {
         let Some(entry) = spec::of(material.spec()).encapsulation(ml_kem) else {
@@ -342,7 +342,7 @@ fn both_sides_have_the_encapsulated_secret_and_nobody_else() {
 }
 
 #[test]
-fn data_key_pairs_are_of_the_specs_that_the_table_says() {
+fn data_key_pairs_are_generated_only_for_supported_specs() {
     for &spec in KeySpec::ALL {
         // Larger RSA keys would only make the test slower.
         if matches!(spec, KeySpec::Rsa3072 | KeySpec::Rsa4096) {
@@ -364,7 +364,7 @@ fn data_key_pairs_are_of_the_specs_that_the_table_says() {
 }
 
 #[test]
-fn imported_material_is_that_of_the_pair() {
+fn import_preserves_the_key_and_rejects_malformed_material() {
     for spec in [KeySpec::Rsa2048, KeySpec::EccNistP521, KeySpec::EccSecgP256k1] {
         let pair = DataKeyPair::generate(spec).unwrap();
         let imported = KeyMaterial::import(spec, &pair.private_key).unwrap();

@@ -14,7 +14,7 @@ use crate::vectors::{
 const ECDH: KeyAgreementAlgorithm = KeyAgreementAlgorithm::Ecdh;
 
 #[test]
-fn material_is_read_and_keeps_its_ids() {
+fn stored_key_material_decodes_with_unchanged_ids() {
     for vector in read("material") {
         let spec: KeySpec = text(&vector["spec"]).parse().unwrap();
         let encoded = unhex(&vector["encoded"]);
@@ -31,7 +31,7 @@ fn material_is_read_and_keeps_its_ids() {
 }
 
 #[test]
-fn wrapped_material_opens_from_its_seal() {
+fn stored_wrapped_material_still_unwraps() {
     for vector in read("wrapped_material") {
         let keyring = keyring(&vector);
         for wrap in list(&vector["materials"]) {

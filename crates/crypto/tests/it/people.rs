@@ -36,7 +36,7 @@ fn read(texts: &[&String]) -> Vec<Share> {
 }
 
 #[test]
-fn every_three_of_five_shares_open_and_no_two_do() {
+fn any_three_of_five_shares_unseal_but_two_do_not() {
     let (shares, root, sealed) = split(3, 5);
     let texts = texts(&shares);
     let mut opened = 0;
@@ -60,7 +60,7 @@ fn every_three_of_five_shares_open_and_no_two_do() {
 }
 
 #[test]
-fn a_share_counts_once() {
+fn duplicate_shares_count_once() {
     let (shares, _, sealed) = split(2, 3);
     let text = shares[1].to_text().to_string();
     let twice = shares::combine(&read(&[&text, &text]), &sealed);
@@ -89,7 +89,7 @@ fn corrupted_shares_are_detected() {
 }
 
 #[test]
-fn a_share_of_another_seal_is_named_at_once() {
+fn verify_rejects_a_share_of_another_seal() {
     let (shares, _, sealed) = split(2, 2);
     let (_, _, other) = split(2, 2);
     let error = shares[0].verify(&other).unwrap_err();
@@ -110,7 +110,7 @@ fn reissued(share: &Share, seal_id: &str) -> String {
 }
 
 #[test]
-fn a_key_is_divided_among_two_to_255() {
+fn share_threshold_must_be_between_2_and_the_share_count() {
     for (needed, count) in [(0, 0), (1, 1), (1, 5), (3, 2), (0, 255)] {
         let error = shares::create(needed, count).unwrap_err();
         assert!(matches!(error, SealError::Share(ShareError::Numbers)));
@@ -121,7 +121,7 @@ fn a_key_is_divided_among_two_to_255() {
 }
 
 #[test]
-fn a_passphrase_opens_and_another_does_not() {
+fn only_the_correct_passphrase_unseals() {
     let seal = passphrase::create("correct horse battery").unwrap();
     assert_eq!(Kind::of(seal.id()), Some(Kind::Passphrase));
     let (root, sealed) = wrapped(&seal);
@@ -134,7 +134,7 @@ fn a_passphrase_opens_and_another_does_not() {
 }
 
 #[test]
-fn damaged_parameters_cost_neither_a_panic_nor_the_memory() {
+fn truncated_or_excessive_seal_parameters_are_rejected() {
     let (seal, (_, division)) = (passphrase::create("correct horse battery").unwrap(), {
         let (shares, _, sealed) = split(2, 3);
         (shares, sealed)

@@ -3,7 +3,7 @@
 use keystead_crypto::region::{Receiver, RegionIdentity, RegionKeys, seal_message};
 
 #[test]
-fn a_statement_counts_for_its_region_label_and_text_only() {
+fn signature_is_bound_to_the_region_label_and_message() {
     let identity = RegionIdentity::generate().unwrap();
     let identity = RegionIdentity::decode(&identity.encode().unwrap()).unwrap();
     let keys = RegionKeys::parse(&identity.public().unwrap()).unwrap();
@@ -18,7 +18,7 @@ fn a_statement_counts_for_its_region_label_and_text_only() {
 }
 
 #[test]
-fn both_signatures_are_needed() {
+fn both_ecdsa_and_ml_dsa_signatures_must_verify() {
     let identity = RegionIdentity::generate().unwrap();
     let keys = RegionKeys::parse(&identity.public().unwrap()).unwrap();
     let good = identity.sign("label", b"statement").unwrap();
@@ -35,7 +35,7 @@ fn both_signatures_are_needed() {
 }
 
 #[test]
-fn a_letter_opens_for_its_receiver_and_purpose_only() {
+fn sealed_message_decrypts_only_with_its_receiver_and_binding() {
     let receiver = Receiver::generate().unwrap();
     let message = seal_message(receiver.public(), b"bound", b"for your eyes").unwrap();
     let other = Receiver::generate().unwrap();
@@ -48,7 +48,7 @@ fn a_letter_opens_for_its_receiver_and_purpose_only() {
 }
 
 #[test]
-fn no_altered_letter_opens() {
+fn tampered_sealed_messages_are_rejected() {
     let whole = seal_message(Receiver::generate().unwrap().public(), b"", b"text").unwrap();
     // A receiver's keys open only one message, so each flipped bit needs new keys.
     for at in (0..whole.len()).step_by(23) {
@@ -65,7 +65,7 @@ fn no_altered_letter_opens() {
 }
 
 #[test]
-fn what_is_no_key_is_refused() {
+fn malformed_keys_are_rejected() {
     assert!(RegionKeys::parse(b"").is_err());
     assert!(RegionKeys::parse(&[0, 5, 1, 2]).is_err());
     assert!(RegionIdentity::decode(&[0, 0]).is_err());

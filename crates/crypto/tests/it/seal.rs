@@ -35,7 +35,7 @@ fn same(one: &RootKey, two: &RootKey) -> bool {
 }
 
 #[test]
-fn a_created_seal_opens_and_unwraps() {
+fn reopened_seal_file_unwraps_the_root_key() {
     let folder = TempDir::new().unwrap();
     let path = folder.path().join("seal.key");
     let created = file::create(&path).unwrap();
@@ -62,7 +62,7 @@ fn an_existing_file_is_never_overwritten() {
 }
 
 #[test]
-fn only_mode_0400_will_do() {
+fn seal_file_must_have_mode_0400() {
     let folder = TempDir::new().unwrap();
     assert!(file::open(&seal_file(&folder, 32, 0o400)).is_ok());
     for mode in [0o600, 0o440, 0o404, 0o500, 0o644, 0o4400, 0o000] {
@@ -79,7 +79,7 @@ fn only_mode_0400_will_do() {
 }
 
 #[test]
-fn only_32_bytes_in_a_regular_file_will_do() {
+fn seal_file_must_be_a_regular_file_of_32_bytes() {
     let folder = TempDir::new().unwrap();
     for len in [0, 31, 33, 64] {
         assert!(refusal(&seal_file(&folder, len, 0o400)).contains(&format!("has {len} bytes")));
@@ -90,7 +90,7 @@ fn only_32_bytes_in_a_regular_file_will_do() {
 }
 
 #[test]
-fn a_link_is_judged_by_what_it_leads_to() {
+fn permission_checks_apply_to_the_symlink_target() {
     let folder = TempDir::new().unwrap();
     for (mode, good) in [(0o400, true), (0o600, false)] {
         let link = folder.path().join(format!("link-{mode:o}"));
@@ -100,7 +100,7 @@ fn a_link_is_judged_by_what_it_leads_to() {
 }
 
 #[test]
-fn a_wrong_seal_is_named_as_such() {
+fn wrong_seal_error_names_both_seals() {
     let [right, wrong] = [(); 2].map(|()| Seal::in_memory().unwrap());
     let sealed = right.wrap(&RootKey::generate().unwrap(), cluster(1)).unwrap();
     let error = wrong.unwrap(&sealed, cluster(1)).unwrap_err();
@@ -110,7 +110,7 @@ fn a_wrong_seal_is_named_as_such() {
 }
 
 #[test]
-fn a_damaged_or_foreign_root_is_refused() {
+fn sealed_root_that_is_corrupt_or_from_another_cluster_is_rejected() {
     let seal = Seal::in_memory().unwrap();
     let sealed = seal.wrap(&RootKey::generate().unwrap(), cluster(1)).unwrap();
     let refused = |sealed: &SealedRoot, cluster| {
@@ -135,7 +135,7 @@ fn debug_shows_no_secret() {
 }
 
 #[test]
-fn a_key_that_is_evidently_not_random_seals_nothing_new() {
+fn new_seal_file_with_a_non_random_key_is_rejected() {
     let folder = TempDir::new().unwrap();
     let path = folder.path().join("seal");
     let refused: [[u8; 32]; 4] = [

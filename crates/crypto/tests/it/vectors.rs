@@ -45,7 +45,7 @@ fn contexts_keep_their_canonical_form() {
 }
 
 #[test]
-fn material_keeps_its_ids() {
+fn key_material_ids_match_the_stored_vectors() {
     for vector in read("material_id") {
         let spec: KeySpec = text(&vector["spec"]).parse().unwrap();
         let id = material(&vector["material"]).id(&key_id(&vector), spec).unwrap();
@@ -54,7 +54,7 @@ fn material_keeps_its_ids() {
 }
 
 #[test]
-fn ciphertexts_open() {
+fn stored_ciphertexts_still_decrypt() {
     for vector in read("blob_v1") {
         let bytes = unhex(&vector["blob"]);
         let parsed = ParsedBlob::parse(&bytes).unwrap();
@@ -67,7 +67,7 @@ fn ciphertexts_open() {
 }
 
 #[test]
-fn envelopes_open() {
+fn stored_envelopes_still_decrypt() {
     for vector in read("envelope") {
         let label = LABELS.iter().find(|(name, _)| *name == text(&vector["label"])).unwrap().1;
         let sealed = unhex(&vector["envelope"]);
@@ -79,7 +79,7 @@ fn envelopes_open() {
 }
 
 #[test]
-fn a_whole_hierarchy_opens_from_its_seal() {
+fn stored_key_hierarchy_still_decrypts_with_its_seal() {
     for vector in read("hierarchy") {
         let keyring = keyring(&vector);
         for wrap in list(&vector["materials"]) {

@@ -76,7 +76,7 @@ fn aes_key_wrapping() {
 /// The committing encryption generates the AES key and IV of each message, so vectors cannot be
 /// passed to it. This tests the library directly, with keys and IVs of the lengths in use.
 #[test]
-fn aes_gcm_of_the_library() {
+fn aes_gcm_in_aws_lc() {
     let mut tally = Tally::new("AES-GCM (in the library)");
     let set = aead::TestSet::load(aead::TestName::AesGcm).unwrap();
     for group in set.test_groups {

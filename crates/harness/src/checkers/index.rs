@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reply_includes_what_was_acknowledged_before_it_was_asked_for() {
+    fn response_index_must_cover_earlier_acknowledged_mutations() {
         let disabled = at(1, 7, done(Kind::Disable, 10, 20));
         let encrypted = |index, invoked| at(2, index, done(Kind::Encrypt, invoked, 50));
         assert_eq!(violations(&[disabled.clone(), encrypted(7, 21)]), 0);
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_acknowledged_counts() {
+    fn other_clients_reads_and_unacknowledged_writes_are_ignored() {
         let lost = at(1, 7, super::super::example::lost(Kind::Disable, 10));
         let read = at(1, 7, done(Kind::Encrypt, 10, 20));
         let encrypted = at(2, 6, done(Kind::Encrypt, 30, 40));
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_never_goes_back() {
+    fn indexes_must_not_decrease_within_a_client() {
         let first = at(1, 7, done(Kind::Encrypt, 10, 20));
         let second = |client, index| at(client, index, done(Kind::Decrypt, 30, 40));
         assert_eq!(violations(&[second(1, 7), first.clone()]), 0);
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn judges_nothing_without_indices() {
+    fn operations_without_an_index_are_skipped() {
         assert_eq!(check(&[done(Kind::Disable, 10, 20)]), Verdict::default());
     }
 }

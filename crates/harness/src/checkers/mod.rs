@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_greatest_before_a_time_needs_not_be_the_latest() {
+    fn lookup_returns_the_maximum_of_all_earlier_values() {
         let greatest = GreatestBefore::new([(30, 1), (10, 5), (20, 2), (40, 9)].into_iter());
         let at = [10, 11, 21, 31, 40, 41].map(|time| greatest.at(time));
         assert_eq!(at, [None, Some(5), Some(5), Some(5), Some(5), Some(9)]);

@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_use_in_a_state_with_the_revocation_must_not_succeed() {
+    fn success_at_or_after_the_revocation_index_is_a_violation() {
         assert_eq!(violations(&race(15, 30, UseOutcome::Done, 100)), 1);
         assert_eq!(violations(&race(15, 30, UseOutcome::Done, 99)), 0);
         let mut unnamed = race(15, 30, UseOutcome::Done, 90);
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mutation_after_the_revocation_needs_an_excuse() {
+    fn mutation_after_revocation_is_a_violation_unless_explained() {
         let late = mutating(race(15, 30, UseOutcome::Done, 101));
         let mut found = check(&late);
         assert_eq!((found.violations.len(), found.resolve(|_| true)), (0, 1));
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_refused_too_early() {
+    fn rejection_before_the_revocation_began_is_a_violation() {
         assert_eq!(violations(&race(1, 9, UseOutcome::Refused, 90)), 1);
         assert_eq!(violations(&race(1, 10, UseOutcome::Refused, 100)), 0);
         assert_eq!(violations(&race(1, 9, UseOutcome::Unknown, 90)), 0);
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn uses_are_counted_by_their_place() {
+    fn uses_are_counted_by_timing_and_outcome() {
         let mut found = check(&race(1, 5, UseOutcome::Done, 90));
         found.add(check(&mutating(race(15, 30, UseOutcome::Refused, 100))));
         found.add(check(&race(21, 30, UseOutcome::Refused, 101)));

@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn a_use_after_the_acknowledgement_is_a_violation() {
+    fn use_after_acknowledged_disable_is_a_violation() {
         assert_eq!(violations(&[done(Disable, 10, 20), done(Encrypt, 21, 30)]), 1);
         assert_eq!(violations(&[done(Disable, 10, 20), done(Decrypt, 21, 30)]), 1);
         let twice = [done(Disable, 10, 20), done(Disable, 30, 40), done(Decrypt, 21, 30)];
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn what_overlaps_is_not() {
+    fn concurrent_or_rejected_use_is_not_a_violation() {
         assert_eq!(violations(&[done(Disable, 10, 20), done(Encrypt, 20, 30)]), 0);
         assert_eq!(violations(&[lost(Disable, 10), done(Encrypt, 21, 30)]), 0);
         assert_eq!(
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn an_enabling_ends_it_only_if_it_can_come_between() {
+    fn enable_allows_use_only_if_it_can_fall_between_disable_and_use() {
         let with = |enable| violations(&[done(Disable, 10, 20), enable, done(Encrypt, 40, 50)]);
         assert_eq!(with(done(Enable, 25, 30)), 0);
         assert_eq!(with(done(Enable, 45, 60)), 0);
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_judged_one_by_one() {
+    fn keys_are_checked_independently() {
         let mut other = done(Enable, 25, 30);
         other.key = "another".into();
         let operations = [done(Disable, 10, 20), other, done(Encrypt, 40, 50)];

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn what_overlaps_or_is_unknown_may_have_been_last() {
+    fn concurrent_or_indeterminate_writes_allow_either_state() {
         let overlapping = [done(Disable, 10, 30), done(Enable, 20, 40)];
         let unknown = [lost(Disable, 10), done(Enable, 20, 40)];
         for end in [KeyState::Enabled, KeyState::Disabled] {
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn every_node_tells_the_same() {
+    fn all_nodes_must_report_the_same_state() {
         let operations = history(&[lost(Disable, 10)]);
         let (enabled, disabled) = (observed(0, KeyState::Enabled), observed(1, KeyState::Disabled));
         assert_eq!(check(&operations, &[enabled.clone(), disabled], 2).violations.len(), 1);
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_nobody_was_told_of_may_be_missing() {
+    fn an_unacknowledged_create_may_be_lost() {
         let verdict = check(&[lost(Create, 10)], &[], 2);
         assert_eq!(verdict, Verdict::default());
     }

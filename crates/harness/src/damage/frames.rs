@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_is_a_preface_and_whole_frames() {
+    fn request_is_encoded_as_preface_and_complete_frames() {
         let (request, body) = call();
         let frames = encode_request(&request, &body);
         assert_eq!(frames[0], HTTP2_PREFACE);
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn damages_follow_the_seed_and_differ() {
+    fn damage_is_deterministic_and_varies_by_seed() {
         let (request, body) = call();
         let made = |seed| damaged(&mut Rng::with_seed(seed), &request, &body);
         assert_eq!(made(3), made(3));
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_told_apart() {
+    fn responses_are_classified_by_status_or_error() {
         let settings = frame(SETTINGS, 0, 0, &[]);
         let said = |last: Vec<u8>| kind(&[settings.clone(), last].concat()).unwrap();
         assert_eq!(said(frame(HEADERS, END_HEADERS, 1, &[0x88])), "HTTP/2 200");

@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_what_its_json_form_is() {
+    fn protobuf_and_json_encodings_decode_to_the_same_message() {
         let input = json!({
             "KeyId": "x", "Plaintext": "AAEC", "EncryptionContext": {"a": "1", "b": "2"},
             "GrantTokens": ["t", "u"], "EncryptionAlgorithm": "SYMMETRIC_DEFAULT", "DryRun": true,
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn every_valid_input_is_a_message_of_as_many_members() {
+    fn every_input_member_is_encoded_as_a_protobuf_field() {
         let catalogue = Catalogue::new().unwrap();
         for name in catalogue.names() {
             let input = catalogue.input(&mut Rng::with_seed(3), name, &KnownResources::default());
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn bodies_follow_the_seed_and_most_decoders_see_both_kinds() {
+    fn mutated_bodies_are_deterministic_varied_and_partly_malformed() {
         let input = json!({"KeyId": "x", "Plaintext": "AAEC", "EncryptionContext": {"a": "b"}});
         let other = encode(shape("Decrypt"), &json!({"CiphertextBlob": "AAAAAAAA"}));
         let made = |seed| body(&mut Rng::with_seed(seed), shape("Encrypt"), input.clone(), &other);

@@ -14,7 +14,7 @@ const ELECTION_LIMIT: Duration = Duration::from_millis(1200);
 /// One of five nodes is down, and the leader reaches only one of the other three. Those three form
 /// a majority only with the node that still hears the old leader.
 #[test]
-fn a_leader_that_reaches_one_of_the_majority() {
+fn leader_that_reaches_only_one_follower_is_replaced() {
     elected_without(5, async |world, old, others| {
         let [down, _reached, cut @ ..] = others else { unreachable!("there are five") };
         world.crash(*down);
@@ -26,7 +26,7 @@ fn a_leader_that_reaches_one_of_the_majority() {
 }
 
 #[test]
-fn a_leader_that_sends_but_receives_nothing() {
+fn leader_that_sends_but_cannot_receive_is_replaced() {
     elected_without(3, async |world, old, others| {
         others.iter().for_each(|host| world.network.cut(*host, old));
     });

@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn documents_that_say_the_same_are_the_same() {
+    fn equivalent_policies_have_the_same_canonical_form() {
         let a = r#"{"Version": "2012-10-17", "Statement": [
             {"Effect": "Allow", "Action": ["kms:Encrypt", "kms:Decrypt"], "Resource": "*"}]}"#;
         let b = r#"{"Statement":{"Action":["kms:Decrypt","kms:Encrypt"],"Resource":["*"],
@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn other_documents_differ() {
+    fn different_policies_have_different_canonical_forms() {
         let of = |action, resource| {
             canonical(&format!(r#"{{"Statement":{{"Action":{action},"Resource":{resource}}}}}"#))
         };

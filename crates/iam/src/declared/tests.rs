@@ -70,13 +70,13 @@ impl World {
 }
 
 #[tokio::test]
-async fn what_is_applied_needs_no_steps() {
+async fn plan_is_empty_after_apply() {
     let world = World::new().await;
     assert!(world.plan("kms:Encrypt").steps.is_empty());
 }
 
 #[tokio::test]
-async fn a_step_that_meets_a_change_fails_and_the_next_plan_goes_on() {
+async fn concurrent_change_fails_the_step_and_a_new_plan_completes() {
     let world = World::new().await;
     let mut run = world.run(world.plan("kms:Decrypt"));
     world.tag("bob").await;
@@ -94,7 +94,7 @@ async fn a_step_that_meets_a_change_fails_and_the_next_plan_goes_on() {
 }
 
 #[tokio::test]
-async fn another_plan_has_another_fingerprint() {
+async fn fingerprint_changes_only_when_the_plan_changes() {
     let world = World::new().await;
     let fingerprint = |action| world.plan(action).to_proto().fingerprint;
     let before = fingerprint("kms:Decrypt");

@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_operation_is_built() {
+    fn every_iam_operation_has_a_handler() {
         let mut built: Vec<_> = OPERATIONS.iter().map(|(name, _)| *name).collect();
         built.sort_unstable();
         let known: Vec<_> = keystead_api::iam_operations().iter().map(|known| known.name).collect();

@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_operation_is_built() {
+    fn every_sts_operation_has_a_handler() {
         let open = UNSIGNED_OPERATIONS.iter().map(|(name, _)| *name).filter(|name| *name != SAML);
         let mut built: Vec<_> = OPERATIONS.iter().map(|(name, _)| *name).chain(open).collect();
         built.sort_unstable();

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn every_operation_that_uses_a_key_counts_and_has_its_name_on_the_wire() {
+    fn all_cryptographic_operations_are_tracked_under_their_api_names() {
         let mut using = Using::default();
         visit_all(&mut using);
         let mut counted: Vec<_> =

@@ -42,7 +42,7 @@ fn read(bytes: &[u8], seals: &[Seal]) -> Result<View, BackupError> {
 }
 
 #[tokio::test]
-async fn a_backup_holds_the_whole_state() {
+async fn backup_round_trips_the_state_and_needs_the_right_seal() {
     let (region, seals) = region().await;
     let (view, bytes) = (region.view(), written(&region));
     let restored = read(&bytes, &seals).unwrap();
@@ -53,7 +53,7 @@ async fn a_backup_holds_the_whole_state() {
 }
 
 #[tokio::test]
-async fn the_root_key_may_be_replaced_meanwhile() {
+async fn backup_of_a_view_from_before_a_root_rotation_is_readable() {
     let (region, seals) = region().await;
     let (view, cluster) = (region.view(), region.view().cluster_id().unwrap());
     let next = Arc::new(region.keyring().next_root().unwrap());
@@ -65,7 +65,7 @@ async fn the_root_key_may_be_replaced_meanwhile() {
 }
 
 #[tokio::test]
-async fn every_flipped_bit_and_every_cut_is_found() {
+async fn bit_flips_truncation_and_trailing_bytes_are_detected() {
     let (region, seals) = region().await;
     let mut bytes = written(&region);
     let mut dice = fastrand::Rng::with_seed(7);

@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shares_that_nobody_completes_are_forgotten() {
+    fn incomplete_share_sets_expire() {
         let cluster = ClusterId::new([1; 16]);
         let (seal, shares) = shares::create(2, 3).unwrap();
         let roots = [seal.wrap(&RootKey::generate().unwrap(), cluster).unwrap()];

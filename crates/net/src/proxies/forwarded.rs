@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_ends_the_chain_at_the_proxy_that_wrote_it() {
+    fn invalid_entry_yields_the_address_of_the_proxy_that_wrote_it() {
         for lines in [
             &["unknown"][..],
             &[""],

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_client_of_a_header_is_read_and_nothing_after_it() {
+    async fn reads_the_client_address_and_consumes_only_the_header() {
         let v4 = [203, 0, 113, 7, 10, 0, 0, 1, 0x12, 0x67, 0x24, 0xFE];
         let v6: Vec<u8> = [&[0x20, 1, 0x0D, 0xB8][..], &[0; 11], &[7], &[0; 20]].concat();
         let mapped: Vec<u8> = [&[0; 10][..], &[255, 255, 203, 0, 113, 7], &[0; 20]].concat();
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn anything_else_is_refused() {
+    async fn truncated_and_malformed_headers_are_rejected() {
         let good = header(0x21, TCP4, &[203, 0, 113, 7, 10, 0, 0, 1, 0, 1, 0, 2]);
         for len in 0..good.len() {
             assert!(read_all(&good[..len]).await.0.is_err(), "cut at {len}");

@@ -91,7 +91,7 @@ async fn act(region: &RegionServer, id: KeyId, random: &mut Rng, kept: &mut Vec<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_ciphertext_opens_and_there_is_one_primary() {
+async fn failover_keeps_ciphertexts_decryptable_and_one_primary() {
     let worlds = std::env::var("KEYSTEAD_WORLDS").map_or(WORLDS, |worlds| worlds.parse().unwrap());
     let first = std::env::var("KEYSTEAD_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut ciphertexts = 0;

@@ -111,7 +111,7 @@ fn shared(key: &Key) -> impl PartialEq + std::fmt::Debug + use<> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_lost_and_there_is_one_primary() {
+async fn regions_converge_with_one_primary_despite_network_faults() {
     let worlds = std::env::var("KEYSTEAD_WORLDS").map_or(WORLDS, |worlds| worlds.parse().unwrap());
     let first = std::env::var("KEYSTEAD_SEED").map_or(1, |seed| seed.parse().unwrap());
     let (mut rotations, mut promotions) = (0, 0);

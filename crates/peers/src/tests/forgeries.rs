@@ -87,7 +87,7 @@ fn seeded() -> Rng {
 }
 
 #[tokio::test]
-async fn nothing_altered_or_said_before_is_taken() {
+async fn forged_and_replayed_requests_are_rejected() {
     let heard = Arc::new(Transcript::default());
     let world = World::new(|inner| Arc::new(Recorder { inner, heard: Arc::clone(&heard) })).await;
     let id = replicate(&world.here, THERE).await;
@@ -128,7 +128,7 @@ async fn nothing_altered_or_said_before_is_taken() {
 }
 
 #[tokio::test]
-async fn no_altered_answer_is_believed() {
+async fn forged_and_replayed_responses_are_rejected() {
     let heard = Arc::new(Transcript::default());
     let liars = Mutex::new(Vec::new());
     let world = World::new(|inner| {
@@ -166,7 +166,7 @@ async fn no_altered_answer_is_believed() {
 
 /// Messages signed by a Region that is not a peer are rejected, whichever sender they name.
 #[tokio::test]
-async fn a_stranger_is_not_heard() {
+async fn messages_from_a_non_peer_region_are_rejected() {
     let world = World::new(|inner| Arc::new(inner)).await;
     let stranger = region("ap-south-1").await;
     ensure_identity(&stranger).await.unwrap();
@@ -188,7 +188,7 @@ async fn a_stranger_is_not_heard() {
 
 /// A message signed as one type is rejected as another type, even if its bytes decode as both.
 #[tokio::test]
-async fn a_statement_is_of_one_kind() {
+async fn signatures_are_valid_for_one_message_type_only() {
     let world = World::new(|inner| Arc::new(inner)).await;
     let view = world.here.view();
     let between = world.from_here.between(&view, &peer_of(&world.here, &world.there)).unwrap();

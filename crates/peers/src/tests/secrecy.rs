@@ -12,7 +12,7 @@ fn is_in(what: &[u8], bytes: &[u8]) -> bool {
 }
 
 #[tokio::test]
-async fn what_regions_say_has_no_material_and_nothing_of_other_keys() {
+async fn peer_traffic_leaks_no_key_material_or_metadata() {
     let heard = Arc::new(Transcript::default());
     let world = World::new(|inner| Arc::new(Recorder { inner, heard: Arc::clone(&heard) })).await;
     let own = create_key(&world.here, false).await;

@@ -7,7 +7,7 @@ use keystead_region::peer_status::PeerTracker;
 use super::world::{THERE, World, replicate, rotate};
 
 #[tokio::test]
-async fn a_view_from_before_the_first_answer_is_too_old() {
+async fn view_from_before_the_first_peer_response_is_stale() {
     let world = World::new(|inner| Arc::new(inner)).await;
     let id = replicate(&world.here, THERE).await;
     world.settle().await;

@@ -24,7 +24,7 @@ fn query<'a>(caller: &'a Caller, action: &'a str, context: &'a Context) -> Query
 }
 
 #[test]
-fn callers_and_contexts_say_what_they_were_given() {
+fn caller_and_context_accessors_return_their_inputs() {
     let session = Caller::session("111122223333".parse().unwrap(), "path/app", "s");
     assert_eq!(session.name(), "arn:aws:sts::111122223333:assumed-role/app/s");
     assert_eq!(session.principal_arn(), "arn:aws:iam::111122223333:role/path/app");
@@ -40,7 +40,7 @@ fn callers_and_contexts_say_what_they_were_given() {
 }
 
 #[test]
-fn principals_are_read_to_the_last_character() {
+fn principal_syntax_is_validated_strictly() {
     let user =
         |length: usize| format!("arn:aws:iam::111122223333:user/{}", "a".repeat(length - 31));
     assert!(NamedPrincipal::parse_aws(&user(2048)).is_ok());
@@ -66,7 +66,7 @@ fn principals_are_read_to_the_last_character() {
 }
 
 #[test]
-fn a_role_that_is_exempt_from_a_denial_is_known_by_its_id() {
+fn not_principal_exempts_a_role_by_arn_or_unique_id() {
     let text = format!(
         r#"{{"Statement": [{{{ALLOW}}}, {{"Effect": "Deny", "Action": "*", "Resource": "*",
         "NotPrincipal": {{"AWS": ["111122223333", "arn:aws:iam::111122223333:role/app",
@@ -89,7 +89,7 @@ fn a_role_that_is_exempt_from_a_denial_is_known_by_its_id() {
 }
 
 #[test]
-fn policies_may_be_as_long_as_their_limit() {
+fn policy_size_limits_are_exact() {
     let padded = |text: String, length: usize| {
         let missing = length - text.len();
         text + &" ".repeat(missing)
@@ -113,7 +113,7 @@ fn policies_may_be_as_long_as_their_limit() {
 }
 
 #[test]
-fn actions_and_resources_are_read_to_the_last_character() {
+fn action_and_resource_syntax_is_validated_strictly() {
     let is_one = |element: &str, text: &str| {
         let rest = format!(r#""Effect": "Allow", "Principal": "*", "{element}": "{text}""#);
         Document::parse(Kind::Key, &statement(&rest)).is_ok()
@@ -144,7 +144,7 @@ fn actions_and_resources_are_read_to_the_last_character() {
 }
 
 #[test]
-fn whoever_asks_is_told_whether_the_context_matters() {
+fn needs_context_detects_conditions_and_variables() {
     for (rest, needs) in [("", false), (r#", "Condition": {"Null": {"aws:userid": true}}"#, true)] {
         assert_eq!(key(&statement(&format!("{ALLOW}{rest}"))).needs_context(), needs, "{rest}");
     }
@@ -154,7 +154,7 @@ fn whoever_asks_is_told_whether_the_context_matters() {
 }
 
 #[test]
-fn a_policy_that_stands_in_for_a_lost_one_denies() {
+fn deny_all_fallback_policy_denies_explicitly() {
     let (caller, context, open) = (alice(), Context::new(), key(&statement(ALLOW)));
     let query = query(&caller, "kms:Encrypt", &context);
     let denies = |policies| matches!(decide(&query, &policies), Verdict::ExplicitDeny(_));
@@ -166,7 +166,7 @@ fn a_policy_that_stands_in_for_a_lost_one_denies() {
 }
 
 #[test]
-fn condition_keys_and_values_are_read_to_the_last_character() {
+fn condition_key_syntax_and_default_values_are_handled() {
     let trusted = |name: &str| {
         let rest = format!(
             r#""Effect": "Allow", "Principal": {{"Federated": "oidc.example.com"}},
@@ -202,7 +202,7 @@ fn condition_keys_and_values_are_read_to_the_last_character() {
 }
 
 #[test]
-fn bytes_have_one_form() {
+fn binary_conditions_require_canonical_base64() {
     for (text, is_one) in [
         ("AA+/", true),
         ("AA09", true),
@@ -218,7 +218,7 @@ fn bytes_have_one_form() {
 }
 
 #[test]
-fn a_grant_is_for_its_own_encryption_context() {
+fn grant_requires_a_matching_encryption_context() {
     let (caller, context) = (alice(), Context::new());
     let grantee = NamedPrincipal::parse_aws(caller.name()).unwrap();
     let grant = Grant {
@@ -243,7 +243,7 @@ fn a_grant_is_for_its_own_encryption_context() {
 }
 
 #[test]
-fn dates_are_those_of_the_calendar() {
+fn invalid_calendar_dates_and_times_are_rejected() {
     let is_date = |date: &str| {
         let rest =
             format!(r#"{ALLOW}, "Condition": {{"DateLessThan": {{"aws:CurrentTime": "{date}"}}}}"#);
@@ -266,7 +266,7 @@ fn dates_are_those_of_the_calendar() {
 }
 
 #[test]
-fn trust_policies_have_no_resources_and_list_their_actions() {
+fn trust_policies_reject_resource_and_not_action() {
     let is_one = |rest: &str| {
         let rest = format!(r#""Effect": "Allow", "Principal": {{"AWS": "111122223333"}}, {rest}"#);
         Document::parse(Kind::Trust, &statement(&rest)).is_ok()
@@ -277,7 +277,7 @@ fn trust_policies_have_no_resources_and_list_their_actions() {
 }
 
 #[test]
-fn a_provider_needs_no_policies_of_its_own() {
+fn federated_caller_needs_no_identity_policy() {
     let trust = Document::parse(
         Kind::Trust,
         &statement(
@@ -292,7 +292,7 @@ fn a_provider_needs_no_policies_of_its_own() {
 }
 
 #[test]
-fn only_the_own_policies_limit_who_retires_a_grant() {
+fn retiring_a_grant_ignores_the_key_policy_and_other_grants() {
     let (caller, context) = (alice(), Context::new());
     let account: NamedPrincipal = NamedPrincipal::Account("111122223333".parse().unwrap());
     let itself = NamedPrincipal::parse_aws(caller.name()).unwrap();
@@ -328,7 +328,7 @@ fn only_the_own_policies_limit_who_retires_a_grant() {
 }
 
 #[test]
-fn decisions_are_told_in_words() {
+fn verdicts_and_mismatches_display_as_text() {
     let mine =
         StatementRef { source: Source::Identity, document: "mine", index: 1, sid: Some("a") };
     let of_key = StatementRef { source: Source::Key, document: "", index: 0, sid: None };

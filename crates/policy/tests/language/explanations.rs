@@ -59,7 +59,7 @@ fn explanations_name_the_statement_and_the_reasons() {
 }
 
 #[test]
-fn the_lockout_check_asks_for_the_default_policy() {
+fn lockout_check_uses_the_policy_name_default() {
     let key = key(&statement(
         r#""Effect": "Allow", "Principal": "*", "Action": "kms:PutKeyPolicy", "Resource": "*",
         "Condition": {"StringEquals": {"kms:PolicyName": "default"}}"#,
@@ -80,7 +80,7 @@ fn the_lockout_check_asks_for_the_default_policy() {
 }
 
 #[test]
-fn without_a_key_policy_the_own_account_decides() {
+fn without_a_key_policy_only_the_owning_account_is_allowed() {
     let own = Document::parse(
         Kind::Identity,
         &statement(r#""Effect": "Allow", "Action": "kms:*", "Resource": "*""#),
@@ -111,7 +111,7 @@ fn without_a_key_policy_the_own_account_decides() {
 /// A benchmark: `cargo test -p keystead-policy --test language -- --ignored --nocapture`
 #[test]
 #[ignore = "a measurement"]
-fn time_per_decision() {
+fn benchmark_time_per_decision() {
     let statements: Vec<_> = (0..10)
         .map(|i| {
             serde_json::json!({"Sid": format!("s{i}"), "Effect": "Allow",

@@ -68,14 +68,14 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     #[test]
-    fn no_bytes_make_the_parser_panic(bytes in prop::collection::vec(any::<u8>(), 0..512)) {
+    fn parsing_arbitrary_bytes_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..512)) {
         let text = String::from_utf8_lossy(&bytes);
         let _ = Document::parse(Kind::Key, &text);
         let _ = Document::parse(Kind::Identity, &text);
     }
 
     #[test]
-    fn no_json_makes_the_parser_panic(json in nearly_a_policy(), wrap in any::<bool>()) {
+    fn parsing_arbitrary_json_never_panics(json in nearly_a_policy(), wrap in any::<bool>()) {
         let json = if wrap {
             serde_json::json!({"Statement": {"Effect": "Allow", "Principal": "*",
                 "Action": json, "Resource": json, "Condition": {"StringLike": {"aws:a": json}}}})
@@ -87,7 +87,7 @@ proptest! {
     }
 
     #[test]
-    fn no_texts_make_conditions_panic(pattern in ".{0,24}", given in ".{0,24}") {
+    fn evaluating_arbitrary_condition_values_never_panics(pattern in ".{0,24}", given in ".{0,24}") {
         for operator in ["StringLike", "StringEqualsIgnoreCase", "ArnLike", "NumericEquals",
             "DateEquals", "Bool", "BinaryEquals", "IpAddress"]
         {

@@ -5,7 +5,7 @@ use keystead_policy::{Document, Kind, NamedPrincipal, Reason};
 use crate::{key, statement};
 
 #[test]
-fn what_is_wrong_is_told_with_its_place() {
+fn parse_errors_report_the_json_path() {
     let allow = r#""Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": "*""#;
     let whole = |text: &str| text.to_owned();
     let with = |rest: &str| statement(&format!("{allow}, {rest}"));
@@ -67,7 +67,7 @@ fn what_is_wrong_is_told_with_its_place() {
 }
 
 #[test]
-fn conditions_are_typed() {
+fn condition_operators_keys_and_value_types_are_validated() {
     let check = |operator: &str, key: &str, value: &str| {
         let rest = format!(
             r#""Effect": "Allow", "Principal": "*", "Action": "*", "Resource": "*",
@@ -118,7 +118,7 @@ fn conditions_are_typed() {
 }
 
 #[test]
-fn identity_policies_have_rules_of_their_own() {
+fn identity_policies_are_validated_differently_from_key_policies() {
     let parse = |text: &str| Document::parse(Kind::Identity, text);
     let allow = r#""Effect": "Allow", "Action": "kms:*", "Resource": "*""#;
     assert!(parse(&statement(allow)).is_ok());
@@ -139,7 +139,7 @@ fn identity_policies_have_rules_of_their_own() {
 }
 
 #[test]
-fn deep_nesting_is_refused() {
+fn deep_nesting_is_rejected() {
     for (open, close) in [("[", "]"), (r#"{"a":"#, "}")] {
         let text = format!("{}1{}", open.repeat(5_000), close.repeat(5_000));
         assert!(Document::parse(Kind::Key, &text).is_err());
@@ -147,7 +147,7 @@ fn deep_nesting_is_refused() {
 }
 
 #[test]
-fn named_principals_are_listed() {
+fn principals_are_listed_and_malformed_ones_are_rejected() {
     let document = key(&statement(
         r#""Effect": "Allow", "Principal": {"AWS": ["111122223333",
         "arn:aws:iam::444455556666:user/team/bob", "AIDAEXAMPLEUSER00001"]}"#,
@@ -178,7 +178,7 @@ fn named_principals_are_listed() {
 }
 
 #[test]
-fn the_default_policy_is_one() {
+fn default_key_policy_parses_and_names_the_account() {
     let account = "111122223333".parse().unwrap();
     let document = key(&keystead_policy::default_key_policy(account));
     assert!(document.principals().eq([&NamedPrincipal::Account(account)]));

@@ -27,7 +27,7 @@ pub(super) fn ask(caller: &Caller, rest: &str, context: &Context, resource: &str
 }
 
 #[test]
-fn a_provider_is_not_another_that_begins_alike() {
+fn federated_principals_do_not_match_by_prefix() {
     // A key policy never allows a provider, so test the principal match with a deny.
     let caller = Caller::federated_provider("accounts.google.com.evil.com");
     let deny = r#""Effect": "Deny", "Principal": {"Federated": "accounts.google.com"},
@@ -54,7 +54,7 @@ fn a_provider_is_not_another_that_begins_alike() {
 }
 
 #[test]
-fn the_value_of_a_variable_is_no_pattern() {
+fn wildcards_in_variable_values_are_literal() {
     let rest = r#""Effect": "Allow", "Principal": "*", "Action": "kms:*",
         "Resource": "arn:aws:kms:us-east-1:111122223333:key/${aws:username}""#;
     let mut context = Context::new();
@@ -64,7 +64,7 @@ fn the_value_of_a_variable_is_no_pattern() {
 }
 
 #[test]
-fn arn_equals_takes_wildcards() {
+fn arn_equals_supports_wildcards() {
     let rest = r#""Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "*",
         "Condition": {"ArnEquals": {"aws:PrincipalArn": "arn:aws:iam::111122223333:user/*"}}"#;
     let mut context = Context::new();
@@ -74,7 +74,7 @@ fn arn_equals_takes_wildcards() {
 }
 
 #[test]
-fn a_boolean_may_come_as_text() {
+fn bool_conditions_match_strings_ignoring_case() {
     let rest = r#""Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "*",
         "Condition": {"Bool": {"aws:SecureTransport": false}}"#;
     for (given, allowed) in [("false", false), ("False", false), ("true", true)] {
@@ -85,7 +85,7 @@ fn a_boolean_may_come_as_text() {
 }
 
 #[test]
-fn bytes_are_compared_as_bytes() {
+fn binary_equals_is_case_sensitive() {
     let rest = r#""Effect": "Allow", "Principal": "*", "Action": "*", "Resource": "*",
         "Condition": {"BinaryEquals": {"app:digest": "QUJD"}}"#;
     for (given, allowed) in [("QUJD", true), ("qujd", false)] {
@@ -96,7 +96,7 @@ fn bytes_are_compared_as_bytes() {
 }
 
 #[test]
-fn a_role_is_all_its_sessions_and_several_kinds_of_principal_go_together() {
+fn roles_match_their_sessions_and_principal_types_can_be_combined() {
     let account = "111122223333".parse().unwrap();
     let rest = r#""Effect": "Allow", "Action": "kms:*", "Resource": "*", "Principal": {
         "AWS": "arn:aws:iam::111122223333:role/path/app", "Service": "logs.amazonaws.com"}"#;
@@ -108,7 +108,7 @@ fn a_role_is_all_its_sessions_and_several_kinds_of_principal_go_together() {
 }
 
 #[test]
-fn the_older_language_is_the_default() {
+fn version_defaults_to_2008_which_has_no_variables() {
     for version in ["", r#""Version": "2008-10-17","#] {
         let text = format!(
             r#"{{{version} "Statement": {{"Effect": "Allow", "Principal": "*", "Action": "kms:*",

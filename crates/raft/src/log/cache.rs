@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn keeps_the_end_of_the_log_within_its_bound() {
+    fn evicts_the_oldest_entries_above_the_size_limit() {
         let mut cache = Cache::new(0);
         for index in 0..40 {
             cache.append(vec![entry(index, 1 << 20)]);
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn follows_truncation_and_purge() {
+    fn truncate_and_purge_remove_cached_entries() {
         let mut cache = Cache::new(5);
         cache.append((5..10).map(|index| entry(index, 1)).collect());
         cache.truncate(8);

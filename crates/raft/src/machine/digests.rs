@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn forgets_the_digests_of_a_state_that_was_replaced() {
+    fn replacing_the_state_drops_earlier_digests() {
         let mut recent = RecentDigests::default();
         (0..=7).for_each(|index| recent.push(index, digest(index)));
         recent.push(7, digest(70));

@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn of_several_changes_of_a_row_the_last_is_written() {
+    fn only_the_last_change_of_a_row_is_written() {
         let (codec, mut changes) = (codec(), Changes::default());
         let change = |key: u8, value: Option<usize>| RowChange {
             key: vec![key],

@@ -527,7 +527,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proof_is_worth_nothing_on_another_connection_or_for_the_other_side() {
+    fn proof_is_bound_to_connection_role_and_secret() {
         let secret = Secret::new(&[b'x'; MIN_SECRET]).unwrap();
         let (one, other) = (ChannelBinding([1; 32]), ChannelBinding([2; 32]));
         let proof = secret.prove(CALLER, &one);
@@ -539,7 +539,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_secret_is_refused() {
+    fn short_secrets_are_rejected() {
         assert_eq!(Secret::new(&[b' '; 100]).unwrap_err(), WeakSecret);
         assert_eq!(Secret::new(&[b'x'; MIN_SECRET - 1]).unwrap_err(), WeakSecret);
         assert!(Secret::new(b"0123456789abcdef0123456789abcdef\n").is_ok());

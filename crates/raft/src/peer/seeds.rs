@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_name_stands_for_all_its_addresses() {
+    async fn seeds_are_resolved_and_deduplicated() {
         let seeds = ["127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:1", "no.such.name.invalid:3"];
         let found = addresses(&seeds.map(str::to_owned)).await;
         assert_eq!(found, ["127.0.0.1:1", "127.0.0.1:2", "no.such.name.invalid:3"]);

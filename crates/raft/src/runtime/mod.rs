@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_a_runtime() {
+    fn passes_the_openraft_runtime_suite() {
         Suite::<Seedable>::test_all();
     }
 }

@@ -13,7 +13,7 @@ async fn founded() -> Arc<Node> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_view_after_a_barrier_includes_what_was_acknowledged_before() {
+async fn barrier_view_includes_all_acknowledged_writes() {
     let node = founded().await;
     let acknowledged = Arc::new(AtomicU64::new(0));
     let done = Arc::new(AtomicBool::new(false));
@@ -48,7 +48,7 @@ async fn a_view_after_a_barrier_includes_what_was_acknowledged_before() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn entries_without_commands_move_the_view_too() {
+async fn entries_without_commands_advance_the_applied_index() {
     let node =
         Node::start(World::new().options(Arc::new(MemStore::new()), SnapshotStore::in_memory()))
             .await
@@ -66,7 +66,7 @@ async fn entries_without_commands_move_the_view_too() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stopped_node_lets_everybody_go() {
+async fn requests_fail_after_shutdown_instead_of_hanging() {
     let node = founded().await;
     node.shutdown().await.unwrap();
     assert!(timeout(Duration::from_secs(5), node.barrier(soon())).await.unwrap().is_err());
@@ -76,7 +76,7 @@ async fn a_stopped_node_lets_everybody_go() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_panic_in_consensus_ends_the_node() {
+async fn a_panic_in_consensus_stops_the_node() {
     let node = founded().await;
     node.panic_in_consensus().await;
     let stopped = timeout(Duration::from_secs(5), node.stopped()).await;
@@ -84,7 +84,7 @@ async fn a_panic_in_consensus_ends_the_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_disk_refuses_mutations_only() {
+async fn a_full_disk_rejects_writes_but_serves_reads() {
     let free = Arc::new(AtomicU64::new(1000));
     let seen = Arc::clone(&free);
     let probe = move || Ok(Space { free: seen.load(Ordering::SeqCst), total: 10_000 });

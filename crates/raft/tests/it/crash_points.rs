@@ -162,7 +162,7 @@ async fn workload(folder: &Folder) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_acknowledged_is_lost_at_any_point() {
+async fn acknowledged_writes_survive_every_crash_point() {
     for point in CRASH_POINTS.iter().filter(|point| !point.starts_with("install")) {
         for count in [1, 2, 3, 9] {
             let temporary = TempDir::new().unwrap();
@@ -177,7 +177,7 @@ async fn nothing_acknowledged_is_lost_at_any_point() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_child_that_dies_again_and_again_gets_there() {
+async fn workload_completes_after_repeated_crashes() {
     let temporary = TempDir::new().unwrap();
     let folder = Folder::format(temporary.path());
     let points = CRASH_POINTS.iter().filter(|point| !point.starts_with("install"));
@@ -198,7 +198,7 @@ async fn a_child_that_dies_again_and_again_gets_there() {
 
 /// A node that has a snapshot but no log or state installs the snapshot at start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_installation_that_dies_is_carried_out_again() {
+async fn snapshot_installation_is_repeated_after_a_crash() {
     let temporary = TempDir::new().unwrap();
     let made = Folder::format(temporary.path());
     assert!(made.run_child(None).success());

@@ -87,7 +87,7 @@ fn named<'a>(files: &'a [PathBuf], part: &str) -> &'a Path {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flipped_bit_anywhere_loses_nothing_unnoticed() {
+async fn bit_flips_cause_no_silent_data_loss() {
     let killed = Killed::new().await;
     let (mut rng, mut refused) = (Rng::with_seed(27), 0);
     for file in killed.files() {
@@ -107,7 +107,7 @@ async fn a_flipped_bit_anywhere_loses_nothing_unnoticed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_tail_loses_nothing_unnoticed() {
+async fn truncated_files_are_detected_at_start() {
     let killed = Killed::new().await;
     let (mut rng, files) = (Rng::with_seed(28), killed.files());
     assert!(killed.start(named(&files, ".log"), |_, _| ()).await, "nothing is damaged");
@@ -128,7 +128,7 @@ async fn a_cut_tail_loses_nothing_unnoticed() {
 /// A truncated MANIFEST lacks the last table files, and the write-ahead logs with their data are
 /// already removed.
 #[test]
-fn a_write_ahead_log_that_was_not_to_be_removed_yet_is_missed() {
+fn truncated_manifest_is_detected_after_wal_removal() {
     let folder = TempDir::new().unwrap();
     let (live, killed) = (folder.path().join("live"), folder.path().join("killed"));
     let store = RocksStore::open(&live).unwrap();
@@ -156,7 +156,7 @@ fn a_write_ahead_log_that_was_not_to_be_removed_yet_is_missed() {
 
 /// The machine may have stopped during a write, so only the loss of acknowledged data is an error.
 #[tokio::test]
-async fn a_node_tells_what_it_promised_from_what_it_did_not() {
+async fn start_fails_only_if_acknowledged_entries_are_lost() {
     let (world, disk) = (World::new(), Arc::new(SimStore::new()));
     let node = world.found(Arc::<SimStore>::clone(&disk)).await;
     let (_, index) = node.propose(create_account(1)).await.unwrap();
@@ -171,7 +171,7 @@ async fn a_node_tells_what_it_promised_from_what_it_did_not() {
 
 /// A damaged snapshot is ignored, and a new one is built.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_snapshot_is_made_again() {
+async fn a_damaged_snapshot_file_is_ignored() {
     let (world, folder) = (World::new(), TempDir::new().unwrap());
     let snapshots = || SnapshotStore::in_folder(folder.path()).unwrap();
     let disk = Arc::new(SimStore::new());

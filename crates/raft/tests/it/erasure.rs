@@ -125,7 +125,7 @@ async fn snapshot(node: &Node, least: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_material_is_in_no_file_once_it_is_erased() {
+async fn erase_removes_deleted_key_material_from_all_files() {
     let disk = Disk { world: World::new(), folder: TempDir::new().unwrap() };
     let (store, snapshots) = disk.open();
     let node = Node::start(disk.world.options(store.clone(), snapshots)).await.unwrap();
@@ -176,7 +176,7 @@ async fn lost_material_is_in_no_file_once_it_is_erased() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_disk_is_not_written_anew() {
+async fn erase_fails_on_a_full_disk() {
     let disk = Disk { world: World::new(), folder: TempDir::new().unwrap() };
     let (store, snapshots) = disk.open();
     let mut options = disk.world.options(store, snapshots);

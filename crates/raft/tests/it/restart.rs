@@ -39,7 +39,7 @@ async fn create(node: &Node, numbers: std::ops::Range<u64>) -> Vec<(u64, u64)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_state_survives() {
+async fn state_survives_a_restart() {
     let (world, folder) = (World::new(), TempDir::new().unwrap());
     let node = found(&world, folder.path()).await;
     let mut acknowledged = create(&node, 1..20).await;
@@ -54,7 +54,7 @@ async fn the_state_survives() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_request_is_carried_out_once_whatever_comes_between() {
+async fn retried_requests_are_applied_once_across_a_restart() {
     let (world, folder) = (World::new(), TempDir::new().unwrap());
     let node = found(&world, folder.path()).await;
     let acknowledged = create(&node, 1..100).await;
@@ -72,7 +72,7 @@ async fn a_request_is_carried_out_once_whatever_comes_between() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_purged_log_survives() {
+async fn state_survives_a_restart_with_a_purged_log() {
     let (mut world, folder) = (World::new(), TempDir::new().unwrap());
     world.timings = Timings { snapshot_every: 8, keep_entries: 3, ..world.timings };
     let node = found(&world, folder.path()).await;
@@ -87,7 +87,7 @@ async fn a_purged_log_survives() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_snapshot_is_made_again() {
+async fn a_missing_snapshot_is_rebuilt() {
     let (mut world, folder) = (World::new(), TempDir::new().unwrap());
     world.timings = Timings { snapshot_every: 8, keep_entries: 3, ..world.timings };
     let node = found(&world, folder.path()).await;
@@ -105,7 +105,7 @@ async fn a_lost_snapshot_is_made_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_second_process_is_refused() {
+async fn an_open_store_cannot_be_opened_again() {
     let (world, folder) = (World::new(), TempDir::new().unwrap());
     let node = start(&world, folder.path()).await;
     let second = RocksStore::open(&folder.path().join("db"));
@@ -116,7 +116,7 @@ async fn a_second_process_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_root_key_is_refused() {
+async fn start_fails_with_the_wrong_root_key() {
     let (world, folder) = (World::new(), TempDir::new().unwrap());
     let node = found(&world, folder.path()).await;
     node.shutdown().await.unwrap();
@@ -128,7 +128,7 @@ async fn another_root_key_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_clusters_state_is_refused() {
+async fn start_fails_with_the_state_of_another_cluster() {
     let (mut world, folder) = (World::new(), TempDir::new().unwrap());
     let node = found(&world, folder.path()).await;
     node.shutdown().await.unwrap();
@@ -140,7 +140,7 @@ async fn another_clusters_state_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_orderly_stop_under_load_is_no_failure() {
+async fn graceful_shutdown_under_load_loses_no_acknowledged_write() {
     let (world, folder) = (World::new(), TempDir::new().unwrap());
     let node = Arc::new(found(&world, folder.path()).await);
     let proposals: Vec<_> = (1..=300)
@@ -168,7 +168,7 @@ async fn an_orderly_stop_under_load_is_no_failure() {
 
 /// RocksDB's default would stop reading at the damage and silently lose the rest.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn damage_in_the_middle_of_the_write_ahead_log_is_refused() {
+async fn damage_in_the_middle_of_the_write_ahead_log_is_detected() {
     let (world, folder) = (World::new(), TempDir::new().unwrap());
     let node = found(&world, folder.path()).await;
     create(&node, 1..200).await;

@@ -37,7 +37,7 @@ fn rotate(world: &World, by: &Seal) -> Command {
 }
 
 #[tokio::test]
-async fn whoever_has_the_old_root_key_reads_nothing_new() {
+async fn old_root_key_cannot_decrypt_data_written_after_rotation() {
     let (root, [old, new]) =
         (RootKey::generate().unwrap(), [(); 2].map(|()| Seal::in_memory().unwrap()));
     let thief = Keyring::new(&root).unwrap();

@@ -84,7 +84,7 @@ async fn trap_01_votes_and_entries_are_on_disk_before_success() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_02_what_is_acknowledged_survives_the_worst_power_failure() {
+async fn trap_02_acknowledged_writes_survive_a_power_failure() {
     let world = World::new();
     let (store, node) = founded(&world).await;
     let mut acknowledged = Vec::new();
@@ -98,7 +98,7 @@ async fn trap_02_what_is_acknowledged_survives_the_worst_power_failure() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_03_the_order_of_writes_is_the_order_on_disk() {
+async fn trap_03_node_restarts_from_any_prefix_of_its_writes() {
     let world = World::new();
     let store = Arc::new(SimStore::blocking());
     let node = Arc::new(world.start(disk(&store)).await.unwrap());
@@ -122,7 +122,7 @@ async fn trap_03_the_order_of_writes_is_the_order_on_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_04_a_failed_sync_ends_the_node() {
+async fn trap_04_a_failed_sync_stops_the_node() {
     let world = World::new();
     let (store, node) = founded(&world).await;
     let stopped = tokio::spawn(node.stopped());
@@ -141,7 +141,7 @@ async fn trap_04_a_failed_sync_ends_the_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_04_a_failed_write_ends_the_node() {
+async fn trap_04_a_failed_write_stops_the_node() {
     for which in 1..=3 {
         let world = World::new();
         let (store, node) = founded(&world).await;
@@ -156,7 +156,7 @@ async fn trap_04_a_failed_write_ends_the_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_05_a_purged_log_can_be_started_from() {
+async fn trap_05_node_restarts_from_a_purged_log() {
     let mut world = World::new();
     world.timings = Timings { keep_entries: 3, ..world.timings };
     let (store, node) = founded(&world).await;
@@ -174,7 +174,7 @@ async fn trap_05_a_purged_log_can_be_started_from() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_06_an_unfinished_snapshot_is_no_snapshot() {
+async fn trap_06_incomplete_snapshots_are_ignored() {
     let (world, folder) = (World::new(), TempDir::new().unwrap());
     let store = Arc::new(SimStore::blocking());
     let snapshots = || SnapshotStore::in_folder(folder.path()).unwrap();
@@ -195,7 +195,7 @@ async fn trap_06_an_unfinished_snapshot_is_no_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_07_the_state_never_parts_from_its_index() {
+async fn trap_07_state_and_applied_index_are_written_atomically() {
     let world = World::new();
     let (store, node) = founded(&world).await;
     store.hold_syncs();
@@ -216,7 +216,7 @@ async fn trap_07_the_state_never_parts_from_its_index() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_08_a_snapshot_holds_what_it_says() {
+async fn trap_08_snapshot_contents_match_the_snapshot_index() {
     let mut world = World::new();
     world.timings = Timings { snapshot_every: 7, keep_entries: 1_000_000, ..world.timings };
     let (_, node) = founded(&world).await;
@@ -246,7 +246,7 @@ async fn trap_08_a_snapshot_holds_what_it_says() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_09_a_refusal_is_a_result_and_an_unknown_command_stops_the_node() {
+async fn trap_09_unknown_commands_stop_the_node_but_rejected_ones_do_not() {
     let world = World::new();
     let (store, node) = founded(&world).await;
     node.propose(create_account(1)).await.unwrap();
@@ -284,7 +284,7 @@ async fn trap_10_the_same_commands_give_the_same_state() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_11_every_writer_gets_its_answer() {
+async fn trap_11_every_concurrent_proposal_gets_a_response() {
     let world = World::new();
     let (_, node) = founded(&world).await;
     let proposals: Vec<_> = (1..=500).map(|n| propose(&node, create_account(n))).collect();
@@ -301,7 +301,7 @@ async fn trap_11_every_writer_gets_its_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_15_a_restarted_leader_is_elected_again_and_serves_nothing_old() {
+async fn trap_15_restarted_leader_is_reelected_and_serves_no_stale_reads() {
     let world = World::new();
     let (store, node) = founded(&world).await;
     let (_, index) = node.propose(create_account(1)).await.unwrap();
@@ -313,7 +313,7 @@ async fn trap_15_a_restarted_leader_is_elected_again_and_serves_nothing_old() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_16_a_barrier_waits_as_long_as_the_request_may() {
+async fn trap_16_barrier_waits_until_the_request_deadline() {
     let world = World::new();
     let node = world.start(Arc::new(SimStore::new())).await.unwrap();
     // The cluster is not initialised, so there is no leader.
@@ -332,7 +332,7 @@ async fn trap_16_a_barrier_waits_as_long_as_the_request_may() {
 }
 
 #[test]
-fn trap_18_the_timings_are_made_for_slow_disks() {
+fn trap_18_default_timings_tolerate_slow_disks() {
     let timings = Timings::default();
     assert_eq!(timings.heartbeat, Duration::from_millis(100));
     assert_eq!(timings.election_min, Duration::from_millis(200));
@@ -361,7 +361,7 @@ async fn trap_22_a_cluster_is_initialised_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_24_a_command_that_failed_may_take_effect_and_never_twice() {
+async fn trap_24_timed_out_command_takes_effect_at_most_once() {
     let world = World::new();
     let store = Arc::new(SimStore::blocking());
     let mut options = world.options(disk(&store), SnapshotStore::in_memory());
@@ -382,7 +382,7 @@ async fn trap_24_a_command_that_failed_may_take_effect_and_never_twice() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_25_a_payload_is_sealed_once_and_stored_as_it_is() {
+async fn trap_25_payloads_are_stored_encrypted_without_inflation() {
     let world = World::new();
     let (store, node) = founded(&world).await;
     for number in 1..=5 {
@@ -413,7 +413,7 @@ async fn trap_25_a_payload_is_sealed_once_and_stored_as_it_is() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_28_one_sync_serves_all_that_wait() {
+async fn trap_28_concurrent_writes_share_a_sync() {
     let world = World::new();
     let (store, node) = founded(&world).await;
     store.hold_syncs();

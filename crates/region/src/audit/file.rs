@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_that_was_cut_off_is_ended_first() {
+    fn append_terminates_an_incomplete_last_line() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("audit.json");
         fs::write(&path, "{}\n{\"half\":").unwrap();
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_gone_is_noticed_at_the_next_line() {
+    fn append_reopens_a_moved_or_removed_file() {
         let folder = tempfile::tempdir().unwrap();
         let (path, old) = (folder.path().join("audit.json"), folder.path().join("audit.1"));
         let file = LineFile::open(&path).unwrap();

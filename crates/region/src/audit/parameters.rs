@@ -216,13 +216,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_read_as_cloudtrail_writes_them() {
+    fn dates_use_the_cloudtrail_format() {
         let time = Timestamp { seconds: 1_618_253_910, nanos: 0 };
         assert_eq!(cloudtrail_date(&time).unwrap(), "Apr 12, 2021, 6:58:30 PM");
     }
 
     #[test]
-    fn what_is_too_long_is_told_by_its_beginning_and_its_hash() {
+    fn long_values_are_truncated_to_prefix_length_and_hash() {
         let (short, long) = ("x".repeat(500), "\n".repeat(5000));
         let all = Parameters::new().text("keyId", &Some(short.clone())).text("policy", &Some(long));
         let told = serde_json::to_value(all.clone().truncate_to(4096)).unwrap();

@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_lines_make_room_and_are_counted() {
+    fn oldest_records_are_evicted_and_counted() {
         let recent = Recent::default();
         (0..5).for_each(|number| recent.push(&vec![number; MAX_BYTES / 3]));
         let kept = recent.read();

@@ -33,7 +33,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_bucket_has_a_second_s_worth_and_fills_at_its_rate() {
+    fn bucket_holds_one_second_of_tokens_and_refills_at_its_rate() {
         for rate in [1, 3, 7, 1000] {
             let (bucket, tokens) = (Bucket::default(), rate as usize);
             assert_eq!(taken(&bucket, START, rate), tokens, "{rate}: full");
@@ -44,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn over_a_long_time_it_gives_what_flows_in_however_often_it_is_asked() {
+    fn sustained_throughput_equals_the_refill_rate() {
         let bucket = Bucket::default();
         let asked = (0..20_000u64).filter(|at| bucket.take(START + at * SECOND / 2000, 100));
         // Over ten seconds, the bucket gives its initial 100 tokens and 1,000 refilled ones.
@@ -52,14 +52,14 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_stands_still_or_a_rate_of_none_gives_nothing_more() {
+    fn zero_rate_or_backward_clock_yields_no_extra_tokens() {
         assert!(!Bucket::default().take(START, 0));
         let bucket = Bucket::default();
         assert_eq!(taken(&bucket, START, 5) + taken(&bucket, START - SECOND, 5), 5);
     }
 
     #[test]
-    fn many_at_once_take_each_token_once() {
+    fn concurrent_threads_take_each_token_exactly_once() {
         let bucket = Bucket::default();
         let taken: usize = std::thread::scope(|scope| {
             let takers: Vec<_> =

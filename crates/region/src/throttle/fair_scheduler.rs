@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn accounts_get_a_processor_in_turn() {
+    async fn busy_account_does_not_starve_another_account() {
         let scheduler = Arc::new(FairScheduler(FairSemaphore::new(2, usize::MAX)));
         let order = Arc::new(Mutex::new(Vec::new()));
         let requests = [1; 40].into_iter().chain([2, 2]).map(|account| {

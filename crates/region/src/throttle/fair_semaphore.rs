@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn accounts_take_turns() {
+    async fn permits_are_granted_round_robin_by_account() {
         let semaphore = FairSemaphore::new(1, 100);
         let first = semaphore.take(account(1)).await.unwrap();
         let (order, mut told) = tokio::sync::mpsc::unbounded_channel();
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn no_account_takes_all_the_room_and_those_who_left_take_none() {
+    async fn account_gets_half_the_queue_and_cancelled_waiters_free_it() {
         let semaphore = FairSemaphore::new(1, 100);
         let permit = semaphore.take(account(1)).await;
         let mut waiting = Vec::new();

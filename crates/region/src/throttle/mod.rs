@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn no_account_takes_all_places() {
+    fn one_account_cannot_take_all_admission_slots() {
         let throttle = Throttle::new(RequestQuotas::default());
         let first = taken(&throttle, 1);
         assert_eq!(first.len(), MAX_ADMITTED / 2);
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn accounts_and_classes_have_quotas_of_their_own() {
+    fn quotas_are_separate_per_account_and_class() {
         let mut few = Rates::default();
         few.set(Class::Symmetric, 2);
         let quotas = RequestQuotas::new(Rates::default(), HashMap::from([(account(1), few)]));
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn so_many_are_inside_and_no_more() {
+    fn requests_beyond_max_in_flight_are_rejected() {
         let throttle = Throttle::new(RequestQuotas::default());
         let in_flight: Vec<_> = std::iter::from_fn(|| throttle.enter().ok()).collect();
         assert_eq!(in_flight.len(), MAX_IN_FLIGHT);

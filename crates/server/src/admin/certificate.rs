@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_only_name_is_the_operators() {
+    fn single_dns_or_uri_san_is_the_operator_name() {
         assert_eq!(named(&["alice.ops.example"], &[]).as_deref(), Some("alice.ops.example"));
         assert_eq!(named(&["alice"], &[]).as_deref(), Some("alice"));
         let uri = "spiffe://example/operator/alice";
@@ -161,14 +161,14 @@ mod tests {
     }
 
     #[test]
-    fn no_name_and_two_names_are_none() {
+    fn certificates_with_zero_or_two_sans_are_rejected() {
         assert_eq!(named(&[], &[]), None);
         assert_eq!(named(&["alice", "bob"], &[]), None);
         assert_eq!(named(&["alice"], &["urn:bob"]), None);
     }
 
     #[test]
-    fn what_others_are_called_is_no_operators_name() {
+    fn arns_numbers_wildcards_and_malformed_names_are_rejected() {
         assert_eq!(named(&[], &["arn:aws:iam::111122223333:root"]), None);
         assert_eq!(named(&[], &["0"]), None);
         assert_eq!(named(&["*.ops.example"], &[]), None);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_of_callers_is_none_of_operators() {
+    fn client_ca_is_rejected_as_operator_ca() {
         let folder = tempfile::tempdir().unwrap();
         let write = |name: &str| {
             let made = rcgen::generate_simple_self_signed(vec![name.to_owned()]).unwrap();

@@ -274,7 +274,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_own_user_and_root_are_operators() {
+    fn only_the_process_user_and_root_are_operators() {
         assert!(is_operator(1000, 1000));
         assert!(is_operator(0, 1000));
         assert!(!is_operator(1001, 1000));

@@ -301,7 +301,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_have_their_names_of_the_protos() {
+    fn validation_errors_use_protobuf_field_names() {
         let text = "2 errors: Value null at 'keyId' failed; Value 'A at 'B' at 'tags.1.member.tagKey' failed";
         let named = "2 errors: Value null at 'key_id' failed; Value 'A at 'B' at 'tags.1.member.tag_key' failed";
         assert_eq!(with_proto_field_names(text), named);
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn deadlines_are_read() {
+    fn parses_the_grpc_timeout_header() {
         let read = |text: &str| {
             deadline(&HeaderMap::from_iter([(TIMEOUT.parse().unwrap(), text.parse().unwrap())]))
         };
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_is_one_whole_message() {
+    fn body_must_be_exactly_one_uncompressed_frame() {
         let message = Bytes::from_static(b"message");
         assert_eq!(unframe(frame(&message).unwrap()).unwrap(), message);
         assert_eq!(unframe(frame(&Bytes::new()).unwrap()).unwrap(), "");

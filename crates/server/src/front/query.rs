@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn the_scope_goes_before_the_action() {
+    fn service_is_selected_by_credential_scope_then_by_action() {
         for (headers, action, scope) in [
             (signed_for("iam"), "ListUsers", "iam"),
             (signed_for("iam"), "GetCallerIdentity", "iam"),
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn actions_are_of_one_service_and_spelt_as_aws_does() {
+    fn action_lookup_is_per_service_and_case_sensitive() {
         assert!(STS.find("GetCallerIdentity").is_some());
         assert!(IAM.find("GetCallerIdentity").is_none());
         assert!(IAM.find("ListUsers").is_some());

@@ -41,7 +41,7 @@ fn mode(path: &Path) -> u32 {
 }
 
 #[tokio::test]
-async fn the_socket_is_for_its_owner_alone() {
+async fn socket_and_lock_file_have_mode_0600() {
     let (_folder, path) = folder();
     let _socket = AdminSocket::bind(&path).await.unwrap();
     assert_eq!(mode(&path), 0o600);
@@ -49,7 +49,7 @@ async fn the_socket_is_for_its_owner_alone() {
 }
 
 #[tokio::test]
-async fn a_node_tells_how_its_regions_are() {
+async fn status_reports_each_region() {
     let (_folder, path) = folder();
     let regions = vec![region("us-east-1").await, region("eu-west-1").await];
     let account = NewAccount {
@@ -78,7 +78,7 @@ async fn a_node_tells_how_its_regions_are() {
 }
 
 #[tokio::test]
-async fn every_call_is_audited_before_it_is_answered() {
+async fn call_is_audited_before_the_response_is_sent() {
     let (_folder, path) = folder();
     let trail = path.with_file_name("audit.json");
     serve(&path, Vec::new(), AuditTrail::file(&trail).unwrap()).await;
@@ -95,7 +95,7 @@ async fn every_call_is_audited_before_it_is_answered() {
 }
 
 #[tokio::test]
-async fn a_call_that_cannot_be_audited_is_not_answered() {
+async fn call_fails_if_the_audit_record_cannot_be_written() {
     let (_folder, path) = folder();
     serve(&path, Vec::new(), AuditTrail::file(Path::new("/dev/full")).unwrap()).await;
     let refused = AdminClient::connect(&path).await.unwrap().status().await;
@@ -115,7 +115,7 @@ async fn an_abandoned_socket_is_replaced() {
 }
 
 #[tokio::test]
-async fn a_second_process_is_refused_and_the_first_goes_on() {
+async fn second_bind_fails_and_the_first_server_keeps_serving() {
     let (_folder, path) = folder();
     serve(&path, Vec::new(), AuditTrail::standard_error()).await;
 
@@ -130,7 +130,7 @@ async fn a_second_process_is_refused_and_the_first_goes_on() {
 }
 
 #[tokio::test]
-async fn what_is_no_socket_stays() {
+async fn bind_does_not_replace_a_regular_file() {
     let (_folder, path) = folder();
     std::fs::write(&path, "somebody's notes").unwrap();
     let refused = AdminSocket::bind(&path).await;
@@ -139,7 +139,7 @@ async fn what_is_no_socket_stays() {
 }
 
 #[tokio::test]
-async fn a_stopped_server_leaves_no_socket_and_a_client_is_told() {
+async fn shutdown_removes_the_socket_and_clients_get_errors() {
     let (_folder, path) = folder();
     let socket = AdminSocket::bind(&path).await.unwrap();
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();

@@ -128,7 +128,7 @@ fn derive(authorization: &Authorization<'_>, secret: &str) -> SigningKey {
 }
 
 #[test]
-fn what_was_signed_is_accepted() {
+fn validly_signed_requests_are_accepted() {
     assert_eq!(Message::kms().verdict(), Ok(()));
 
     let mut commas_without_spaces = Message::kms();
@@ -144,7 +144,7 @@ fn what_was_signed_is_accepted() {
 }
 
 #[test]
-fn the_authority_of_http_2_stands_for_the_host() {
+fn http2_authority_overrides_the_host_header() {
     let mut message = Message::kms();
     message.headers.remove("host");
     message.authority = Some("localhost:9470".into());
@@ -156,7 +156,7 @@ fn the_authority_of_http_2_stands_for_the_host() {
 }
 
 #[test]
-fn an_http_date_does_when_it_is_signed() {
+fn date_header_is_accepted_only_if_signed() {
     let mut message = Message::unsigned();
     message.set("date", "Sun, 30 Aug 2015 12:36:00 GMT");
     let names = ["content-type", "date", "host", "x-amz-target"];
@@ -181,7 +181,7 @@ fn an_http_date_does_when_it_is_signed() {
 }
 
 #[test]
-fn clocks_may_differ_by_five_minutes() {
+fn clock_skew_is_limited_to_five_minutes() {
     let message = Message::kms();
     let minutes = |count: u64| count * 60_000;
     let (earliest, latest) = (SUITE_TIME.0 - minutes(5), SUITE_TIME.0 + minutes(5));
@@ -209,7 +209,7 @@ fn clocks_may_differ_by_five_minutes() {
 }
 
 #[test]
-fn the_credential_scope_must_be_ours() {
+fn wrong_credential_scope_is_rejected() {
     let scoped = |region: &str, service: &str| {
         let mut message = Message::unsigned();
         message.sign("AKIDEXAMPLE", None, region, service, SUITE_TIME);
@@ -238,7 +238,7 @@ fn the_credential_scope_must_be_ours() {
 }
 
 #[test]
-fn any_change_after_signing_is_noticed() {
+fn request_modified_after_signing_is_rejected() {
     let changes: [fn(&mut Message); 9] = [
         |message| message.body[0] ^= 1,
         |message| message.body.clear(),
@@ -261,7 +261,7 @@ fn any_change_after_signing_is_noticed() {
 }
 
 #[test]
-fn another_secret_does_not_match() {
+fn wrong_secret_causes_a_signature_mismatch() {
     let message = Message::kms();
     let request = message.request();
     let authorization = parse(&request).unwrap();
@@ -279,7 +279,7 @@ fn another_secret_does_not_match() {
 }
 
 #[test]
-fn signatures_of_any_shape_are_compared_whole() {
+fn truncated_extended_and_malformed_signatures_are_rejected() {
     let message = Message::kms();
     let right = parse(&message.request()).unwrap().signature.to_owned();
     let longer = format!("{right}0");
@@ -294,7 +294,7 @@ fn signatures_of_any_shape_are_compared_whole() {
 }
 
 #[test]
-fn what_matters_must_be_signed() {
+fn host_date_and_target_headers_must_be_signed() {
     let without = |list: &str| {
         Message::kms().edit("content-type;host;x-amz-date;x-amz-target", list).refusal()
     };
@@ -318,7 +318,7 @@ fn what_matters_must_be_signed() {
 }
 
 #[test]
-fn a_declared_body_hash_must_be_the_bodys() {
+fn content_sha256_header_must_match_the_body() {
     let declared = |hash: &str| {
         let mut message = Message::unsigned();
         message.body.clear();
@@ -334,7 +334,7 @@ fn a_declared_body_hash_must_be_the_bodys() {
 }
 
 #[test]
-fn session_tokens_belong_to_temporary_keys() {
+fn session_token_is_required_for_temporary_keys_and_else_rejected() {
     let refusal = Err(Rejection::InvalidToken);
     let signed = |key: &str, token: Option<&str>| {
         let mut message = Message::unsigned();
@@ -360,7 +360,7 @@ fn session_tokens_belong_to_temporary_keys() {
 }
 
 #[test]
-fn requests_without_a_header_signature_are_refused() {
+fn unsigned_and_presigned_requests_are_rejected() {
     assert_eq!(
         Message::unsigned().refusal(),
         ("MissingAuthenticationTokenException", "Missing Authentication Token".into())
@@ -374,7 +374,7 @@ fn requests_without_a_header_signature_are_refused() {
 }
 
 #[test]
-fn a_garbled_authorization_says_what_is_wrong() {
+fn malformed_authorization_header_returns_a_specific_error() {
     let refusal = |header: &str| Message::kms().set("authorization", header).refusal();
     let incomplete = |text: &str| ("IncompleteSignatureException", text.to_owned());
     assert_eq!(
@@ -413,7 +413,7 @@ fn a_garbled_authorization_says_what_is_wrong() {
 }
 
 #[test]
-fn headers_that_decide_may_come_once_only() {
+fn duplicate_authentication_headers_are_rejected() {
     for name in ["authorization", "host", "x-amz-date", "x-amz-security-token"] {
         let mut message = Message::unsigned();
         message.sign("ASIAEXAMPLE", Some("token"), "us-east-1", "kms", SUITE_TIME);
@@ -425,7 +425,7 @@ fn headers_that_decide_may_come_once_only() {
 }
 
 #[test]
-fn dates_must_be_there_and_readable() {
+fn missing_or_malformed_date_is_rejected() {
     let mut message = Message::kms();
     message.set("x-amz-date", "2015-08-30T12:36:00Z");
     assert_eq!(
@@ -448,7 +448,7 @@ fn dates_must_be_there_and_readable() {
 }
 
 #[test]
-fn lists_of_signed_headers_are_canonical_and_bounded() {
+fn signed_headers_list_must_be_canonical_and_bounded() {
     let signed = |list: &str| {
         Message::kms().edit("content-type;host;x-amz-date;x-amz-target", list).verdict()
     };
@@ -469,7 +469,7 @@ fn lists_of_signed_headers_are_canonical_and_bounded() {
 }
 
 #[test]
-fn mistakes_are_told_in_order() {
+fn errors_are_reported_in_the_documented_order() {
     let mut message = Message::unsigned();
     message.sign("AKIAEXAMPLE", Some("token"), "eu-west-1", "s3", UnixMillis(0));
     message.body.clear();

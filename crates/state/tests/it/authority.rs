@@ -23,7 +23,7 @@ fn authority_state(replica: &mut Replica) -> (u64, Vec<u8>) {
 }
 
 #[test]
-fn each_step_is_taken_once() {
+fn ca_rotation_steps_are_idempotent() {
     let mut replica = Replica::initialised();
     assert_eq!(replica.run(rotate(1)), rejected(Reason::NotInitialised));
     assert_eq!(replica.run(create_authority(1)), done());

@@ -3,7 +3,7 @@
 use crate::common::Replica;
 
 #[test]
-fn all_are_policies_in_order() {
+fn aws_managed_policies_parse_and_are_sorted_by_name() {
     let view = Replica::initialised().view;
     let all = view.aws_policies();
     assert_eq!(all.len(), 5);

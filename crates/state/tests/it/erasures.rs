@@ -52,7 +52,7 @@ fn delete_material() -> Operation {
 }
 
 #[test]
-fn a_key_loses_its_material_when_it_is_deleted_and_not_before() {
+fn lost_material_is_recorded_only_when_the_key_is_deleted() {
     let mut replica = Replica::initialised();
     for key in [1, 3] {
         replica.run(create_key(key));
@@ -70,7 +70,7 @@ fn a_key_loses_its_material_when_it_is_deleted_and_not_before() {
 }
 
 #[test]
-fn imported_material_is_lost_when_it_is_deleted_or_expires_and_not_when_it_comes_again() {
+fn imported_material_is_lost_on_deletion_or_expiry_but_not_on_reimport() {
     let mut replica = imported_key();
     replica.run(import(1, ImportIntent::Existing));
     assert_eq!(lost(&replica, 1), None, "the same material, in another wrap");
@@ -96,7 +96,7 @@ fn imported_material_is_lost_when_it_is_deleted_or_expires_and_not_when_it_comes
 }
 
 #[test]
-fn what_a_node_erased_is_known_by_index_and_time() {
+fn erasure_reports_record_log_index_and_time_per_node() {
     let mut replica = Replica::initialised();
     for key in [1, 2, 3] {
         replica.run(create_key(key));
@@ -130,7 +130,7 @@ fn what_a_node_erased_is_known_by_index_and_time() {
 }
 
 #[test]
-fn nobody_has_erased_what_is_to_come() {
+fn erasure_report_for_a_future_log_index_is_rejected() {
     let mut replica = Replica::initialised();
     let beyond = replica.view.applied() + 2;
     let before = replica.rows();
@@ -140,7 +140,7 @@ fn nobody_has_erased_what_is_to_come() {
 }
 
 #[test]
-fn what_was_lost_a_year_ago_is_forgotten_and_what_nodes_told_of_it_with_it() {
+fn lost_material_records_and_reports_are_pruned_after_a_year() {
     let mut replica = Replica::initialised();
     for key in [1, 2, 3] {
         replica.run(create_key(key));

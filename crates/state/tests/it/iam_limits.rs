@@ -65,7 +65,7 @@ fn fill(prototype: &Operation, limit: usize, reason: Reason, delete: &Operation)
 }
 
 #[test]
-fn an_account_has_so_many_entities_at_most() {
+fn entity_limits_are_enforced_per_account() {
     let user = user("NAME7");
     fill(&create_user(0, ""), 5_000, Reason::UserLimit, &delete_entity(user));
     let group = group("name7");
@@ -119,7 +119,7 @@ fn ten_policies_are_attached_at_most() {
 }
 
 #[test]
-fn inline_policies_share_their_room_and_white_space_takes_none() {
+fn inline_policies_share_a_size_limit_that_ignores_whitespace() {
     assert_eq!(policy_size(" {\t\"a\":\r\n \"ä\" } "), 9);
     let cases = [(user("alice"), 2_048), (group("devs"), 5_120)];
     let mut replica = Replica::initialised();
@@ -141,7 +141,7 @@ fn inline_policies_share_their_room_and_white_space_takes_none() {
 }
 
 #[test]
-fn versions_are_five_at_most_and_their_numbers_are_never_used_again() {
+fn policy_versions_are_limited_to_five_and_numbers_are_not_reused() {
     let mut replica = Replica::initialised();
     replica.run(create_policy(0, "p", "[1]"));
     for number in 2..=5 {
@@ -162,7 +162,7 @@ fn versions_are_five_at_most_and_their_numbers_are_never_used_again() {
 }
 
 #[test]
-fn an_entity_has_fifty_tags_at_most_whatever_their_case() {
+fn entity_tags_are_limited_to_fifty_and_keys_ignore_case() {
     let mut replica = Replica::initialised();
     replica.run(create_user(0, "alice"));
     replica.run(create_policy(0, "p", "{}"));
@@ -185,7 +185,7 @@ fn an_entity_has_fifty_tags_at_most_whatever_their_case() {
 }
 
 #[test]
-fn an_owner_has_two_access_keys_at_most() {
+fn a_user_or_account_root_has_at_most_two_access_keys() {
     let mut replica = Replica::initialised();
     replica.run(create_user(0, "alice"));
     let limit = rejected(Reason::AccessKeyLimit);
@@ -213,7 +213,7 @@ fn an_owner_has_two_access_keys_at_most() {
 }
 
 #[test]
-fn equal_documents_are_stored_once_and_go_with_the_last_that_has_them() {
+fn equal_policies_are_stored_once_and_deleted_when_unreferenced() {
     let mut replica = Replica::initialised();
     let stored = |replica: &Replica| {
         let rows = replica.rows();

@@ -251,7 +251,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn iam_is_what_the_model_says(steps in steps()) {
+    fn iam_state_matches_the_reference_model(steps in steps()) {
         let mut replica = Replica::initialised();
         let mut model = Model::initialised();
         check(&replica.view, &model);

@@ -91,12 +91,12 @@ fn check_loss(what: &str, change: Operation, losers: &[&Author]) {
 }
 
 #[test]
-fn everybody_may_ask_before_anything_happens() {
+fn no_command_is_stale_if_nothing_changed() {
     check_loss("nothing", tick(), &[]);
 }
 
 #[test]
-fn a_user_that_may_have_lost_a_right_is_judged_again() {
+fn permission_changes_make_a_users_commands_stale() {
     let alice = [&ALICE, &ALICE_BY_CERTIFICATE];
     let losses = [
         ("an inline policy went", delete_inline(user("alice"), "in")),
@@ -131,7 +131,7 @@ fn a_user_that_may_have_lost_a_right_is_judged_again() {
 }
 
 #[test]
-fn an_access_key_that_is_switched_off_or_gone_takes_only_itself_along() {
+fn inactive_or_deleted_access_key_makes_only_its_own_commands_stale() {
     check_loss("switched off", update_access_key("alice", "AKIA0", false), &[&ALICE]);
     check_loss("deleted", delete_access_key("alice", "AKIA0"), &[&ALICE]);
     check_loss("root's switched off", update_access_key("", "AKIA2", false), &[&OTHER_ROOT_KEY]);
@@ -139,19 +139,19 @@ fn an_access_key_that_is_switched_off_or_gone_takes_only_itself_along() {
 }
 
 #[test]
-fn a_deleted_user_decides_nothing() {
+fn commands_of_a_deleted_user_are_stale() {
     check_loss("deleted", delete_entity(user("carol")), &[&CAROL]);
 }
 
 #[test]
-fn a_suspended_account_takes_all_of_its_own_along() {
+fn suspension_makes_commands_of_all_principals_in_the_account_stale() {
     let all = [&ALICE, &ALICE_BY_CERTIFICATE, &BOB, &CAROL, &ROOT, &OTHER_ROOT_KEY];
     check_loss("suspended", suspend(OWNER, true), &all);
     check_loss("another suspended", suspend(ACCOUNTS[1], true), &[&STRANGER]);
 }
 
 #[test]
-fn what_takes_no_right_away_makes_nothing_stale() {
+fn changes_that_remove_no_permission_make_no_command_stale() {
     for (what, change) in [
         ("a version that is not in force", create_version("write", "[3]", false)),
         ("a version that is not in force goes", delete_version("write", 2)),
@@ -175,7 +175,7 @@ fn what_takes_no_right_away_makes_nothing_stale() {
 }
 
 #[test]
-fn who_got_back_what_was_lost_is_judged_again() {
+fn earlier_commands_stay_stale_after_access_is_restored() {
     let mut replica = two_teams();
     let before = replica.view.applied();
     replica.run(update_access_key("alice", "AKIA0", false));
@@ -197,7 +197,7 @@ fn who_got_back_what_was_lost_is_judged_again() {
 }
 
 #[test]
-fn an_access_key_speaks_for_its_owner_alone() {
+fn commands_with_another_principals_access_key_are_stale() {
     let replica = two_teams();
     let now = replica.view.applied();
     for (user, key) in [(0, "AKIA1"), (0, ACCESS_KEYS[0]), (0, "AKIA2"), (7, "AKIA0")] {
@@ -210,7 +210,7 @@ fn an_access_key_speaks_for_its_owner_alone() {
 }
 
 #[test]
-fn an_access_key_id_that_comes_again_is_another_key() {
+fn recreating_an_access_key_id_leaves_earlier_commands_stale() {
     let mut replica = two_teams();
     let before = replica.view.applied();
     replica.run(delete_access_key("alice", "AKIA0"));
@@ -220,7 +220,7 @@ fn an_access_key_id_that_comes_again_is_another_key() {
 }
 
 #[test]
-fn an_inactive_access_key_is_kept_and_counted() {
+fn an_inactive_access_key_counts_towards_the_limit() {
     let mut replica = two_teams();
     replica.run(update_access_key("alice", "AKIA0", false));
     replica.run(create_access_key("alice", "AKIA3"));
@@ -286,7 +286,7 @@ fn touching_devs() -> Vec<Operation> {
 
 /// After authorisation, a name may refer to another entity, or the entity may have another path.
 #[test]
-fn what_touches_an_entity_is_stale_after_it_changed() {
+fn commands_on_an_entity_are_stale_after_it_changes() {
     let cases = [
         (update_entity(user("alice"), None, Some("/a/")), touching_alice()),
         (tag_entity(managed("spare"), &[("a", "c")]), touching_spare()),
@@ -307,7 +307,7 @@ fn what_touches_an_entity_is_stale_after_it_changed() {
 }
 
 #[test]
-fn a_name_that_went_to_another_user_is_not_the_one_that_was_meant() {
+fn commands_are_stale_after_a_user_is_recreated_with_the_same_name() {
     let mut replica = two_teams();
     let before = replica.view.applied();
     assert_eq!(replica.run(delete_entity(user("carol"))), done());
@@ -319,7 +319,7 @@ fn a_name_that_went_to_another_user_is_not_the_one_that_was_meant() {
 }
 
 #[test]
-fn nonsense_about_the_author_is_answered() {
+fn malformed_user_ids_are_rejected_and_unknown_principals_are_ignored() {
     let mut replica = two_teams();
     let malformed = rejected(keystead_state::proto::Reason::Malformed);
     for user_id in ["alice", "AIDA", &group_id(0)] {

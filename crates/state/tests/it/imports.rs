@@ -108,7 +108,7 @@ fn refused(replica: &mut Replica, operation: Operation, reason: Reason) {
 }
 
 #[test]
-fn the_first_material_is_the_current_one() {
+fn first_imported_material_becomes_current() {
     for first in [import(1, FIRST), new(import(1, FIRST))] {
         let mut replica = waiting();
         assert_eq!(replica.key_state(1), Some(KeyState::PendingImport));
@@ -123,12 +123,12 @@ fn the_first_material_is_the_current_one() {
 }
 
 #[test]
-fn the_first_material_cannot_be_one_that_was_there() {
+fn first_import_as_existing_material_is_rejected() {
     refused(&mut waiting(), imported(existing(import(1, FIRST))), Reason::MaterialMismatch);
 }
 
 #[test]
-fn other_material_is_refused_whether_or_not_the_first_is_there() {
+fn mismatched_material_is_rejected_even_after_the_original_is_deleted() {
     let mut replica = with_first();
     for _ in 0..2 {
         refused(&mut replica, imported(import(1, SECOND)), Reason::MaterialMismatch);
@@ -141,7 +141,7 @@ fn other_material_is_refused_whether_or_not_the_first_is_there() {
 }
 
 #[test]
-fn only_symmetric_keys_have_several() {
+fn only_symmetric_encryption_keys_accept_a_second_material() {
     let mut replica = Replica::initialised();
     let spec = KeySpec::Hmac256.code().into();
     let usage = KeyUsage::GenerateVerifyMac.code().into();
@@ -151,7 +151,7 @@ fn only_symmetric_keys_have_several() {
 }
 
 #[test]
-fn new_material_waits_and_only_one_does() {
+fn only_one_imported_material_can_be_pending_rotation() {
     let mut replica = with_second();
     let both =
         [(FIRST, MaterialState::Current, true), (SECOND, MaterialState::PendingRotation, true)];
@@ -169,7 +169,7 @@ fn new_material_waits_and_only_one_does() {
 }
 
 #[test]
-fn what_is_deleted_is_gone_and_remembered() {
+fn deleting_material_removes_its_bytes_but_keeps_its_id() {
     let mut replica = with_second();
     let before = replica.view.applied();
     assert_eq!(replica.run(delete(1, None)), deleted(FIRST));
@@ -188,7 +188,7 @@ fn what_is_deleted_is_gone_and_remembered() {
 }
 
 #[test]
-fn a_key_needs_all_that_it_ever_encrypted_with() {
+fn key_is_pending_import_until_all_used_material_is_reimported() {
     let mut replica = waiting();
     // Give the key two key materials, as after a rotation.
     let mut both: Vec<_> =
@@ -225,7 +225,7 @@ fn key_row() -> u8 {
 }
 
 #[test]
-fn expired_material_goes_when_the_clock_says_so() {
+fn material_expires_by_the_replicated_clock() {
     let mut replica = waiting();
     replica.run(imported(until(MINUTE, import(1, FIRST))));
     let expires = UnixMillis(START + MINUTE);
@@ -250,7 +250,7 @@ fn expired_material_goes_when_the_clock_says_so() {
 }
 
 #[test]
-fn expired_material_is_no_use_before_it_is_swept_up() {
+fn expired_material_is_unusable_even_before_it_is_removed() {
     let mut replica = waiting();
     replica.run(imported(until(MINUTE, import(1, FIRST))));
     let key = replica.view.key(&key_id(1)).unwrap();
@@ -262,7 +262,7 @@ fn expired_material_is_no_use_before_it_is_swept_up() {
 }
 
 #[test]
-fn an_import_moves_the_date() {
+fn reimport_updates_the_expiry_time() {
     let mut replica = waiting();
     replica.run(imported(until(MINUTE, import(1, FIRST))));
     replica.run(imported(until(5 * MINUTE, import(1, FIRST))));
@@ -275,7 +275,7 @@ fn an_import_moves_the_date() {
 }
 
 #[test]
-fn what_waits_expires_without_a_trace() {
+fn expired_pending_material_is_removed_entirely() {
     let mut replica = with_first();
     replica.run(imported(new(until(MINUTE, import(1, SECOND)))));
     replica.wait(MINUTE);
@@ -285,7 +285,7 @@ fn what_waits_expires_without_a_trace() {
 }
 
 #[test]
-fn an_import_that_comes_too_late_is_refused() {
+fn import_with_expired_material_or_token_is_rejected() {
     let mut replica = waiting();
     replica.wait(MINUTE);
     let late = until(MINUTE, import(1, FIRST));
@@ -296,7 +296,7 @@ fn an_import_that_comes_too_late_is_refused() {
 }
 
 #[test]
-fn a_description_stays_unless_another_is_given() {
+fn reimport_keeps_the_description_unless_a_new_one_is_given() {
     let described = |text: &str, description_given| {
         let mut import = proto::ImportMaterial { description_given, ..import(1, FIRST) };
         import.material.as_mut().unwrap().description = text.into();
@@ -314,7 +314,7 @@ fn a_description_stays_unless_another_is_given() {
 }
 
 #[test]
-fn a_key_on_the_way_to_its_deletion_loses_material_and_gains_none() {
+fn key_pending_deletion_rejects_imports_and_its_material_still_expires() {
     let mut replica = waiting();
     replica.run(imported(until(DAY, import(1, FIRST))));
     replica.run(schedule(1, 7));
@@ -329,7 +329,7 @@ fn a_key_on_the_way_to_its_deletion_loses_material_and_gains_none() {
 }
 
 #[test]
-fn a_disabled_key_stays_disabled_when_its_material_comes_again() {
+fn a_disabled_key_stays_disabled_after_reimport() {
     let mut replica = with_first();
     replica.run(disable(1));
     assert_eq!(replica.run(imported(import(1, FIRST))), accepted(FIRST));
@@ -339,7 +339,7 @@ fn a_disabled_key_stays_disabled_when_its_material_comes_again() {
 }
 
 #[test]
-fn keys_whose_material_is_made_here_neither_gain_nor_lose_any() {
+fn importing_or_deleting_material_requires_external_origin() {
     let mut replica = Replica::initialised();
     replica.run(create_key(1));
     refused(&mut replica, imported(import(1, FIRST)), Reason::KeyNotImported);
@@ -348,7 +348,7 @@ fn keys_whose_material_is_made_here_neither_gain_nor_lose_any() {
 }
 
 #[test]
-fn a_request_sent_again_gets_its_first_answer() {
+fn retried_imports_and_deletions_return_the_first_result() {
     let mut replica = with_second();
     let send = |replica: &mut Replica, number, operation| {
         let authorised_at = replica.view.applied();

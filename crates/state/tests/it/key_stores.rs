@@ -44,7 +44,7 @@ fn connected() -> Replica {
 }
 
 #[test]
-fn nothing_that_was_decided_before_a_disconnect_is_applied_after_it() {
+fn commands_authorised_before_a_disconnect_are_stale() {
     let mut replica = connected();
     assert_eq!(replica.run(stored_key(1)), created(1));
     let (before, reconnect) = (replica.view.applied(), set(&replica, Connection::Connected));
@@ -59,7 +59,7 @@ fn nothing_that_was_decided_before_a_disconnect_is_applied_after_it() {
 }
 
 #[test]
-fn a_key_holds_its_store_and_its_external_key_until_it_is_deleted() {
+fn a_key_blocks_store_deletion_and_external_key_reuse_until_deleted() {
     let mut replica = connected();
     for key in [1, 2] {
         assert_eq!(replica.run(stored_key(key)), created(key));

@@ -13,7 +13,7 @@ fn raise(replica: &mut Replica, version: u32) {
 }
 
 #[test]
-fn what_a_failover_discards_is_recorded_from_version_9() {
+fn changes_discarded_by_failover_are_recorded_from_version_9() {
     for (version, is_recorded) in [(8, false), (9, true)] {
         let mut regions = Regions::replicated();
         raise(&mut regions.here, version);
@@ -28,7 +28,7 @@ fn what_a_failover_discards_is_recorded_from_version_9() {
 }
 
 #[test]
-fn a_replica_with_a_newer_policy_is_taken_from_version_9() {
+fn a_replica_with_newer_policy_syntax_is_accepted_from_version_9() {
     let guest = r#""Principal":{"AWS":"arn:aws:sts::111122223333:federated-user/guest"}"#;
     let month = r#""Principal":"*","Condition":{"DateLessThan":{"aws:CurrentTime":"2999-01"}}"#;
     for (part, version) in [(guest, 8), (guest, 9), (month, 8), (month, 9)] {

@@ -265,7 +265,7 @@ fn any_command() -> impl Strategy<Value = Command> {
 
 proptest! {
     #[test]
-    fn malformed_commands_are_answered_and_change_nothing(
+    fn malformed_commands_never_panic_and_rejections_change_nothing(
         steps in mixed_steps(20),
         commands in proptest::collection::vec(any_command(), 1..6),
     ) {
@@ -282,7 +282,7 @@ proptest! {
     }
 
     #[test]
-    fn bytes_that_happen_to_decode_do_no_harm(
+    fn corrupted_commands_never_panic_or_apply_partially(
         steps in mixed_steps(20),
         step in prop_oneof![step(), mixed_step()],
         mutations in proptest::collection::vec((any::<usize>(), any::<u8>()), 1..5),
@@ -299,7 +299,7 @@ proptest! {
     }
 
     #[test]
-    fn damaged_rows_are_refused_or_load_but_never_panic(
+    fn loading_corrupted_rows_never_panics(
         steps in mixed_steps(30),
         row in any::<usize>(),
         mutations in proptest::collection::vec((any::<usize>(), any::<u8>()), 1..4),
@@ -343,7 +343,7 @@ fn rows_of_unknown_kinds_are_refused() {
 }
 
 #[test]
-fn requests_in_a_row_of_another_chunk_are_refused() {
+fn request_results_in_the_wrong_chunk_fail_to_load() {
     let request = proto::RequestRecord {
         request_id: request_id(1),
         index: 64,
@@ -362,7 +362,7 @@ fn requests_in_a_row_of_another_chunk_are_refused() {
 }
 
 #[test]
-fn a_key_whose_policy_is_missing_is_refused() {
+fn a_key_whose_policy_row_is_missing_fails_to_load() {
     let mut replica = Replica::initialised();
     replica.run(crate::common::create_key(1));
     let rows = replica.view.rows().filter(|(key, _)| key[0] != 0x14);

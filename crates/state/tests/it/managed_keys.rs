@@ -28,7 +28,7 @@ fn target(replica: &Replica, owner: u64, name: &str) -> Option<keystead_types::K
 }
 
 #[test]
-fn an_account_has_one_for_each_service() {
+fn an_account_has_one_managed_key_per_service() {
     let mut replica = Replica::initialised();
     assert_eq!(replica.run(create_managed_key(1, "s3")), created(1));
     let before = replica.rows();
@@ -48,7 +48,7 @@ fn an_account_has_one_for_each_service() {
 }
 
 #[test]
-fn it_is_what_aws_makes() {
+fn managed_keys_have_the_same_properties_as_in_aws() {
     let mut replica = Replica::initialised();
     replica.wait(5 * DAY);
     replica.run(create_managed_key(1, "s3"));
@@ -98,7 +98,7 @@ fn changes() -> Vec<Operation> {
 }
 
 #[test]
-fn its_account_cannot_change_it() {
+fn managed_keys_cannot_be_modified() {
     let mut replica = with_keys();
     for operation in changes() {
         let before = replica.rows();
@@ -116,7 +116,7 @@ fn its_account_cannot_change_it() {
 }
 
 #[test]
-fn its_names_are_nobodys() {
+fn aliases_with_the_aws_prefix_are_reserved() {
     let mut replica = with_keys();
     let before = replica.rows();
     for name in ["alias/aws/s3", "alias/aws/sqs", "alias/aws/of/mine"] {
@@ -135,7 +135,7 @@ fn its_names_are_nobodys() {
 }
 
 #[test]
-fn no_quota_counts_it() {
+fn managed_keys_do_not_count_towards_the_key_quota() {
     let quotas = Quotas { keys_per_account: 2, ..Quotas::default() };
     let mut replica = Replica::initialised();
     let mut send = |operation| {
@@ -156,7 +156,7 @@ fn no_quota_counts_it() {
 }
 
 #[test]
-fn it_rotates_every_year() {
+fn managed_keys_rotate_every_year() {
     let mut replica = with_keys();
     let due = |replica: &Replica| replica.view.rotations_due(replica.view.clock()).count();
     for year in 1..=3 {
@@ -174,7 +174,7 @@ fn it_rotates_every_year() {
 }
 
 #[test]
-fn services_make_grants_on_it_and_its_account_ends_them() {
+fn grants_on_managed_keys_can_be_created_and_removed() {
     let mut replica = with_keys();
     let principal = |name: String| proto::GrantPrincipalRecord { name, unique_id: String::new() };
     let grant = proto::GrantRecord {
@@ -193,7 +193,7 @@ fn services_make_grants_on_it_and_its_account_ends_them() {
 }
 
 #[test]
-fn what_is_no_managed_key_is_not_made() {
+fn invalid_create_managed_key_commands_are_rejected() {
     let good = || managed_key(4, "s3");
     let named = |service: &str| proto::CreateManagedKey { service: service.into(), ..good() };
     let empty = proto::MaterialRecord { wrapped: Vec::new(), ..material(4) };

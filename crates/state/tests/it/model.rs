@@ -514,7 +514,7 @@ fn check_deletions(view: &View, model: &Model) {
 
 proptest! {
     #[test]
-    fn the_state_is_what_the_model_says(steps in steps(60)) {
+    fn state_matches_the_reference_model(steps in steps(60)) {
         let mut replica = Replica::initialised();
         let mut model = Model::initialised();
         check(&replica.view, &model);

@@ -28,7 +28,7 @@ fn client_ids(replica: &Replica) -> Vec<String> {
 }
 
 #[test]
-fn a_provider_is_what_it_was_made_to_be_and_stays_so_on_disk() {
+fn provider_settings_are_stored_and_survive_a_reload() {
     let mut replica = with_provider();
     let tags = [("Team".to_owned(), "a".to_owned())].into();
     let more = proto::CreateOidcProvider {
@@ -78,7 +78,7 @@ fn an_issuer_has_one_provider_per_account() {
 }
 
 #[test]
-fn client_ids_come_and_go_up_to_a_hundred() {
+fn client_ids_can_be_added_and_removed_up_to_the_limit() {
     let mut replica = with_provider();
     assert_eq!(replica.run(add_client_id(IDP, "two")), done());
     assert_eq!(replica.run(add_client_id(IDP, "two")), done());
@@ -119,7 +119,7 @@ fn an_account_has_at_most_a_hundred_providers() {
 }
 
 #[test]
-fn what_changed_since_it_was_authorised_is_stale() {
+fn commands_on_a_provider_are_stale_after_it_changes() {
     for change in [
         add_client_id(IDP, "two"),
         remove_client_id(IDP, "one"),
@@ -136,7 +136,7 @@ fn what_changed_since_it_was_authorised_is_stale() {
 }
 
 #[test]
-fn nothing_is_decided_in_sessions_whose_provider_is_gone() {
+fn session_commands_are_stale_after_the_provider_is_deleted() {
     let mut replica = with_provider();
     let author = Author::Session(OWNER, 0, START - 1);
     let in_session = |replica: &mut Replica| {

@@ -85,7 +85,7 @@ fn grantees(view: &View) -> Vec<NamedPrincipal> {
 }
 
 #[test]
-fn a_policy_must_be_one_and_name_nobody_who_is_not_there() {
+fn malformed_key_policies_and_unknown_principals_are_rejected() {
     let mut replica = with_key();
     let before = replica.view.key(&key_id(1)).cloned();
     for (text, reason) in [
@@ -110,7 +110,7 @@ fn a_policy_must_be_one_and_name_nobody_who_is_not_there() {
 }
 
 #[test]
-fn nobody_locks_themselves_out_unless_they_mean_to() {
+fn policies_that_lock_out_the_caller_are_rejected_unless_bypassed() {
     let elsewhere = policy(&[ROOT]).replace(
         r#""Resource":"*""#,
         r#""Resource":"*","Condition":{"IpAddress":{"aws:SourceIp":"203.0.113.0/24"}}"#,
@@ -133,7 +133,7 @@ fn nobody_locks_themselves_out_unless_they_mean_to() {
 }
 
 #[test]
-fn what_a_user_may_by_its_own_policies_counts_where_the_account_is_named() {
+fn lockout_check_considers_the_callers_identity_policies() {
     let mut replica = with_key();
     let everything = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"kms:*","Resource":"*"}}"#;
     let lockout = rejected(Reason::PolicyLockout);
@@ -148,7 +148,7 @@ fn what_a_user_may_by_its_own_policies_counts_where_the_account_is_named() {
 }
 
 #[test]
-fn a_name_in_a_policy_or_grant_is_who_had_it_then() {
+fn policies_and_grants_bind_principals_to_their_unique_ids() {
     let mut replica = with_key();
     assert_eq!(replica.run(put(&policy(&[ALICE]), false)), done());
     assert_eq!(replica.run(create(grant(7, "", ALICE))), created(7));
@@ -175,7 +175,7 @@ fn a_name_in_a_policy_or_grant_is_who_had_it_then() {
 }
 
 #[test]
-fn a_new_policy_makes_what_the_old_one_allowed_stale() {
+fn replacing_the_key_policy_makes_earlier_commands_stale() {
     let mut replica = with_key();
     let before = replica.view.applied();
     assert_eq!(replica.run(put(&policy(&[ROOT]), true)), done());
@@ -186,7 +186,7 @@ fn a_new_policy_makes_what_the_old_one_allowed_stale() {
 }
 
 #[test]
-fn a_grant_of_the_same_name_that_says_the_same_is_the_same() {
+fn creating_an_identical_named_grant_is_idempotent() {
     let mut replica = with_key();
     assert_eq!(replica.run(create(grant(1, "backup", ALICE))), created(1));
     assert_eq!(replica.run(create(grant(2, "backup", ALICE))), created(1));
@@ -212,7 +212,7 @@ fn a_grant_of_the_same_name_that_says_the_same_is_the_same() {
 }
 
 #[test]
-fn a_grant_names_those_who_are_there() {
+fn grants_with_unknown_or_malformed_principals_are_rejected() {
     let mut replica = with_key();
     let unknown = "arn:aws:iam::111122223333:user/nobody";
     let retired_by_nobody = proto::GrantRecord {
@@ -230,7 +230,7 @@ fn a_grant_names_those_who_are_there() {
 }
 
 #[test]
-fn a_grant_that_ends_takes_its_right_along() {
+fn removing_a_grant_makes_earlier_commands_stale() {
     let mut replica = with_key();
     assert_eq!(replica.run(create(grant(1, "", ALICE))), created(1));
     let before = replica.view.applied();
@@ -247,7 +247,7 @@ fn a_grant_that_ends_takes_its_right_along() {
 }
 
 #[test]
-fn grants_go_with_their_key() {
+fn deleting_a_key_deletes_its_grants() {
     let mut replica = with_key();
     let without = replica.rows().len();
     for id in 1..=3 {

@@ -36,7 +36,7 @@ fn is_done(replica: &mut Replica, operation: Operation) {
 }
 
 #[test]
-fn keys_are_counted_by_account_in_whatever_state() {
+fn key_quota_counts_an_accounts_keys_in_any_state() {
     let mut replica = Replica::initialised();
     is_done(&mut replica, create_key(1));
     is_done(&mut replica, create_key(2));
@@ -52,7 +52,7 @@ fn keys_are_counted_by_account_in_whatever_state() {
 }
 
 #[test]
-fn aliases_and_tags_are_counted_by_key() {
+fn alias_and_tag_quotas_apply_per_key() {
     let mut replica = Replica::initialised();
     is_done(&mut replica, create_key(1));
     is_done(&mut replica, create_key(2));
@@ -68,7 +68,7 @@ fn aliases_and_tags_are_counted_by_key() {
 }
 
 #[test]
-fn what_a_key_has_from_a_greater_quota_it_keeps() {
+fn existing_tags_can_be_updated_after_the_quota_is_lowered() {
     let mut replica = Replica::initialised();
     replica.run(create_key(1));
     replica.run(tag(1, &[("a", "1"), ("b", "1"), ("c", "1")]));
@@ -77,7 +77,7 @@ fn what_a_key_has_from_a_greater_quota_it_keeps() {
 }
 
 #[test]
-fn a_command_without_quotas_counts_no_keys() {
+fn a_command_without_quotas_has_no_key_limit() {
     let mut replica = Replica::initialised();
     for number in 1..5 {
         let outcome = replica.send(&command(START, create_key(number)));

@@ -186,7 +186,7 @@ fn numbers(key: &Key) -> Vec<(u8, MaterialState)> {
 }
 
 #[test]
-fn a_replica_is_creating_until_what_it_shares_comes() {
+fn a_replica_is_creating_until_the_shared_properties_arrive() {
     let mut regions = Regions::connected();
     assert_eq!(regions.here.run(replicate(THERE)), done());
     assert_eq!(regions.here.run(replicate(THERE)), rejected(Reason::ReplicaExists));
@@ -206,7 +206,7 @@ fn a_replica_is_creating_until_what_it_shares_comes() {
 }
 
 #[test]
-fn a_refused_replica_is_no_relative_any_more() {
+fn a_refused_replica_is_removed_from_the_primarys_list() {
     let mut regions = Regions::connected();
     let foreign = proto::CreateKey { account: ACCOUNTS[1], ..symmetric_key(8) };
     regions.here.run(Operation::CreateKey(foreign));
@@ -222,7 +222,7 @@ fn a_refused_replica_is_no_relative_any_more() {
 }
 
 #[test]
-fn new_material_encrypts_once_every_replica_has_it() {
+fn new_material_becomes_current_once_every_replica_has_it() {
     let mut regions = Regions::replicated();
     assert_eq!(regions.there.run(rotate(KEY, 20)), rejected(Reason::KeyNotPrimary));
     assert_eq!(regions.here.run(rotate(KEY, 10)).clone(), done());
@@ -238,7 +238,7 @@ fn new_material_encrypts_once_every_replica_has_it() {
 }
 
 #[test]
-fn a_replica_never_rotates_by_itself() {
+fn only_the_primary_rotates_automatically() {
     let mut regions = Regions::replicated();
     assert_eq!(regions.here.run(enable_rotation(KEY, 90)), done());
     regions.settle();
@@ -254,7 +254,7 @@ fn a_replica_never_rotates_by_itself() {
 }
 
 #[test]
-fn what_is_independent_stays_where_it_is() {
+fn description_tags_and_key_state_are_not_replicated() {
     let mut regions = Regions::replicated();
     for operation in [describe(KEY, "here"), tag(KEY, &[("a", "b")]), disable(KEY)] {
         assert_eq!(regions.here.run(operation), done());
@@ -266,7 +266,7 @@ fn what_is_independent_stays_where_it_is() {
 }
 
 #[test]
-fn a_primary_waits_for_its_last_replica_to_be_gone() {
+fn primarys_deletion_window_starts_when_its_last_replica_is_deleted() {
     let mut regions = Regions::replicated();
     assert_eq!(regions.here.run(schedule(KEY, 8)), done());
     assert_eq!(regions.primary().state, KeyState::PendingReplicaDeletion);
@@ -288,7 +288,7 @@ fn a_primary_waits_for_its_last_replica_to_be_gone() {
 }
 
 #[test]
-fn messages_that_come_again_or_too_early_change_nothing() {
+fn duplicate_and_out_of_order_messages_change_nothing() {
     let mut regions = Regions::replicated();
     regions.here.run(rotate(KEY, 10));
     let stream = regions.here.view.region_stream(&region(THERE)).unwrap().outgoing.to_vec();
@@ -317,7 +317,7 @@ fn messages_that_come_again_or_too_early_change_nothing() {
 }
 
 #[test]
-fn only_relatives_change_what_is_shared() {
+fn changes_with_the_wrong_family_secret_are_ignored() {
     let mut regions = Regions::replicated();
     let mut shared = regions.primary().shared().unwrap();
     shared.revision = Some(proto::RevisionRecord { epoch: 9, number: 9, tag: 9 });
@@ -353,7 +353,7 @@ fn only_relatives_change_what_is_shared() {
 }
 
 #[test]
-fn a_peer_that_knows_a_key_by_its_id_alone_gets_nothing_of_it() {
+fn a_peer_cannot_claim_a_replica_with_only_the_key_id() {
     let mut regions = Regions::connected();
     let known = regions.primary().shared().unwrap();
     for family in [Vec::new(), vec![0; 16]] {
@@ -380,7 +380,7 @@ fn a_peer_that_knows_a_key_by_its_id_alone_gets_nothing_of_it() {
 }
 
 #[test]
-fn a_region_that_is_no_peer_is_told_nothing_and_waited_for_by_nobody() {
+fn a_disconnected_region_gets_no_messages_and_blocks_no_rotation() {
     let mut regions = Regions::replicated();
     regions.here.run(rotate(KEY, 10));
     assert_eq!(regions.here.run(disconnect(THERE)), done());
@@ -399,7 +399,7 @@ fn a_region_that_is_no_peer_is_told_nothing_and_waited_for_by_nobody() {
 }
 
 #[test]
-fn what_is_known_of_regions_is_stored() {
+fn multi_region_state_survives_a_reload() {
     let mut regions = Regions::replicated();
     regions.here.run(Operation::CreateRegionIdentity(proto::CreateRegionIdentity {
         public: vec![1; 9],
@@ -414,7 +414,7 @@ fn what_is_known_of_regions_is_stored() {
 }
 
 #[test]
-fn a_primary_moves_and_moves_back() {
+fn the_primary_can_move_to_another_region_and_back() {
     let mut regions = Regions::replicated();
     assert_eq!(regions.there.run(move_primary(HERE)), rejected(Reason::KeyNotPrimary));
     assert_eq!(regions.here.run(move_primary("us-east-1")), rejected(Reason::ReplicaNotFound));
@@ -445,7 +445,7 @@ fn a_primary_moves_and_moves_back() {
 }
 
 #[test]
-fn a_primary_that_moves_is_neither_deleted_nor_disabled() {
+fn a_primary_cannot_be_deleted_or_disabled_during_a_takeover() {
     let mut regions = Regions::replicated();
     assert_eq!(regions.here.run(move_primary(THERE)), done());
     assert_eq!(regions.here.run(schedule(KEY, 7)), rejected(Reason::KeyUpdating));
@@ -455,7 +455,7 @@ fn a_primary_that_moves_is_neither_deleted_nor_disabled() {
 }
 
 #[test]
-fn a_replica_that_cannot_be_the_primary_says_so() {
+fn a_disabled_replica_refuses_the_takeover() {
     let mut regions = Regions::replicated();
     regions.there.run(disable(KEY));
     assert_eq!(regions.here.run(move_primary(THERE)), done());
@@ -466,7 +466,7 @@ fn a_replica_that_cannot_be_the_primary_says_so() {
 }
 
 #[test]
-fn a_primary_that_was_set_back_takes_back_what_it_shared() {
+fn a_rolled_back_primary_recovers_shared_properties_from_its_replica() {
     let mut regions = Regions::replicated();
     let earlier = regions.here.view.clone();
     regions.here.run(rotate(KEY, 10));
@@ -487,7 +487,7 @@ fn a_primary_that_was_set_back_takes_back_what_it_shared() {
 }
 
 #[test]
-fn a_region_that_was_set_back_to_before_its_replica_was_made_knows_it_again() {
+fn a_primary_rolled_back_to_before_replication_rediscovers_its_replica() {
     let mut regions = Regions::connected();
     let earlier = regions.here.view.clone();
     regions.here.run(replicate(THERE));
@@ -501,7 +501,7 @@ fn a_region_that_was_set_back_to_before_its_replica_was_made_knows_it_again() {
 }
 
 #[test]
-fn a_replica_that_was_set_back_catches_up_and_a_lost_one_is_given_up() {
+fn a_rolled_back_replica_catches_up_or_is_dropped_if_missing() {
     let mut regions = Regions::connected();
     let before_it = regions.there.view.clone();
     regions.here.run(replicate(THERE));
@@ -520,7 +520,7 @@ fn a_replica_that_was_set_back_catches_up_and_a_lost_one_is_given_up() {
 }
 
 #[test]
-fn a_primary_that_was_set_back_to_before_it_moved_is_none() {
+fn a_former_primary_becomes_a_replica_again_after_a_rollback() {
     let mut regions = Regions::replicated();
     let earlier = regions.here.view.clone();
     regions.here.run(move_primary(THERE));
@@ -540,7 +540,7 @@ fn a_primary_that_was_set_back_to_before_it_moved_is_none() {
 }
 
 #[test]
-fn a_primary_that_was_set_back_to_before_it_had_relatives_hears_of_them() {
+fn a_rolled_back_primary_discovers_unknown_related_keys() {
     let mut regions = Regions::connected();
     let alone = regions.here.view.clone();
     regions.here.run(replicate(THERE));
@@ -561,7 +561,7 @@ fn a_primary_that_was_set_back_to_before_it_had_relatives_hears_of_them() {
 }
 
 #[test]
-fn a_peer_is_given_other_endpoints_and_stays_in_step() {
+fn updating_a_peers_endpoints_keeps_its_stream_positions() {
     let mut regions = Regions::replicated();
     let before = *regions.here.view.region_stream(&region(THERE)).unwrap();
     let Operation::AddRegionPeer(again) = connect(THERE, 8, 9) else { unreachable!() };
@@ -576,7 +576,7 @@ fn a_peer_is_given_other_endpoints_and_stays_in_step() {
 }
 
 #[test]
-fn a_primary_that_moves_waits_though_another_peer_is_removed() {
+fn disconnecting_another_peer_does_not_end_a_pending_takeover() {
     let mut regions = Regions::replicated();
     regions.here.run(connect("us-east-1", 9, 3));
     assert_eq!(regions.here.run(replicate("us-east-1")), done());
@@ -615,7 +615,7 @@ fn a_primary_that_moves_waits_though_another_peer_is_removed() {
 }
 
 #[test]
-fn a_stranger_that_repeats_what_a_relative_asked_is_told_nothing() {
+fn an_inquiry_replayed_by_another_region_is_not_answered() {
     let mut regions = Regions::connected();
     let other = proto::CreateKey { family: vec![7; 16], ..symmetric_key(8) };
     regions.here.run(Operation::CreateKey(other));
@@ -643,7 +643,7 @@ fn a_stranger_that_repeats_what_a_relative_asked_is_told_nothing() {
 }
 
 #[test]
-fn what_a_peer_says_of_the_streams_is_refused_if_it_makes_no_sense() {
+fn malformed_stream_positions_are_rejected() {
     let mut regions = Regions::replicated();
     let cursors = regions.there.view.stream_cursors(&region(HERE)).unwrap();
     assert!(!regions.here.view.needs_resync(&region(THERE), &cursors));

@@ -340,7 +340,7 @@ fn number(variable: &str, default: u64) -> u64 {
 }
 
 #[test]
-fn regions_agree_whatever_happened_to_them() {
+fn regions_converge_after_random_operations_and_faults() {
     let (worlds, first) = (number("KEYSTEAD_WORLDS", 75), number("KEYSTEAD_SEED", 1));
     // Count the events, to show whether the histories are varied enough.
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();

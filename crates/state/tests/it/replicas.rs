@@ -56,7 +56,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn a_replica_that_restarts_agrees_with_one_that_does_not(
+    fn restarts_do_not_change_the_resulting_rows(
         history in history(),
         restarts in proptest::collection::btree_set(0..80_usize, 1..4),
     ) {
@@ -70,7 +70,7 @@ proptest! {
     }
 
     #[test]
-    fn equal_states_have_equal_rows_whatever_order_built_them(
+    fn rows_do_not_depend_on_the_order_of_key_creation(
         numbers in Just((0..6_u8).collect::<Vec<_>>()).prop_shuffle(),
     ) {
         let mut straight = Replica::initialised();
@@ -86,7 +86,7 @@ proptest! {
 }
 
 #[test]
-fn a_refused_command_before_the_region_exists_leaves_no_trace() {
+fn a_command_before_initialisation_changes_nothing() {
     let mut replica = Replica::default();
     let early = Command { request_id: request_id(1), ..command(START + DAY, tick()) };
     replica.send(&early);

@@ -21,7 +21,7 @@ fn with_key() -> Replica {
 }
 
 #[test]
-fn a_repeat_gives_the_first_outcome_and_changes_nothing() {
+fn a_retry_returns_the_first_outcome_and_changes_nothing() {
     let mut replica = Replica::initialised();
     let created = ask(&mut replica, 1, create_key(1));
     assert!(matches!(created, OutcomeResult::KeyCreated(_)), "{created:?}");
@@ -40,7 +40,7 @@ fn a_repeat_gives_the_first_outcome_and_changes_nothing() {
 }
 
 #[test]
-fn a_repeat_is_known_after_a_restart() {
+fn a_retry_is_deduplicated_after_a_restart() {
     let mut replica = with_key();
     let first = ask(&mut replica, 1, schedule(1, 7));
     replica.run(cancel(1));
@@ -50,7 +50,7 @@ fn a_repeat_is_known_after_a_restart() {
 }
 
 #[test]
-fn a_repeat_still_moves_the_clock() {
+fn a_retry_still_advances_the_clock() {
     let mut replica = with_key();
     ask(&mut replica, 1, disable(1));
     let time = replica.view.clock().plus(5).0;
@@ -60,7 +60,7 @@ fn a_repeat_still_moves_the_clock() {
 }
 
 #[test]
-fn a_stale_outcome_is_not_remembered() {
+fn a_stale_outcome_is_not_stored() {
     let mut replica = with_key();
     let before = replica.view.applied();
     replica.run(disable(1));
@@ -77,7 +77,7 @@ fn a_stale_outcome_is_not_remembered() {
 }
 
 #[test]
-fn different_requests_and_nameless_ones_are_all_carried_out() {
+fn requests_with_different_or_invalid_ids_are_not_deduplicated() {
     let mut replica = with_key();
     for (id, refusal) in [(1, false), (2, true)] {
         let outcome = ask(&mut replica, id, create_alias(ACCOUNTS[0], "alias/a", 1));
@@ -94,7 +94,7 @@ fn different_requests_and_nameless_ones_are_all_carried_out() {
 }
 
 #[test]
-fn a_request_is_forgotten_after_ten_minutes_of_the_replicated_clock() {
+fn a_request_result_expires_after_ten_minutes_of_the_replicated_clock() {
     assert_eq!(REQUEST_RETENTION_MS, 10 * MINUTE);
     let mut replica = Replica::initialised();
     let rows = replica.rows().len();
@@ -109,7 +109,7 @@ fn a_request_is_forgotten_after_ten_minutes_of_the_replicated_clock() {
 }
 
 #[test]
-fn a_forgotten_request_that_comes_again_is_remembered_anew() {
+fn a_retry_after_expiry_is_executed_and_stored_again() {
     let mut replica = with_key();
     ask(&mut replica, 1, describe(1, "first"));
     replica.wait(9 * MINUTE);
@@ -155,7 +155,7 @@ fn requests_of_64_log_entries_share_a_row() {
 }
 
 #[test]
-fn a_long_pause_is_swept_up_in_bounded_pieces() {
+fn expired_results_are_pruned_one_chunk_per_command() {
     let mut replica = Replica::initialised();
     let rows = replica.rows().len();
     for id in 0..200 {
@@ -173,7 +173,7 @@ fn a_long_pause_is_swept_up_in_bounded_pieces() {
 }
 
 #[test]
-fn the_number_of_remembered_requests_is_bounded() {
+fn the_number_of_stored_request_results_is_bounded() {
     let mut replica = with_key();
     let first = ask(&mut replica, 0, describe(1, "0"));
     let template = replica.changes.pop().expect("the row of the requests comes last");

@@ -41,7 +41,7 @@ fn touching_key_1() -> Vec<Operation> {
 }
 
 #[test]
-fn what_touches_a_key_is_stale_after_the_key_lost_a_right() {
+fn commands_on_a_key_are_stale_after_a_permission_is_removed() {
     type Loss = fn() -> Operation;
     let losses: [(&str, Loss); 7] = [
         ("disabled", || disable(1)),
@@ -70,7 +70,7 @@ fn what_touches_a_key_is_stale_after_the_key_lost_a_right() {
 }
 
 #[test]
-fn changes_that_take_no_right_away_make_nothing_stale() {
+fn changes_that_remove_no_permission_make_no_command_stale() {
     let harmless: [fn() -> Operation; 6] = [
         || enable(1),
         || describe(1, "new"),
@@ -93,7 +93,7 @@ fn changes_that_take_no_right_away_make_nothing_stale() {
 }
 
 #[test]
-fn disabling_what_is_disabled_takes_nothing_away() {
+fn disabling_a_disabled_key_makes_no_command_stale() {
     let mut replica = with_keys();
     replica.run(disable(1));
     let before = replica.view.applied();
@@ -103,7 +103,7 @@ fn disabling_what_is_disabled_takes_nothing_away() {
 }
 
 #[test]
-fn an_alias_that_moved_is_not_changed_by_rights_on_its_old_key() {
+fn alias_commands_authorised_on_the_old_target_are_stale() {
     for operation in [delete_alias(OWNER, "alias/a"), update_alias(OWNER, "alias/a", 1)] {
         let mut replica = with_keys();
         // The command was authorised on key 1, the alias's target at that time.
@@ -135,7 +135,7 @@ fn with_credential(replica: &Replica, active: bool, rights_removed_at: u64) -> R
 }
 
 #[test]
-fn a_credential_that_lost_a_right_decides_nothing_any_more() {
+fn commands_of_a_changed_inactive_or_missing_access_key_are_stale() {
     let replica = with_keys();
     let now = replica.view.applied();
     let ask = |replica: &mut Replica, access_key: &str, authorised_at: u64| {
@@ -155,7 +155,7 @@ fn a_credential_that_lost_a_right_decides_nothing_any_more() {
 }
 
 #[test]
-fn a_due_key_goes_in_one_command_with_aliases_material_and_policy() {
+fn deleting_a_due_key_also_removes_its_aliases_material_and_policy() {
     let mut replica = Replica::initialised();
     let rows = replica.rows();
     let policy = r#"{"Id":"of key 1 alone"}"#;
@@ -211,7 +211,7 @@ fn a_refused_batch_of_deletions_deletes_nothing() {
 }
 
 #[test]
-fn a_deletion_is_cancelled_before_its_time_or_never() {
+fn a_deletion_cannot_be_cancelled_after_its_window_ends() {
     let mut replica = with_keys();
     assert_eq!(replica.run(cancel(1)), rejected(Reason::KeyNotPendingDeletion));
     replica.run(schedule(1, 7));
@@ -243,7 +243,7 @@ fn a_key_without_material_is_never_enabled() {
 }
 
 #[test]
-fn the_replicated_clock_never_runs_back() {
+fn the_replicated_clock_never_goes_backwards() {
     let mut replica = with_keys();
     replica.wait(DAY);
     let clock = replica.view.clock();

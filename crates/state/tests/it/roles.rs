@@ -52,7 +52,7 @@ fn sends(view: &View, command: &Command) -> OutcomeResult {
 }
 
 #[test]
-fn a_session_decides_nothing_with_rights_that_its_role_may_have_lost() {
+fn session_commands_are_stale_after_the_role_changes() {
     for change in [
         detach(role("app"), "read"),
         delete_inline(role("app"), "in"),
@@ -79,7 +79,7 @@ fn a_session_decides_nothing_with_rights_that_its_role_may_have_lost() {
 }
 
 #[test]
-fn whoever_was_a_deleted_role_is_not_the_next_one_of_its_name() {
+fn a_recreated_role_inherits_no_sessions_or_policy_bindings() {
     let mut replica = two_roles();
     let policy = NAMES_ROLE.replace("WHO", ARN);
     let put = proto::PutKeyPolicy { key: key_ref(1), policy, lockout_check: None };
@@ -138,7 +138,7 @@ fn assumes(view: &View, name: &str, caller: &Caller) -> bool {
 }
 
 #[test]
-fn a_trust_policy_names_only_those_who_exist_and_is_nothing_else() {
+fn malformed_trust_policies_and_unknown_principals_are_rejected() {
     let mut replica = two_roles();
     for nobody in ["999999999999", "arn:aws:iam::111122223333:role/absent", "AROA00000000000000009"]
     {
@@ -164,7 +164,7 @@ fn a_trust_policy_names_only_those_who_exist_and_is_nothing_else() {
 }
 
 #[test]
-fn revoked_sessions_decide_nothing_and_later_ones_do() {
+fn revocation_affects_only_sessions_issued_before_it() {
     let mut replica = two_roles();
     replica.wait(1000);
     assert_eq!(replica.run(revoke("", "APP")), done());
@@ -203,7 +203,7 @@ fn revoked_sessions_decide_nothing_and_later_ones_do() {
 }
 
 #[test]
-fn a_session_ends_with_its_account_and_with_the_key_that_it_was_issued_to() {
+fn account_suspension_or_access_key_deactivation_ends_a_session() {
     let mut replica = two_roles();
     let now = replica.view.applied() + 2;
     let with_key = Command { access_key_id: "AKIA0".into(), ..APP.sends(now, describe(1, "x")) };
@@ -229,7 +229,7 @@ fn narrowed(command: Command, numbers: &[u8]) -> Command {
 }
 
 #[test]
-fn a_session_decides_nothing_when_a_policy_that_narrows_it_may_have_changed() {
+fn session_commands_are_stale_after_a_session_policy_changes() {
     let mut replica = two_roles();
     for operation in [delete_role_boundary("app"), create_version("all", "[2]", false)] {
         assert!(!matches!(replica.run(operation), OutcomeResult::Rejected(_)));
@@ -258,7 +258,7 @@ fn a_session_decides_nothing_when_a_policy_that_narrows_it_may_have_changed() {
 }
 
 #[test]
-fn what_narrows_a_session_narrows_what_it_can_put_again() {
+fn lockout_check_considers_session_policies() {
     let mut replica = two_roles();
     let puts = r#"{"Statement":{"Effect":"Allow","Action":"kms:PutKeyPolicy","Resource":"*"}}"#;
     let lists = r#"{"Statement":{"Effect":"Allow","Action":"kms:List*","Resource":"*"}}"#;
@@ -287,7 +287,7 @@ fn what_narrows_a_session_narrows_what_it_can_put_again() {
 }
 
 #[test]
-fn a_session_locks_nobody_out_and_is_judged_by_its_role() {
+fn lockout_check_evaluates_a_session_as_its_role() {
     let mut replica = two_roles();
     let lists = r#"{"Statement":{"Effect":"Allow","Action":"kms:List*","Resource":"*"}}"#;
     for operation in [
@@ -311,7 +311,7 @@ fn a_session_locks_nobody_out_and_is_judged_by_its_role() {
 }
 
 #[test]
-fn a_role_goes_when_nothing_is_left_in_it() {
+fn a_role_can_be_deleted_only_without_policies() {
     let mut replica = two_roles();
     assert_eq!(replica.run(delete_entity(role("app"))), rejected(Reason::HasInlinePolicies));
     assert_eq!(replica.run(delete_inline(role("app"), "in")), done());
@@ -328,7 +328,7 @@ fn a_role_goes_when_nothing_is_left_in_it() {
 }
 
 #[test]
-fn limits_of_a_role() {
+fn role_inline_policy_size_and_session_duration_are_limited() {
     let mut replica = two_roles();
     let fits = put_inline(role("deploy"), "in", &document(10_240));
     assert_eq!(replica.run(fits), done());

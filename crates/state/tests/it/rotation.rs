@@ -60,7 +60,7 @@ fn a_key_rotates_when_its_period_is_over_and_not_before() {
 }
 
 #[test]
-fn a_command_rotates_a_key_once_however_often_it_names_it() {
+fn a_key_listed_twice_in_a_batch_rotates_once() {
     let mut replica = rotating();
     replica.run(create_key(2));
     replica.run(enable_rotation(2, 90));
@@ -106,7 +106,7 @@ fn a_disabled_key_rotates_as_soon_as_it_is_enabled_again() {
 }
 
 #[test]
-fn a_key_to_be_deleted_keeps_its_schedule_and_does_not_rotate() {
+fn a_key_pending_deletion_keeps_its_schedule_and_does_not_rotate() {
     let mut replica = rotating();
     replica.wait(80 * DAY);
     replica.run(schedule(1, 30));
@@ -127,7 +127,7 @@ fn a_key_to_be_deleted_keeps_its_schedule_and_does_not_rotate() {
 }
 
 #[test]
-fn enabling_again_counts_from_then_and_disabling_ends_it() {
+fn enabling_rotation_restarts_the_schedule_and_disabling_clears_it() {
     let mut replica = rotating();
     replica.wait(60 * DAY);
     assert_eq!(replica.run(enable_rotation(1, 365)), done());
@@ -147,7 +147,7 @@ fn enabling_again_counts_from_then_and_disabling_ends_it() {
 }
 
 #[test]
-fn what_is_asked_for_changes_no_date_and_has_a_limit() {
+fn on_demand_rotations_are_limited_and_keep_the_schedule() {
     let mut replica = rotating();
     let before = key(&replica, 1).rotation;
     for number in 0..u8::try_from(ON_DEMAND_ROTATIONS).unwrap() {
@@ -169,7 +169,7 @@ fn what_is_asked_for_changes_no_date_and_has_a_limit() {
 }
 
 #[test]
-fn nobody_rotates_a_key_that_is_about_to_rotate() {
+fn on_demand_rotation_is_rejected_just_before_an_automatic_one() {
     let mut replica = rotating();
     replica.wait(90 * DAY - 20 * MINUTE - 1);
     assert_eq!(replica.run(rotate(1, 10)), done());
@@ -182,7 +182,7 @@ fn nobody_rotates_a_key_that_is_about_to_rotate() {
 }
 
 #[test]
-fn a_request_that_is_sent_again_rotates_once() {
+fn a_retried_request_rotates_once() {
     let mut replica = Replica::initialised();
     replica.run(create_key(1));
     let first = Command { request_id: request_id(1), ..command(0, rotate(1, 10)) };
@@ -243,7 +243,7 @@ fn imported(others: &[(u8, proto::MaterialState, bool)]) -> Replica {
 }
 
 #[test]
-fn imported_material_that_waits_becomes_current() {
+fn rotation_makes_pending_imported_material_current() {
     use proto::MaterialState::{NonCurrent, PendingRotation};
     let mut replica = imported(&[(7, NonCurrent, true), (8, PendingRotation, true)]);
     // A key with imported key material ignores the key material in the command.
@@ -261,7 +261,7 @@ fn imported_material_that_waits_becomes_current() {
 }
 
 #[test]
-fn imported_material_that_is_gone_never_becomes_current() {
+fn rotation_is_rejected_without_pending_imported_material() {
     use proto::MaterialState::PendingRotation;
     for others in [&[][..], &[(8, PendingRotation, false)]] {
         let mut replica = imported(others);

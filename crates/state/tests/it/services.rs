@@ -39,7 +39,7 @@ fn forwarded(replica: &mut Replica, authorised_at: u64, issued: u64) -> OutcomeR
 }
 
 #[test]
-fn a_service_is_an_account_of_its_own() {
+fn a_service_has_its_own_account() {
     let mut replica = region();
     let name = "s3.amazonaws.com".parse().unwrap();
     for _ in 0..2 {
@@ -55,7 +55,7 @@ fn a_service_is_an_account_of_its_own() {
 }
 
 #[test]
-fn names_and_numbers_are_taken_once() {
+fn service_names_account_ids_and_access_keys_must_be_unique() {
     let mut replica = region();
     for (operation, reason) in [
         (add(SERVICE, "OTHER", "sqs.amazonaws.com"), Reason::AccountExists),
@@ -71,7 +71,7 @@ fn names_and_numbers_are_taken_once() {
 }
 
 #[test]
-fn no_quota_counts_the_keys_of_a_service() {
+fn service_accounts_have_no_key_quota() {
     let mut replica = region();
     let one = Quotas { keys_per_account: 1, ..Quotas::default() };
     for number in 2..5 {
@@ -84,7 +84,7 @@ fn no_quota_counts_the_keys_of_a_service() {
 }
 
 #[test]
-fn what_a_service_forwarded_ends_with_the_service() {
+fn forwarded_commands_are_stale_after_the_service_loses_access() {
     let mut replica = region();
     let (at, issued) = (replica.view.applied(), replica.view.clock().0);
     assert_eq!(forwarded(&mut replica, at, issued), done());
@@ -120,7 +120,7 @@ fn record(number: u32, signed_ms: u64) -> Operation {
 }
 
 #[test]
-fn a_call_that_forwards_counts_once() {
+fn a_replayed_forwarded_call_is_rejected() {
     let mut replica = region();
     let signed = replica.view.clock().0;
     let before = || rejected(Reason::AlreadyForwarded);
@@ -135,7 +135,7 @@ fn a_call_that_forwards_counts_once() {
 }
 
 #[test]
-fn it_is_refused_when_it_is_forgotten_too() {
+fn expired_forwarded_calls_are_rejected_and_pruned() {
     let mut replica = region();
     let signed = replica.view.clock().0;
     let rows = |replica: &Replica| replica.view.rows().filter(|(key, _)| key[0] == 0x2D).count();
@@ -154,7 +154,7 @@ fn it_is_refused_when_it_is_forgotten_too() {
 }
 
 #[test]
-fn the_memory_of_such_calls_has_an_end() {
+fn the_number_of_stored_forwarded_calls_is_bounded() {
     let mut replica = region();
     let signed = replica.view.clock().0;
     let apply = |view: &mut View, number: u32| {
@@ -171,7 +171,7 @@ fn the_memory_of_such_calls_has_an_end() {
 }
 
 #[test]
-fn what_is_no_digest_is_not_remembered() {
+fn a_forwarded_call_with_a_malformed_digest_is_rejected() {
     let mut replica = region();
     for digest in [vec![], vec![1; 31], vec![1; 33]] {
         let odd =

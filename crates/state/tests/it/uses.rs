@@ -23,7 +23,7 @@ fn last(replica: &Replica) -> Option<(u64, CryptographicOperation)> {
 }
 
 #[test]
-fn the_latest_use_stays_in_whichever_order_nodes_tell() {
+fn the_latest_use_is_kept_regardless_of_report_order() {
     let mut replica = with_key();
     assert_eq!(last(&replica), None);
     let expected = Some((START + 2000, CryptographicOperation::Decrypt));
@@ -41,7 +41,7 @@ fn the_latest_use_stays_in_whichever_order_nodes_tell() {
 }
 
 #[test]
-fn a_use_is_never_later_than_the_replicated_clock() {
+fn use_time_is_capped_at_the_replicated_clock() {
     let mut replica = with_key();
     let now = replica.view.clock();
     replica.run(record_uses(vec![use_of(1, u64::MAX, ENCRYPT)]));
@@ -52,7 +52,7 @@ fn a_use_is_never_later_than_the_replicated_clock() {
 }
 
 #[test]
-fn a_use_may_be_as_much_later_as_the_report_says() {
+fn use_time_may_exceed_the_clock_by_ahead_ms() {
     let mut replica = with_key();
     let now = replica.view.clock().0;
     let report = |at| {
@@ -70,7 +70,7 @@ fn a_use_may_be_as_much_later_as_the_report_says() {
 }
 
 #[test]
-fn a_report_leaves_keys_and_requests_on_them_alone() {
+fn a_usage_report_changes_no_key_and_makes_no_command_stale() {
     let mut replica = with_key();
     let before = replica.view.applied();
     replica.run(record_uses(vec![use_of(1, START, ENCRYPT)]));
@@ -84,7 +84,7 @@ fn a_report_leaves_keys_and_requests_on_them_alone() {
 }
 
 #[test]
-fn a_use_goes_with_its_key_and_does_not_come_back() {
+fn uses_of_a_deleted_key_are_removed_and_ignored() {
     let mut replica = with_key();
     replica.run(record_uses(vec![use_of(1, START, ENCRYPT)]));
     replica.run(schedule(1, 7));
@@ -97,7 +97,7 @@ fn a_use_goes_with_its_key_and_does_not_come_back() {
 }
 
 #[test]
-fn a_use_of_a_key_that_is_not_there_is_refused_at_load() {
+fn a_use_row_without_its_key_fails_to_load() {
     let mut replica = with_key();
     replica.run(record_uses(vec![use_of(1, START, ENCRYPT)]));
     let rows = replica.view.rows().filter(|(key, _)| key[0] != 0x15);
@@ -105,7 +105,7 @@ fn a_use_of_a_key_that_is_not_there_is_refused_at_load() {
 }
 
 #[test]
-fn uses_are_known_since_the_first_report() {
+fn usage_tracking_starts_with_the_first_report() {
     let mut replica = with_key();
     assert_eq!(replica.view.uses_known_since(), None);
     let since = replica.view.clock();
@@ -117,7 +117,7 @@ fn uses_are_known_since_the_first_report() {
 }
 
 #[test]
-fn one_command_tells_of_so_many_uses_and_no_more() {
+fn the_number_of_uses_per_command_is_limited() {
     let mut replica = with_key();
     let uses = |count| record_uses(vec![use_of(1, START, ENCRYPT); count]);
     assert_eq!(replica.run(uses(KEY_USES_PER_COMMAND + 1)), rejected(Reason::Malformed));

@@ -48,7 +48,7 @@ fn a_command_of_a_newer_version_stops_the_node() {
 }
 
 #[test]
-fn the_cluster_version_moves_up_and_never_back() {
+fn the_cluster_version_never_decreases() {
     let mut replica = Replica::initialised();
     assert_eq!(replica.view.cluster_version(), 1);
     let raise = |of: u32, version: u32| {
@@ -65,7 +65,7 @@ fn the_cluster_version_moves_up_and_never_back() {
 }
 
 #[test]
-fn an_operation_that_is_not_known_stops_the_node() {
+fn an_unknown_operation_stops_the_node() {
     let mut replica = Replica::initialised();
     let none = Command { operation: None, ..command(START, tick()) };
     assert!(apply(&mut replica.view, 4, &none).is_err());
@@ -77,7 +77,7 @@ fn an_operation_that_is_not_known_stops_the_node() {
 }
 
 #[test]
-fn commands_of_the_first_release_do_what_they_did() {
+fn first_release_commands_give_the_recorded_outcomes_and_rows() {
     let mut operations = HashSet::new();
     for region in COMMANDS.split("\n#\n") {
         let mut replica = Replica::default();
@@ -108,7 +108,7 @@ fn digest(changes: &[RowChange]) -> [u8; 32] {
 }
 
 #[test]
-fn rows_of_the_first_release_load_and_are_written_the_same() {
+fn first_release_rows_round_trip_unchanged() {
     for fixture in [ROWS, MORE_ROWS, IAM_ROWS, ROTATION_ROWS] {
         let rows = columns(fixture);
         let view = View::from_rows(rows.clone(), 100).unwrap();
@@ -130,7 +130,7 @@ fn digests_of_rows_never_change() {
 }
 
 #[test]
-fn rows_mean_what_they_meant() {
+fn first_release_rows_decode_to_the_expected_state() {
     let view = View::from_rows(columns(ROWS), 100).unwrap();
     assert_eq!(view.cluster_version(), 8);
     assert_eq!(view.region().unwrap().as_str(), "eu-central-1");
@@ -162,7 +162,7 @@ fn rows_mean_what_they_meant() {
 }
 
 #[test]
-fn rows_of_rotation_mean_what_they_meant() {
+fn first_release_rotation_rows_decode_to_the_expected_state() {
     let view = View::from_rows(columns(ROTATION_ROWS), 100).unwrap();
     let day = |days| UnixMillis(START + days * DAY);
     let materials = |number| -> Vec<_> {
@@ -184,7 +184,7 @@ fn rows_of_rotation_mean_what_they_meant() {
 }
 
 #[test]
-fn rows_of_iam_mean_what_they_meant() {
+fn first_release_iam_rows_decode_to_the_expected_state() {
     let view = View::from_rows(columns(IAM_ROWS), 100).unwrap();
     let owner = account(iam::OWNER);
     let alicia = view.user_named(owner, &"ALICIA".parse().unwrap()).unwrap();
@@ -215,7 +215,7 @@ fn rows_of_iam_mean_what_they_meant() {
 }
 
 #[test]
-fn rows_that_refer_to_what_is_not_there_are_refused() {
+fn rows_with_dangling_references_fail_to_load() {
     let referred_to = [0x14, 0x20, 0x21, 0x22];
     for tag in referred_to {
         let rows = columns(IAM_ROWS).into_iter().filter(|(key, _)| key[0] != tag);

@@ -10,7 +10,7 @@ fn fits(operations: &[Operation]) -> bool {
 }
 
 #[test]
-fn what_happens_in_turn_is_told_as_it_was() {
+fn sequential_reads_must_see_the_latest_write() {
     assert!(fits(&[
         done(Encrypt, 10, 11),
         saw(Describe, 12, 13, Enabled),
@@ -28,14 +28,14 @@ fn what_happens_in_turn_is_told_as_it_was() {
 }
 
 #[test]
-fn nothing_is_seen_before_the_key_is_made() {
+fn key_must_be_created_once_and_before_use() {
     assert!(check(&[saw(Describe, 1, 2, Absent), done(Create, 3, 4)]).violations.is_empty());
     assert!(!check(&[done(Encrypt, 1, 2), done(Create, 3, 4)]).violations.is_empty());
     assert!(!check(&[done(Create, 1, 2), done(Create, 3, 4)]).violations.is_empty(), "twice");
 }
 
 #[test]
-fn what_overlaps_comes_in_either_order() {
+fn concurrent_writes_allow_either_order() {
     let toggles = [done(Disable, 10, 20), done(Enable, 15, 25)];
     for end in [Enabled, Disabled] {
         assert!(fits(&[&toggles[..], &[saw(Describe, 30, 31, end)]].concat()));
@@ -52,7 +52,7 @@ fn what_overlaps_comes_in_either_order() {
 }
 
 #[test]
-fn a_reading_is_not_older_than_another_that_ended_before_it() {
+fn later_reads_must_not_see_older_state() {
     let disabling = done(Disable, 10, 100);
     let seen = |first, second| {
         let (first, second) = (saw(Describe, 20, 21, first), saw(Describe, 30, 31, second));
@@ -63,7 +63,7 @@ fn a_reading_is_not_older_than_another_that_ended_before_it() {
 }
 
 #[test]
-fn what_is_carried_out_twice_is_found() {
+fn mutation_applied_twice_is_detected() {
     // The client retried its DisableKey, and the retry was applied a second time.
     assert!(!fits(&[
         done(Disable, 10, 50),
@@ -75,7 +75,7 @@ fn what_is_carried_out_twice_is_found() {
 }
 
 #[test]
-fn a_lost_operation_takes_effect_later_or_never_and_once() {
+fn write_with_unknown_outcome_takes_effect_at_most_once() {
     let disabling = lost(Disable, 10);
     assert!(fits(&[disabling.clone(), done(Encrypt, 20, 21), saw(Encrypt, 30, 31, Disabled)]));
     assert!(fits(&[disabling.clone(), done(Encrypt, 20, 21), done(Encrypt, 30, 31)]));
@@ -92,7 +92,7 @@ fn a_lost_operation_takes_effect_later_or_never_and_once() {
 }
 
 #[test]
-fn gives_up_where_too_much_is_under_way() {
+fn search_gives_up_above_the_in_flight_limit() {
     let all: Vec<_> =
         (0..=MAX_IN_FLIGHT as u64).map(|number| done(Enable, 10 + number, 1000)).collect();
     let verdict = check(&history(&all));
@@ -135,7 +135,7 @@ fn random_operation(rng: &mut Rng) -> Operation {
 }
 
 #[test]
-fn decides_as_trying_every_order_does() {
+fn checker_agrees_with_brute_force() {
     let mut counts = [0, 0];
     for seed in 0..20_000 {
         let mut rng = Rng::with_seed(seed);
@@ -175,7 +175,7 @@ fn true_history(rng: &mut Rng, operations: usize) -> Vec<Operation> {
 }
 
 #[test]
-fn accepts_whatever_a_true_register_tells() {
+fn histories_of_a_correct_register_are_accepted() {
     for seed in 0..10 {
         let history = true_history(&mut Rng::with_seed(seed), 500);
         let verdict = check(&history);

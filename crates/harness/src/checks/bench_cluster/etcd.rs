@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_those_of_etcd() {
+    fn messages_match_the_etcd_wire_format() {
         let put = PutRequest { key: b"k".to_vec(), value: b"vv".to_vec() };
         assert_eq!(put.encode_to_vec(), b"\x0a\x01k\x12\x02vv");
         // header {cluster_id 1, member_id 5}, version, dbSize 9, leader 5, raftIndex 7

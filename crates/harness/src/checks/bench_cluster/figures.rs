@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn ratios_are_medians_of_those_of_each_round() {
+    fn reported_ratio_is_the_median_of_per_round_ratios() {
         let measured = measured([100.0, 90.0, 20.0], [200.0, 100.0, 10.0]);
         let figures = measured.figures(&options(), Some("3"));
         let text = "through the leader: Keystead 90, etcd 100, ratio 0.90;";
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_slower_than_it_may_be_is_a_violation() {
+    fn ratio_below_the_minimum_is_a_violation() {
         assert_eq!(violations(&measured([100.0; 3], [100.0; 3])), 0);
         assert_eq!(violations(&measured([99.0; 3], [100.0; 3])), 1);
         assert_eq!(violations(&measured([69.0; 3], [100.0; 3])), 2);
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn one_side_alone_has_no_ratio() {
+    fn no_ratio_is_reported_if_only_one_system_is_measured() {
         let mut measured = Measurements::default();
         measured.rate(Side::Etcd, WriteRoute::All, 7.0);
         assert_eq!(violations(&measured), 0);

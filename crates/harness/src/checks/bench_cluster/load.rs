@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_are_those_of_the_chosen_nodes() {
+    fn percentiles_cover_only_the_selected_nodes() {
         let fast = (1..=1000).map(|took| (0, took));
         let slow = (1..=100).map(|took| (1, 10_000 * took));
         let load =
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_that_is_not_there_is_an_error_for_all() {
+    async fn unreachable_node_fails_the_run() {
         let nobody = Target {
             address: ([127, 0, 0, 1], 1).into(),
             region: String::new(),

@@ -205,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_node_gets_every_item() {
+    fn chunks_cover_all_items_for_each_node() {
         for count in [0, 1, 7, 8, 9, 100] {
             let items: Vec<_> = (0..count).collect();
             for node in 0..NODES {

@@ -288,7 +288,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_are_times_that_occurred() {
+    fn outage_percentiles_use_the_nearest_rank() {
         let report = |milliseconds: &[u64]| {
             let outages = milliseconds.iter().map(|time| Duration::from_millis(*time)).collect();
             Report { outages, ..Report::default() }
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_without_the_faults_that_matter_has_gaps() {
+    fn missing_required_faults_are_reported_as_coverage_gaps() {
         let outages = vec![Duration::from_millis(700); 19];
         let mut report = Report { outages, ..Report::default() };
         assert_eq!(

@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn failures_of_the_service_are_violations() {
+    fn grpc_server_errors_are_violations() {
         for code in [Code::Internal, Code::Unknown, Code::Unavailable, Code::DataLoss] {
             let violations = answered(Status::new(code, "flag 7 of 9"), true, true);
             let said = format!("gRPC {code:?} (flag  of ) over gRPC, 1 times, such as for bytes");
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_method_is_an_unknown_operation() {
+    fn unknown_method_must_return_unknown_operation_exception() {
         let unknown = with_reason(Code::Unimplemented, "UnknownOperationException");
         assert!(answered(unknown, false, true).is_empty());
         assert_eq!(answered(Status::unimplemented(""), false, true).len(), 1);
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn every_operation_must_be_reached_on_both_wires() {
+    fn every_operation_must_be_exercised_over_json_and_grpc() {
         let mut outcome = Outcome::default();
         Counts::default().judge(&["Encrypt"], &mut outcome);
         assert_eq!(outcome.violations.len(), 4, "{:?}", outcome.violations);

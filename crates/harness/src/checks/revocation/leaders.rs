@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_touches_what_overlaps_it() {
+    fn overlap_with_leader_changes_includes_the_endpoints() {
         let changes = Changes { spans: vec![(10, 20), (30, 40)], ..Changes::default() };
         let touched = [(0, 9), (0, 10), (15, 16), (20, 29), (21, 29), (5, 50), (41, 50)];
         let touched = touched.map(|(from, to)| changes.overlaps(from, to));

@@ -122,7 +122,7 @@ impl Naive<'_> {
 }
 
 #[tokio::test]
-async fn who_can_and_explain_say_what_the_evaluator_says_of_each() {
+async fn who_can_and_explain_match_the_evaluator() {
     let region = region().await;
     let mut seen = BTreeSet::new();
     for seed in 0..STATES {
@@ -168,7 +168,7 @@ async fn who_can_and_explain_say_what_the_evaluator_says_of_each() {
 }
 
 #[tokio::test]
-async fn everything_that_has_a_say_is_told_of() {
+async fn explain_lists_every_key_policy_statement_and_grant() {
     let region = region().await;
     for seed in 0..100 {
         let mut dice = Dice::new(seed);
@@ -201,7 +201,7 @@ async fn everything_that_has_a_say_is_told_of() {
 }
 
 #[tokio::test]
-async fn access_keys_are_told_by_age_state_and_owner() {
+async fn report_lists_old_and_root_access_keys() {
     let region = region().await;
     let mut dice = Dice::new(1);
     let mut world = World::random(&mut dice);
@@ -243,7 +243,7 @@ async fn access_keys_are_told_by_age_state_and_owner() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_asked_is_told() {
+async fn invalid_queries_return_clear_errors() {
     let region = region().await;
     let world = World::random(&mut Dice::new(2));
     let explainer = Explainer { region: &region, view: &world.view };

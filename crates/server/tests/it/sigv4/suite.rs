@@ -115,7 +115,7 @@ fn canonical(case: &Case, message: &Message) -> String {
 }
 
 #[test]
-fn canonical_requests_are_equal() {
+fn canonical_requests_match_the_suite() {
     for case in cases() {
         let mut message = case.message.clone();
         if case.name == "double-encode-path" {
@@ -128,7 +128,7 @@ fn canonical_requests_are_equal() {
 }
 
 #[test]
-fn strings_to_sign_and_signatures_are_equal() {
+fn strings_to_sign_and_signatures_match_the_suite() {
     let mut compared = BTreeMap::from([("strings", 0), ("signatures", 0), ("files", 0)]);
     for case in cases() {
         let request = case.message.request();
@@ -152,7 +152,7 @@ fn strings_to_sign_and_signatures_are_equal() {
 }
 
 #[test]
-fn the_verifier_accepts_all_that_sign_what_must_be_signed() {
+fn verifier_accepts_all_cases_except_the_unsigned_token() {
     for case in cases() {
         let request = case.message.request();
         let authorization = parse(&request).unwrap();
@@ -175,7 +175,7 @@ fn the_verifier_accepts_all_that_sign_what_must_be_signed() {
 }
 
 #[test]
-fn the_signer_makes_the_same_headers() {
+fn signer_output_matches_the_suite() {
     for case in cases() {
         if case.path_rule == PathRule::AsSent || case.name == "post-sts-header-after" {
             continue;
