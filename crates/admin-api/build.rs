@@ -3,7 +3,7 @@
 const INCLUDE: &str = "../../proto";
 
 /// Messages that contain secrets. `src/secret.rs` implements `Debug` for them.
-const SECRET: [&str; 14] = [
+const SECRET_MESSAGES: [&str; 14] = [
     "keystead.admin.v1.CreateAccountResponse",
     "keystead.admin.v1.IssueNodeCertificateResponse",
     "keystead.admin.v1.CreateJoinTokenResponse",
@@ -30,7 +30,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     tonic_prost_build::configure()
         .build_transport(false)
         .btree_map(".")
-        .skip_debug(SECRET)
+        .skip_debug(SECRET_MESSAGES)
         .compile_fds(descriptors)?;
     Ok(())
 }

@@ -95,7 +95,7 @@ fn identify_caller(
 }
 
 /// Authenticates a request to a global service, which may also be signed for a global Region.
-pub fn authenticate_query(
+pub fn authenticate_global_service(
     request: &WireRequest,
     region: &RegionServer,
     view: &View,
@@ -118,7 +118,7 @@ fn from_signature(
     let services = [service];
     let expect = ExpectedScope::new(&regions, &services);
     authorization.check(request.time, &expect)?;
-    let signer = Signer { region, view, time: request.time };
+    let signer = SignerLookup { region, view, time: request.time };
     signer.identify(&authorization, |key| {
         sigv4::verify(&signed, &authorization, key, request.time, &expect)
     })
@@ -152,7 +152,7 @@ pub fn identify_forwarded(
     let path = if service.scope() == S3 { PathRule::Encoded } else { PathRule::Normalized };
     let expect = ExpectedScope { path, ..ExpectedScope::new(&regions, &services) };
     authorization.check(time, &expect)?;
-    let caller = Signer { region, view, time }.identify(&authorization, |key| {
+    let caller = SignerLookup { region, view, time }.identify(&authorization, |key| {
         let Forwarded { request, payload } = forwarded;
         sigv4::verify_forwarded(request, &authorization, key, *payload, &expect)
     })?;
@@ -168,13 +168,13 @@ pub struct Forwarded<'a> {
 }
 
 /// The state needed to identify the signer of a request.
-struct Signer<'a> {
+struct SignerLookup<'a> {
     region: &'a RegionServer,
     view: &'a View,
     time: UnixMillis,
 }
 
-impl Signer<'_> {
+impl SignerLookup<'_> {
     /// Looks up the signing key, checks the signature with `verify`, and returns the key's owner.
     fn identify(
         &self,
@@ -222,7 +222,7 @@ pub fn oidc_token(request: &WireRequest) -> Option<&str> {
 }
 
 /// Returns whether the caller sent a session token without proof of its secret access key.
-pub fn lacks_proof(request: &WireRequest) -> bool {
+pub fn lacks_token_proof(request: &WireRequest) -> bool {
     let session_token = bearer_token(request).filter(|token| !token.contains('.'));
     session_token.is_some_and(|token| split_proof(request, token).1.is_none())
 }
@@ -328,7 +328,7 @@ fn from_certificate(
             CertifiedRole { role, session, uri: id.to_string() }
         }
     };
-    let session = certificate_session::by_certificate(request, region, view, &role);
+    let session = certificate_session::start_session(request, region, view, &role);
     let caller = session_caller(request.time, view, session.ok_or(Rejection::InvalidToken)?)?;
     // No credentials are issued for this session, so there is no access key to report.
     Ok(Caller { access_key_id: None, ..caller })

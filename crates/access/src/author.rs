@@ -17,7 +17,7 @@ pub struct Author<'a> {
 impl Operation {
     /// Builds the command on behalf of an operator, to whom no policy applies. Changes after the
     /// log index `authorised_at` can make the command stale.
-    pub fn by_operator(
+    pub fn into_operator_command(
         self,
         operator: String,
         request_id: [u8; 32],
@@ -50,10 +50,10 @@ impl Author<'_> {
             request_id: request_id.into(),
             time_ms: 0,
             principal: principal.author_arn(),
-            user_id: principal.signing_user().unwrap_or_default().to_owned(),
+            user_id: principal.underlying_user_id().unwrap_or_default().to_owned(),
             access_key_id: self
                 .caller
-                .stored_access_key()
+                .long_term_access_key()
                 .map(ToString::to_string)
                 .unwrap_or_default(),
             authorised_at: self.view.applied(),

@@ -19,30 +19,36 @@ pub struct Requester<'a> {
     caller: Caller,
     /// For a service principal: the identity it has in its own account, which is the root.
     service_as_root: Option<Caller>,
-    own: PrincipalPolicies,
+    principal_policies: PrincipalPolicies,
     session: Vec<SessionPolicy>,
 }
 
 impl<'a> Requester<'a> {
     /// Collects the policies of a principal. A deleted principal has none.
     pub fn new(principal: &'a Principal, condition_context: ConditionContext<'a>) -> Self {
-        let own =
+        let principal_policies =
             condition_context.view.principal_policies(principal.entity_id().unwrap_or_default());
-        let own = own.unwrap_or_default();
+        let principal_policies = principal_policies.unwrap_or_default();
         let session =
             condition_context.session.map(|session| session.policies(condition_context.view));
         let condition_context =
             ConditionContext { principal: Some(principal), ..condition_context };
         let (caller, session) = (Caller::from(principal), session.unwrap_or_default());
         let service_as_root = principal.service().map(|_| Caller::root(principal.account()));
-        Self { condition_context, caller, service_as_root, own, session }
+        Self { condition_context, caller, service_as_root, principal_policies, session }
     }
 
     /// Creates a requester that policies can name but that is not a principal of this Region.
     pub fn external(caller: Caller, condition_context: ConditionContext<'a>) -> Self {
         let condition_context = ConditionContext { principal: None, ..condition_context };
-        let own = PrincipalPolicies::default();
-        Self { condition_context, caller, service_as_root: None, own, session: Vec::new() }
+        let principal_policies = PrincipalPolicies::default();
+        Self {
+            condition_context,
+            caller,
+            service_as_root: None,
+            principal_policies,
+            session: Vec::new(),
+        }
     }
 
     /// Builds the query for a resource and passes it to `callback`. Returns `None` if the owner of
@@ -54,17 +60,17 @@ impl<'a> Requester<'a> {
     ) -> Option<T> {
         let owner = resource.owner?;
         let identity: Vec<Attached<'_>> =
-            self.own.identity.iter().map(NamedPolicy::attached).collect();
+            self.principal_policies.identity.iter().map(NamedPolicy::attached).collect();
         let session: Vec<Attached<'_>> = self.session.iter().map(SessionPolicy::attached).collect();
         let key = resource.key();
-        let grants = key.map(|key| self.grants(key, operation(resource)));
+        let grants = key.map(|key| self.grants(key, grant_operation(resource)));
         let prepared: Vec<_> =
             grants.iter().flatten().map(|grant| PreparedGrant::new(grant)).collect();
         let grants: Vec<_> = prepared.iter().map(PreparedGrant::grant).collect();
         let policies = Policies {
             key: resource.policy().map(|policy| &policy.document),
             identity: &identity,
-            boundary: self.own.boundary.as_ref().map(NamedPolicy::attached),
+            boundary: self.principal_policies.boundary.as_ref().map(NamedPolicy::attached),
             session: &session,
             grants: &grants,
         };
@@ -75,7 +81,7 @@ impl<'a> Requester<'a> {
             resource: &resource.name(self.condition_context.region),
             owner,
             context: &context.unwrap_or_default(),
-            encryption_context: &resource.facts.encryption_context(),
+            encryption_context: &resource.condition_values.encryption_context(),
             rules: Rules::Current,
         };
         let grant_to_retire = match &resource.resolved {
@@ -102,7 +108,7 @@ impl<'a> Requester<'a> {
         let view = self.condition_context.view;
         match self.condition_context.principal {
             Some(principal) => grants_to(view, key, principal, operation),
-            None => grants_named(view, key, &[self.caller.name()], operation),
+            None => grants_to_grantees(view, key, &[self.caller.name()], operation),
         }
     }
 }
@@ -143,7 +149,7 @@ impl<'p> AuthorisationQuery<'_, 'p> {
 }
 
 /// Returns the name of the grant operation for the resource's action.
-fn operation(resource: &Resource<'_>) -> &'static str {
+fn grant_operation(resource: &Resource<'_>) -> &'static str {
     resource.action.strip_prefix("kms:").unwrap_or_default()
 }
 
@@ -158,7 +164,7 @@ pub fn grants_to<'v>(
         return Vec::new();
     }
     if let Some(service) = principal.service() {
-        return grants_named(view, key, &[service.as_str()], operation);
+        return grants_to_grantees(view, key, &[service.as_str()], operation);
     }
     let account = Principal::Root(principal.account()).to_string();
     // A grant names one session of a role, or a federated user, by its ARN.
@@ -166,10 +172,10 @@ pub fn grants_to<'v>(
     let session = is_session.then(|| principal.to_string());
     let own = principal.entity_id().into_iter().chain(session.as_deref());
     let names: Vec<&str> = own.chain([account.as_str()]).collect();
-    grants_named(view, key, &names, operation)
+    grants_to_grantees(view, key, &names, operation)
 }
 
-fn grants_named<'v>(
+fn grants_to_grantees<'v>(
     view: &'v View,
     key: &Key,
     names: &[&str],

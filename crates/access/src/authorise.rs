@@ -30,7 +30,7 @@ impl<'a> Authoriser<'a> {
     /// authorised callers get `NotFoundException` for a missing resource.
     pub fn check(&self, resources: &mut [Resource<'_>], record: &mut Record) -> Result<(), Error> {
         for resource in &mut *resources {
-            resource.by_grant = self.decide(resource, record)?;
+            resource.authorising_grant = self.decide(resource, record)?;
         }
         for resource in resources {
             if let ResolvedTarget::NotFound(error) = &resource.resolved {
@@ -57,7 +57,7 @@ impl<'a> Authoriser<'a> {
             Verdict::Allow { by: By::Grant(id), .. } => Ok(id.parse().ok()),
             Verdict::Allow { .. } => Ok(None),
             denied => {
-                record.decision(&denied);
+                record.set_denial_reason(&denied);
                 Err(self.opaque_denial(resource, auth_query, &denied))
             }
         });
@@ -109,7 +109,7 @@ fn denial(principal: &Principal, resource: &Resource<'_>, verdict: Option<&Verdi
         RequestedName::Arn(arn) => messages::access_denied(principal, action, arn, missing),
         RequestedName::Role(arn) => messages::access_denied_role(principal, action, arn),
         RequestedName::IamEntity(arn) => messages::access_denied(principal, action, arn, missing),
-        RequestedName::Anything => messages::access_denied(principal, action, "*", missing),
+        RequestedName::Wildcard => messages::access_denied(principal, action, "*", missing),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use keystead_types::{AccessKeyId, Principal};
 
-use crate::sessions::{Session, Via};
+use crate::sessions::{Session, ViaService};
 
 #[derive(Debug, Clone)]
 pub struct Caller {
@@ -15,12 +15,12 @@ pub struct Caller {
 
 impl Caller {
     /// Returns the service that acts on behalf of the principal, if any.
-    pub fn via(&self) -> Option<&Via> {
+    pub fn via(&self) -> Option<&ViaService> {
         self.session.as_ref()?.via.as_ref()
     }
 
     /// Returns the long-term access key: for a session, the key that the session originates from.
-    pub fn stored_access_key(&self) -> Option<&AccessKeyId> {
+    pub fn long_term_access_key(&self) -> Option<&AccessKeyId> {
         match &self.session {
             Some(session) => session.issuer.as_ref().map(|issuer| &issuer.id),
             None => self.access_key_id.as_ref(),

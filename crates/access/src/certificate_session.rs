@@ -10,11 +10,11 @@ use keystead_state::{Role, View};
 use keystead_types::UnixMillis;
 
 use crate::authorisation_query::Requester;
+use crate::condition_values::ConditionValues;
 use crate::conditions::{ConditionContext, RequestSource};
-use crate::facts::Facts;
 use crate::request::WireRequest;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
-use crate::sessions::{CERTIFICATE_URI, Holder, NO_TOKEN, Session, SessionTag};
+use crate::sessions::{CERTIFICATE_SESSION_ID, CERTIFICATE_URI_TAG, Holder, Session, SessionTag};
 
 /// The service principal that a trust policy names to allow certificates, as in AWS.
 pub const SERVICE: &str = "rolesanywhere.amazonaws.com";
@@ -29,7 +29,7 @@ const SESSION_SECONDS: u64 = 3600;
 
 /// Starts a session of the role that a certificate names. Returns `None` if the role does not exist
 /// or its trust policy does not allow the certificate.
-pub fn by_certificate(
+pub fn start_session(
     request: &WireRequest,
     region: &RegionServer,
     view: &View,
@@ -37,12 +37,12 @@ pub fn by_certificate(
 ) -> Option<Session> {
     let role = named.role.role_name().and_then(|name| view.role_named(named.role.account, name));
     let role = role.filter(|role| role.arn() == named.role)?;
-    let mut facts = Facts::default();
-    facts.add(URI_KEY, named.uri.as_str());
+    let mut condition_values = ConditionValues::default();
+    condition_values.add(URI_KEY, named.uri.as_str());
     let resource = Resource {
         action: ASSUME_ROLE_ACTION,
-        facts,
-        by_grant: None,
+        condition_values,
+        authorising_grant: None,
         unused_days: None,
         requested: RequestedName::Role(named.role.to_string()),
         owner: Some(role.account),
@@ -65,7 +65,7 @@ fn session(request: &WireRequest, view: &View, role: &Role, named: &CertifiedRol
     let now = request.now(view);
     let uri = SessionTag { value: named.uri.clone(), transitive: false };
     Session {
-        id: NO_TOKEN,
+        id: CERTIFICATE_SESSION_ID,
         account: role.account,
         holder: Holder::Role { id: role.id, session: named.session.clone() },
         issuer: None,
@@ -80,6 +80,6 @@ fn session(request: &WireRequest, view: &View, role: &Role, named: &CertifiedRol
         subject: String::new(),
         policy: String::new(),
         managed_policies: Vec::new(),
-        tags: BTreeMap::from([(CERTIFICATE_URI.to_owned(), uri)]),
+        tags: BTreeMap::from([(CERTIFICATE_URI_TAG.to_owned(), uri)]),
     }
 }

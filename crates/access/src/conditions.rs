@@ -18,7 +18,7 @@ const SOURCE_HEADERS: [(&str, &str); 2] =
     [("aws:SourceArn", "x-amz-source-arn"), ("aws:SourceAccount", "x-amz-source-account")];
 
 /// The properties of a key that conditions can test. The key need not exist yet.
-pub struct KeyFacts<'a> {
+pub struct KeyProperties<'a> {
     pub id: KeyId,
     pub spec: KeySpec,
     pub usage: KeyUsage,
@@ -28,10 +28,10 @@ pub struct KeyFacts<'a> {
     pub tags: &'a BTreeMap<String, String>,
 }
 
-impl<'a> From<&'a Key> for KeyFacts<'a> {
+impl<'a> From<&'a Key> for KeyProperties<'a> {
     fn from(key: &'a Key) -> Self {
         let Key { id, spec, usage, origin, tags, .. } = key;
-        let primary = key.multi_region.as_deref().map(|relatives| &relatives.primary);
+        let primary = key.multi_region.as_deref().map(|related_keys| &related_keys.primary);
         Self { id: *id, spec: *spec, usage: *usage, origin: *origin, primary, tags }
     }
 }
@@ -79,9 +79,11 @@ impl ConditionContext<'_> {
         }
         self.add_request_keys(&mut context);
         match &resource.resolved {
-            ResolvedTarget::Key(key) => self.add_key_facts(&KeyFacts::from(&**key), &mut context),
+            ResolvedTarget::Key(key) => {
+                self.add_key_properties(&KeyProperties::from(&**key), &mut context)
+            }
             ResolvedTarget::PendingManagedKey(pending) => {
-                self.add_pending_key_facts(pending, &mut context)
+                self.add_pending_key_properties(pending, &mut context)
             }
             ResolvedTarget::Grant { grant, key } => {
                 self.add_tags_and_aliases(key.id, &key.tags, &mut context);
@@ -95,7 +97,7 @@ impl ConditionContext<'_> {
                 }
             }
             ResolvedTarget::IamEntity(named) => {
-                named.facts.iter().for_each(|(key, value)| context.add(key, value));
+                named.condition_values.iter().for_each(|(key, value)| context.add(key, value));
             }
             _ => {}
         }
@@ -110,7 +112,7 @@ impl ConditionContext<'_> {
         {
             context.add("kms:RequestAlias", alias.name.as_str());
         }
-        resource.facts.fill(&mut context);
+        resource.condition_values.add_to(&mut context);
         if let RequestSource::Simulation(simulation) = self.source {
             simulation.apply_overrides(&mut context);
         }
@@ -227,10 +229,10 @@ impl ConditionContext<'_> {
 
     /// Returns the condition keys of a future PutKeyPolicy on the key, assuming that it comes from
     /// the same source as this request and has only the required parameters.
-    pub fn lockout_check_context(&self, key: &KeyFacts<'_>, owner: AccountId) -> Context {
+    pub fn lockout_check_context(&self, key: &KeyProperties<'_>, owner: AccountId) -> Context {
         let mut context = self.caller_context();
         self.add_request_keys(&mut context);
-        self.add_key_facts(key, &mut context);
+        self.add_key_properties(key, &mut context);
         context.add("aws:ResourceAccount", owner.to_string());
         context.add_default("kms:PolicyName", "default");
         context.add_default("kms:BypassPolicyLockoutSafetyCheck", "false");
@@ -238,12 +240,12 @@ impl ConditionContext<'_> {
     }
 
     /// Adds the condition keys that the AWS managed key will have once it is created.
-    fn add_pending_key_facts(&self, pending: &PendingManagedKey, context: &mut Context) {
-        self.add_key_facts(&KeyFacts::from(&*pending.key), context);
+    fn add_pending_key_properties(&self, pending: &PendingManagedKey, context: &mut Context) {
+        self.add_key_properties(&KeyProperties::from(&*pending.key), context);
         context.add("kms:ResourceAliases", pending.alias.as_str());
     }
 
-    fn add_key_facts(&self, key: &KeyFacts<'_>, context: &mut Context) {
+    fn add_key_properties(&self, key: &KeyProperties<'_>, context: &mut Context) {
         context.add("kms:KeyOrigin", key.origin.as_str());
         for name in ["kms:KeySpec", "kms:CustomerMasterKeySpec"] {
             context.add(name, key.spec.as_str());

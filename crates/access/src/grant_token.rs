@@ -12,9 +12,9 @@ use keystead_region::region::RegionServer;
 use keystead_types::{GrantId, KeyId};
 
 /// The associated data that distinguishes grant tokens from other tokens.
-const BINDING: &[u8] = b"grant token";
+const AAD: &[u8] = b"grant token";
 
-const LENGTH: usize = 1 + 16 + 32;
+const IDS_LEN: usize = 1 + 16 + 32;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GrantTokenIds {
@@ -24,14 +24,12 @@ pub struct GrantTokenIds {
 
 /// Creates a token for a grant. Each call returns a different token.
 pub fn create(region: &RegionServer, key: KeyId, grant: GrantId) -> Result<String, Error> {
-    let mut ids = Vec::with_capacity(LENGTH);
+    let mut ids = Vec::with_capacity(IDS_LEN);
     ids.push(u8::from(key.multi_region()));
     ids.extend_from_slice(key.bytes());
     ids.extend_from_slice(grant.bytes());
-    let sealed = region
-        .keyring()
-        .seal_value(Purpose::Token, BINDING, &ids)
-        .map_err(|_| messages::internal())?;
+    let sealed =
+        region.keyring().seal_value(Purpose::Token, AAD, &ids).map_err(|_| messages::internal())?;
     Ok(URL_SAFE_NO_PAD.encode(sealed))
 }
 
@@ -42,7 +40,7 @@ pub fn create(region: &RegionServer, key: KeyId, grant: GrantId) -> Result<Strin
 pub fn read(region: &RegionServer, token: &str) -> Result<GrantTokenIds, Error> {
     let named = || {
         let sealed = URL_SAFE_NO_PAD.decode(token).ok()?;
-        let ids = region.keyring().open_value(Purpose::Token, BINDING, &sealed).ok()?;
+        let ids = region.keyring().open_value(Purpose::Token, AAD, &sealed).ok()?;
         let (flag, ids) = ids.split_first()?;
         let (key, grant) = ids.split_at_checked(16)?;
         let key = KeyId::new(key.try_into().ok()?, *flag == 1);

@@ -13,15 +13,19 @@ struct Service {
     /// The alias of its keys without `alias/aws/`.
     name: &'static str,
     /// The service's name in `kms:ViaService`, without Region and domain.
-    via: &'static str,
+    via_service: &'static str,
     /// The service's name in the `Sid` of the key policy.
-    title: &'static str,
+    display_name: &'static str,
     /// The protected data, as the key description names it.
-    protects: &'static str,
+    protected_data: &'static str,
 }
 
-const fn service(name: &'static str, title: &'static str, protects: &'static str) -> Service {
-    Service { name, via: name, title, protects }
+const fn service(
+    name: &'static str,
+    display_name: &'static str,
+    protected_data: &'static str,
+) -> Service {
+    Service { name, via_service: name, display_name, protected_data }
 }
 
 /// The services that can have AWS managed keys. Changing an entry does not affect existing keys.
@@ -37,7 +41,7 @@ const SERVICES: &[Service] = &[
     service("connect", "Amazon Connect", "Connect data"),
     service("dms", "AWS DMS", "DMS data"),
     service("dynamodb", "Amazon DynamoDB", "DynamoDB data"),
-    Service { via: "ec2", ..service("ebs", "EBS", "EBS volumes") },
+    Service { via_service: "ec2", ..service("ebs", "EBS", "EBS volumes") },
     service("ecr", "Amazon ECR", "ECR repositories"),
     service("elasticache", "Amazon ElastiCache", "ElastiCache data"),
     service("elasticfilesystem", "EFS", "EFS filesystems"),
@@ -96,7 +100,7 @@ impl PendingManagedKey {
             service: service.name.to_owned(),
             description: format!(
                 "Default key that protects my {} when no other key is defined",
-                service.protects
+                service.protected_data
             ),
             policy: policy(service, alias),
             material: None,
@@ -108,14 +112,14 @@ impl PendingManagedKey {
 
 /// Returns the key policy for a service's key in the account and Region of the alias.
 fn policy(service: &Service, alias: &AliasArn) -> String {
-    let (account, region, Service { name, via, title, .. }) =
+    let (account, region, Service { name, via_service, display_name, .. }) =
         (alias.account, &alias.region, service);
     format!(
         r#"{{
   "Version" : "2012-10-17",
   "Id" : "auto-{name}-1",
   "Statement" : [ {{
-    "Sid" : "Allow access through {title} for all principals in the account that are authorized to use {title}",
+    "Sid" : "Allow access through {display_name} for all principals in the account that are authorized to use {display_name}",
     "Effect" : "Allow",
     "Principal" : {{
       "AWS" : "*"
@@ -125,7 +129,7 @@ fn policy(service: &Service, alias: &AliasArn) -> String {
     "Condition" : {{
       "StringEquals" : {{
         "kms:CallerAccount" : "{account}",
-        "kms:ViaService" : "{via}.{region}.amazonaws.com"
+        "kms:ViaService" : "{via_service}.{region}.amazonaws.com"
       }}
     }}
   }}, {{

@@ -27,7 +27,7 @@ use crate::record::Record;
 use crate::request::WireRequest;
 
 /// The timeout of a request, including the wait for a leader.
-const DEADLINE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A denial is delayed until a multiple of this interval has passed since the request began.
 const DENIAL_INTERVAL: Duration = Duration::from_millis(2);
@@ -96,7 +96,7 @@ impl ServiceError for Error {
     }
 
     fn add_to_record(&self, record: &mut Record) {
-        record.error(self);
+        record.set_error(self);
     }
 
     fn audit_failure() -> Self {
@@ -114,7 +114,7 @@ impl ServiceError for Fault {
     }
 
     fn add_to_record(&self, record: &mut Record) {
-        record.fault(self.code().as_str(), self.message());
+        record.set_fault(self.code().as_str(), self.message());
     }
 
     fn audit_failure() -> Self {
@@ -135,7 +135,7 @@ pub async fn run<H: RequestHandler>(
     if let Some(token) = authenticate::oidc_token(request) {
         region.issuers.wait_for_key(token).await;
     }
-    let deadline = Instant::now() + DEADLINE;
+    let deadline = Instant::now() + REQUEST_TIMEOUT;
     let mut attempts = 0;
     loop {
         match run_attempt(handler, region, request, record, (attempts == 0, deadline)).await {
@@ -161,13 +161,13 @@ async fn run_attempt<H: RequestHandler>(
     let step = request.trace.step("read barrier");
     let view = region.barrier(deadline).await.map_err(H::Fault::from)?;
     drop(step);
-    record.index(view.applied());
+    record.set_log_index(view.applied());
     let caller = handler.authenticate(&view)?;
     if let Some(caller) = &caller {
-        record.caller(caller);
+        record.set_caller(caller);
         record_identity_use(caller, region, request, record.service());
         request.connection.set_account(caller.principal.account());
-        if is_first && authenticate::lacks_proof(request) {
+        if is_first && authenticate::lacks_token_proof(request) {
             record_unsafe_use(UnsafeUse::TokenWithoutProof, record);
         }
     }

@@ -252,11 +252,11 @@ impl Record {
         self.event_name
     }
 
-    pub fn read_only(&mut self, read_only: bool) {
+    pub fn set_read_only(&mut self, read_only: bool) {
         self.read_only = read_only;
     }
 
-    pub fn caller(&mut self, caller: &Caller) {
+    pub fn set_caller(&mut self, caller: &Caller) {
         let Caller { principal, access_key_id, session } = caller;
         let invoked_by = principal.service().or(caller.via().map(|via| &via.service));
         self.user_identity = Identity {
@@ -280,7 +280,7 @@ impl Record {
     }
 
     /// Records a caller that an OIDC provider authenticated.
-    pub fn web_identity(&mut self, provider: &OidcProviderArn, audience: &str, subject: &str) {
+    pub fn set_web_identity(&mut self, provider: &OidcProviderArn, audience: &str, subject: &str) {
         self.user_identity = Identity {
             kind: "WebIdentityUser",
             principal_id: Some(format!("{provider}:{audience}:{subject}")),
@@ -295,25 +295,25 @@ impl Record {
         self.recipient_account_id = Some(AsText(provider.account));
     }
 
-    pub fn parameters(&mut self, parameters: Parameters) {
+    pub fn set_parameters(&mut self, parameters: Parameters) {
         self.request_parameters = parameters.truncate_to(MAX_PARAMETER_BYTES);
     }
 
-    pub fn response(&mut self, elements: Parameters) {
+    pub fn set_response(&mut self, elements: Parameters) {
         self.response_elements = elements;
     }
 
     /// Returns the log index of the View that the request used, if it got one.
-    pub fn evaluated_at(&self) -> Option<u64> {
+    pub fn log_index(&self) -> Option<u64> {
         self.additional_event_data.as_ref()?.keystead_index
     }
 
-    pub fn index(&mut self, index: u64) {
+    pub fn set_log_index(&mut self, index: u64) {
         self.additional_event_data.get_or_insert_default().keystead_index = Some(index);
     }
 
     /// Records the reason for a denial. Only the audit trail shows this reason.
-    pub fn decision(&mut self, verdict: &Verdict<'_>) {
+    pub fn set_denial_reason(&mut self, verdict: &Verdict<'_>) {
         self.additional_event_data.get_or_insert_default().keystead_decision =
             Some(verdict.to_string());
     }
@@ -326,19 +326,19 @@ impl Record {
     }
 
     /// Records the custom key store and the external key of a key that the request used.
-    pub fn key_store(&mut self, id: &str, xks_key_id: Option<&str>) {
+    pub fn set_key_store(&mut self, id: &str, xks_key_id: Option<&str>) {
         let data = self.additional_event_data.get_or_insert_default();
         data.custom_key_store_id = Some(id.to_owned());
         data.xks_key_id = xks_key_id.map(str::to_owned);
     }
 
     /// Records the attested recipient of the response.
-    pub fn recipient(&mut self, members: BTreeMap<String, String>) {
+    pub fn set_recipient(&mut self, members: BTreeMap<String, String>) {
         self.additional_event_data.get_or_insert_default().recipient = members;
     }
 
     /// Adds a key or alias to the resources of the record.
-    pub fn resource(&mut self, account: AccountId, arn: KmsArn) {
+    pub fn add_resource(&mut self, account: AccountId, arn: KmsArn) {
         self.resources.push(ResourceEntry::key(account, arn));
     }
 
@@ -346,7 +346,7 @@ impl Record {
         self.resources.clear();
     }
 
-    pub fn error(&mut self, error: &Error) {
+    pub fn set_error(&mut self, error: &Error) {
         let code = match error.code() {
             ErrorCode::AccessDeniedException => "AccessDenied",
             code => code.as_str(),
@@ -356,7 +356,7 @@ impl Record {
     }
 
     /// Records an error of a protocol that has its own error codes.
-    pub fn fault(&mut self, code: &str, text: &str) {
+    pub fn set_fault(&mut self, code: &str, text: &str) {
         self.error_code = Some(code.to_owned());
         self.error_message = Some(text.to_owned());
     }

@@ -114,7 +114,7 @@ impl WireRequest {
     }
 
     /// Sets the authentication method.
-    pub fn with(self, authentication: Authentication) -> Self {
+    pub fn with_authentication(self, authentication: Authentication) -> Self {
         Self { authentication, ..self }
     }
 
@@ -182,11 +182,11 @@ impl WireRequest {
 
     /// Starts the audit record of a KMS request.
     pub fn record(&self, operation: &'static str, region: &Region) -> Record {
-        self.record_of("kms.amazonaws.com", operation, region)
+        self.start_record("kms.amazonaws.com", operation, region)
     }
 
     /// Starts the audit record of a request to the given service.
-    pub fn record_of(
+    pub fn start_record(
         &self,
         service: &'static str,
         operation: &'static str,
@@ -221,8 +221,8 @@ pub struct TlsConnection {
 
 impl TlsConnection {
     pub fn from_session(session: &ServerConnection) -> Self {
-        let version = session.protocol_version().map(name_of).unwrap_or_default();
-        let suite = session.negotiated_cipher_suite().map(|suite| name_of(suite.suite()));
+        let version = session.protocol_version().map(iana_name).unwrap_or_default();
+        let suite = session.negotiated_cipher_suite().map(|suite| iana_name(suite.suite()));
         let certificate = session.peer_certificates().and_then(<[_]>::first);
         Self {
             details: TlsDetails::new(&version, &suite.unwrap_or_default()),
@@ -232,7 +232,7 @@ impl TlsConnection {
 }
 
 /// Converts rustls's name of a TLS version or cipher suite to the IANA name.
-fn name_of(item: impl std::fmt::Debug) -> String {
+fn iana_name(item: impl std::fmt::Debug) -> String {
     let name = format!("{item:?}");
     match name.as_str() {
         "TLSv1_2" => "TLSv1.2".into(),

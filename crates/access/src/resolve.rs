@@ -15,7 +15,7 @@ use keystead_types::{
 use crate::grant_token;
 use crate::pending_managed_key::PendingManagedKey;
 use crate::resource::{IamEntity, RequestedName, ResolvedTarget, Resource, key_arn};
-use crate::target::Name;
+use crate::target::TargetName;
 
 pub use crate::target::Target;
 
@@ -43,50 +43,60 @@ impl Resolver<'_> {
     /// The name is malformed.
     pub fn resolve<'t>(&self, target: Target<'t>) -> Result<Resource<'t>, Error> {
         let (requested, owner, resolved) = match target.name {
-            Name::Account => (RequestedName::Anything, Some(self.account), ResolvedTarget::Account),
+            TargetName::Account => {
+                (RequestedName::Wildcard, Some(self.account), ResolvedTarget::Account)
+            }
             // A service's first use of its AWS managed key creates that key.
-            Name::Key { reference, aliases: true } if self.via_service => {
+            TargetName::Key { reference, aliases: true } if self.via_service => {
                 self.key_or_pending(reference)?
             }
-            Name::Key { reference, aliases } => self.key(reference, aliases)?,
-            Name::KeyOrPendingManagedKey(reference) => self.key_or_pending(reference)?,
-            Name::Ciphertext(id) => {
-                let key = self.known_key(&id);
+            TargetName::Key { reference, aliases } => self.key(reference, aliases)?,
+            TargetName::KeyOrPendingManagedKey(reference) => self.key_or_pending(reference)?,
+            TargetName::Ciphertext(id) => {
+                let key = self.lookup_key(&id);
                 let owner = key.as_ref().map(|key| key.account);
                 // This error is never returned: a resource without an owner is always denied.
                 let absent =
                     || ResolvedTarget::NotFound(Error::bare(ErrorCode::AccessDeniedException));
                 (RequestedName::Ciphertext, owner, key.map_or_else(absent, ResolvedTarget::Key))
             }
-            Name::Alias { name, must_exist: true } => self.alias(alias_name(name)?, true)?,
-            Name::Alias { name, must_exist: false } => {
+            TargetName::Alias { name, must_exist: true } => self.alias(alias_name(name)?, true)?,
+            TargetName::Alias { name, must_exist: false } => {
                 let name = alias_name(name).map_err(|error| match error.code() {
                     ErrorCode::NotFoundException => messages::invalid_alias_name(name),
                     _ => error,
                 })?;
                 self.alias(name, false)?
             }
-            Name::Grant { key, id } => self.grant(key, id)?,
-            Name::GrantToken(token) => self.grant_by_token(token)?,
-            Name::RetiringPrincipal(name) => self.retiring(name)?,
-            Name::AliasTarget(name) => {
+            TargetName::Grant { key, id } => self.grant(key, id)?,
+            TargetName::GrantToken(token) => self.grant_by_token(token)?,
+            TargetName::RetiringPrincipal(name) => self.retiring_principal(name)?,
+            TargetName::AliasTarget(name) => {
                 let name = alias_name(name)?;
                 let alias = self.view.alias(self.account, &name);
-                let key = alias.and_then(|alias| self.known_key(&alias.target));
+                let key = alias.and_then(|alias| self.lookup_key(&alias.target));
                 let arn = self.alias_arn(self.account, name);
                 let absent = || ResolvedTarget::NotFound(messages::alias_not_found(&arn));
                 let resolved = key.map_or_else(absent, ResolvedTarget::Key);
                 (RequestedName::Arn(arn.into()), Some(self.account), resolved)
             }
         };
-        let Target { action, facts, .. } = target;
+        let Target { action, condition_values, .. } = target;
         let unused_days = match &resolved {
             ResolvedTarget::Key(key) if DISABLING_ACTIONS.contains(&action) => {
                 self.unused_days(&key.id)
             }
             _ => None,
         };
-        Ok(Resource { action, facts, by_grant: None, requested, owner, resolved, unused_days })
+        Ok(Resource {
+            action,
+            condition_values,
+            authorising_grant: None,
+            requested,
+            owner,
+            resolved,
+            unused_days,
+        })
     }
 
     /// Returns the whole days since the last use that this node knows of; `None` if never used.
@@ -151,7 +161,7 @@ impl Resolver<'_> {
         let named = grant_token::read(self.region, token)?;
         let gone = || messages::grant_not_found(named.grant);
         let grant = self.view.grant(&named.grant).ok_or_else(gone)?.clone();
-        let key = self.known_key(&named.key).ok_or_else(gone)?;
+        let key = self.lookup_key(&named.key).ok_or_else(gone)?;
         let arn = key_arn(self.region.name(), &key);
         Ok((
             RequestedName::Arn(arn.into()),
@@ -162,15 +172,18 @@ impl Resolver<'_> {
 
     /// Resolves a retiring principal. The owner is the account in the ARN, or the caller's account
     /// if the name is that of a service.
-    fn retiring(
+    fn retiring_principal(
         &self,
         name: &str,
     ) -> Result<(RequestedName, Option<AccountId>, ResolvedTarget), Error> {
         let resolved = |arn: &str| {
-            ResolvedTarget::IamEntity(IamEntity { arn: arn.to_owned(), facts: Vec::new() })
+            ResolvedTarget::IamEntity(IamEntity {
+                arn: arn.to_owned(),
+                condition_values: Vec::new(),
+            })
         };
         if !name.contains(':') {
-            return Ok((RequestedName::Anything, Some(self.account), resolved("*")));
+            return Ok((RequestedName::Wildcard, Some(self.account), resolved("*")));
         }
         let arn = Arn::parse(name).ok_or_else(|| messages::invalid_arn(name))?;
         let account = arn.account.parse().map_err(|_| messages::invalid_arn(name))?;
@@ -204,7 +217,7 @@ impl Resolver<'_> {
     }
 
     /// Looks up a key, treating key material that has expired by `self.now` as deleted.
-    fn known_key(&self, id: &KeyId) -> Option<Arc<Key>> {
+    fn lookup_key(&self, id: &KeyId) -> Option<Arc<Key>> {
         self.view.key_as_of(id, self.now)
     }
 
@@ -214,7 +227,7 @@ impl Resolver<'_> {
         id: KeyId,
     ) -> (RequestedName, Option<AccountId>, ResolvedTarget) {
         let arn = KeyArn { region: self.region.name().clone(), account, id };
-        let key = self.known_key(&id).filter(|key| key.account == account);
+        let key = self.lookup_key(&id).filter(|key| key.account == account);
         let absent = || ResolvedTarget::NotFound(messages::key_not_found(&arn));
         let resolved = key.map_or_else(absent, ResolvedTarget::Key);
         (RequestedName::Arn(arn.into()), Some(account), resolved)
@@ -226,7 +239,7 @@ impl Resolver<'_> {
         name: AliasName,
     ) -> (RequestedName, Option<AccountId>, ResolvedTarget) {
         let alias = self.view.alias(account, &name);
-        let key = alias.and_then(|alias| self.known_key(&alias.target));
+        let key = alias.and_then(|alias| self.lookup_key(&alias.target));
         let arn = self.alias_arn(account, name);
         let absent = || ResolvedTarget::NotFound(messages::alias_not_found(&arn));
         let resolved = key.map_or_else(absent, ResolvedTarget::Key);
@@ -259,7 +272,7 @@ impl Resolver<'_> {
 /// Parses the alias name of an alias operation.
 fn alias_name(name: &str) -> Result<AliasName, Error> {
     if !name.starts_with(AliasName::PREFIX) {
-        return Err(messages::alias_prefix());
+        return Err(messages::alias_prefix_missing());
     }
     name.parse().map_err(|_| messages::invalid_key_id(name))
 }

@@ -6,7 +6,7 @@ use keystead_api::{Error, messages};
 use keystead_state::{Grant, Key, Policy, Role};
 use keystead_types::{AccountId, AliasName, GrantId, KeyArn, KmsArn, Region};
 
-use crate::facts::Facts;
+use crate::condition_values::ConditionValues;
 use crate::pending_managed_key::PendingManagedKey;
 
 pub use crate::target::Target;
@@ -15,9 +15,9 @@ pub use crate::target::Target;
 #[derive(Debug)]
 pub struct Resource<'a> {
     pub action: &'static str,
-    pub facts: Facts<'a>,
+    pub condition_values: ConditionValues<'a>,
     /// The grant that allows the action, if no policy does.
-    pub by_grant: Option<GrantId>,
+    pub authorising_grant: Option<GrantId>,
     /// The name that the caller used, as an ARN. Denial messages show this name.
     pub requested: RequestedName,
     /// The account that owns the resource, if known.
@@ -64,8 +64,8 @@ impl Resource<'_> {
     pub fn as_not_found(&self) -> Self {
         Self {
             action: self.action,
-            facts: self.facts.clone(),
-            by_grant: None,
+            condition_values: self.condition_values.clone(),
+            authorising_grant: None,
             requested: self.requested.clone(),
             owner: self.owner,
             resolved: ResolvedTarget::NotFound(messages::internal()),
@@ -76,7 +76,7 @@ impl Resource<'_> {
     /// Returns the name that the caller used; `None` if only a ciphertext identifies the key.
     pub fn display_name(&self) -> Option<String> {
         match &self.requested {
-            RequestedName::Anything => Some("*".to_owned()),
+            RequestedName::Wildcard => Some("*".to_owned()),
             RequestedName::Arn(arn) => Some(arn.to_string()),
             RequestedName::IamEntity(name) | RequestedName::Role(name) => Some(name.clone()),
             RequestedName::Ciphertext => None,
@@ -88,7 +88,7 @@ impl Resource<'_> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RequestedName {
     /// `*`: no particular resource.
-    Anything,
+    Wildcard,
     /// The ARN of a key or alias.
     Arn(KmsArn),
     /// The ARN of an IAM entity.
@@ -104,7 +104,7 @@ pub enum RequestedName {
 pub struct IamEntity {
     pub arn: String,
     /// The condition keys of the entity, with their values.
-    pub facts: Vec<(String, String)>,
+    pub condition_values: Vec<(String, String)>,
 }
 
 /// The result of resolving a target.

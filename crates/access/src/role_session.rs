@@ -10,11 +10,11 @@ use keystead_state::{Role, View};
 use keystead_types::{AccountId, PolicyId, Principal, SessionName, UnixMillis};
 
 use crate::caller::Caller;
-use crate::facts::Facts;
-use crate::sessions::{Holder, Issuer, MAX_PACKED_BYTES, Session, SessionTag};
+use crate::condition_values::ConditionValues;
+use crate::sessions::{Holder, MAX_PACKED_BYTES, Session, SessionTag, SourceAccessKey};
 
 /// The default duration of a session.
-pub const DEFAULT_SECONDS: i32 = 3600;
+pub const DEFAULT_DURATION_SECONDS: i32 = 3600;
 
 /// The maximum length of an inline session policy.
 const MAX_POLICY_CHARS: usize = 2048;
@@ -28,16 +28,19 @@ pub const TAG_SESSION: &str = "sts:TagSession";
 pub const SET_SOURCE_IDENTITY: &str = "sts:SetSourceIdentity";
 
 /// Returns the condition keys of the request.
-pub fn facts<'a>(request: &'a sts::AssumeRoleRequest, source_identity: &'a str) -> Facts<'a> {
-    let mut facts = Facts::default();
-    facts.add("sts:RoleSessionName", request.role_session_name());
-    facts.add("sts:ExternalId", request.external_id());
-    facts.add("sts:SourceIdentity", source_identity);
+pub fn condition_values<'a>(
+    request: &'a sts::AssumeRoleRequest,
+    source_identity: &'a str,
+) -> ConditionValues<'a> {
+    let mut condition_values = ConditionValues::default();
+    condition_values.add("sts:RoleSessionName", request.role_session_name());
+    condition_values.add("sts:ExternalId", request.external_id());
+    condition_values.add("sts:SourceIdentity", source_identity);
     for key in &request.transitive_tag_keys {
-        facts.add("sts:TransitiveTagKeys", key);
+        condition_values.add("sts:TransitiveTagKeys", key);
     }
-    facts.set_tags(request.tags.iter().map(|tag| (tag.key(), tag.value())));
-    facts
+    condition_values.set_tags(request.tags.iter().map(|tag| (tag.key(), tag.value())));
+    condition_values
 }
 
 /// Returns the `Holder` and the principal of the new role session.
@@ -55,7 +58,7 @@ pub fn holder(role: &Role, request: &sts::AssumeRoleRequest) -> Result<(Holder, 
 
 /// Returns the duration of the session. Rejects one above the role's maximum.
 pub fn seconds(request: &sts::AssumeRoleRequest, role: &Role) -> Result<u32, Fault> {
-    let asked = request.duration_seconds.unwrap_or(DEFAULT_SECONDS);
+    let asked = request.duration_seconds.unwrap_or(DEFAULT_DURATION_SECONDS);
     let seconds = u32::try_from(asked).unwrap_or_default();
     if seconds > role.max_session_seconds {
         return Err(messages::session_too_long());
@@ -86,7 +89,7 @@ pub fn managed_policies(
     account: AccountId,
 ) -> Result<Vec<PolicyId>, Fault> {
     let find = |named: &sts::PolicyDescriptorType| {
-        let policy = view.managed_policy_at(&named.arn().parse().ok()?)?;
+        let policy = view.managed_policy_by_arn(&named.arn().parse().ok()?)?;
         [account, AccountId::AWS].contains(&policy.account).then_some(policy.id)
     };
     let absent =
@@ -147,7 +150,7 @@ pub struct SessionBuilder<'a> {
     /// The later of the node's clock and the replicated clock.
     pub now: UnixMillis,
     pub account: AccountId,
-    pub issuer: Option<Issuer>,
+    pub issuer: Option<SourceAccessKey>,
 }
 
 impl<'a> SessionBuilder<'a> {
@@ -180,11 +183,11 @@ impl<'a> SessionBuilder<'a> {
 }
 
 /// Returns the access key that the caller signed with, or that its session originates from.
-pub fn issuer_of(caller: &Caller, view: &View) -> Option<Issuer> {
+pub fn source_access_key(caller: &Caller, view: &View) -> Option<SourceAccessKey> {
     let Caller { access_key_id, session, .. } = caller;
     if let Some(session) = session {
         return session.issuer.clone();
     }
     let key = view.credential(access_key_id.as_ref()?)?;
-    Some(Issuer { id: key.id.clone(), version: key.version })
+    Some(SourceAccessKey { id: key.id.clone(), version: key.version })
 }

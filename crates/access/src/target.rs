@@ -7,19 +7,19 @@ use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::blob::ParsedBlob;
 use keystead_types::KeyId;
 
-use crate::facts::Facts;
+use crate::condition_values::ConditionValues;
 
 /// An unresolved resource, with the action to authorise and the request's condition keys.
 #[derive(Debug, Clone)]
 pub struct Target<'a> {
     pub action: &'static str,
-    pub name: Name<'a>,
-    pub facts: Facts<'a>,
+    pub name: TargetName<'a>,
+    pub condition_values: ConditionValues<'a>,
 }
 
 /// The ways in which a request can name a resource.
 #[derive(Debug, Clone, Copy)]
-pub enum Name<'a> {
+pub enum TargetName<'a> {
     /// No particular resource: the action applies to the account.
     Account,
     /// A key id or key ARN; if `aliases` is true, also an alias name or alias ARN.
@@ -43,22 +43,34 @@ pub enum Name<'a> {
 impl<'a> Target<'a> {
     /// Targets the account, for actions without a particular resource.
     pub fn account(action: &'static str) -> Self {
-        Self { action, facts: Facts::default(), name: Name::Account }
+        Self { action, condition_values: ConditionValues::default(), name: TargetName::Account }
     }
 
     /// Targets a key by id, key ARN, alias name or alias ARN.
-    pub fn any_name(reference: &'a str, action: &'static str) -> Self {
-        Self { action, facts: Facts::default(), name: Name::Key { reference, aliases: true } }
+    pub fn key_or_alias(reference: &'a str, action: &'static str) -> Self {
+        Self {
+            action,
+            condition_values: ConditionValues::default(),
+            name: TargetName::Key { reference, aliases: true },
+        }
     }
 
     /// Like `key_or_alias`, but also accepts an AWS managed key that does not exist yet.
-    pub fn any_name_or_pending(reference: &'a str, action: &'static str) -> Self {
-        Self { action, facts: Facts::default(), name: Name::KeyOrPendingManagedKey(reference) }
+    pub fn key_alias_or_pending(reference: &'a str, action: &'static str) -> Self {
+        Self {
+            action,
+            condition_values: ConditionValues::default(),
+            name: TargetName::KeyOrPendingManagedKey(reference),
+        }
     }
 
     /// Targets a key by id or key ARN, but not by alias.
     pub fn id_or_arn(reference: &'a str, action: &'static str) -> Self {
-        Self { action, facts: Facts::default(), name: Name::Key { reference, aliases: false } }
+        Self {
+            action,
+            condition_values: ConditionValues::default(),
+            name: TargetName::Key { reference, aliases: false },
+        }
     }
 
     /// Targets the key that `reference` names, or else the key that the ciphertext names.
@@ -73,14 +85,14 @@ impl<'a> Target<'a> {
         action: &'static str,
     ) -> Result<Self, Error> {
         match (reference, blob) {
-            (Some(reference), _) => Ok(Self::any_name(reference, action)),
+            (Some(reference), _) => Ok(Self::key_or_alias(reference, action)),
             (None, Some(blob)) => {
                 let parsed = ParsedBlob::parse(blob)
                     .map_err(|_| Error::bare(ErrorCode::InvalidCiphertextException))?;
                 Ok(Self {
                     action,
-                    facts: Facts::default(),
-                    name: Name::Ciphertext(parsed.key_id()),
+                    condition_values: ConditionValues::default(),
+                    name: TargetName::Ciphertext(parsed.key_id()),
                 })
             }
             (None, None) => Err(messages::required_member(member)),
@@ -89,91 +101,115 @@ impl<'a> Target<'a> {
 
     /// Targets an alias that must exist.
     pub fn alias(name: &'a str, action: &'static str) -> Self {
-        Self { action, facts: Facts::default(), name: Name::Alias { name, must_exist: true } }
+        Self {
+            action,
+            condition_values: ConditionValues::default(),
+            name: TargetName::Alias { name, must_exist: true },
+        }
     }
 
     /// Targets an alias that is being created.
     pub fn new_alias(name: &'a str, action: &'static str) -> Self {
-        Self { action, facts: Facts::default(), name: Name::Alias { name, must_exist: false } }
+        Self {
+            action,
+            condition_values: ConditionValues::default(),
+            name: TargetName::Alias { name, must_exist: false },
+        }
     }
 
     pub fn grant(key: &'a str, id: &'a str, action: &'static str) -> Self {
-        Self { action, facts: Facts::default(), name: Name::Grant { key, id } }
+        Self {
+            action,
+            condition_values: ConditionValues::default(),
+            name: TargetName::Grant { key, id },
+        }
     }
 
     pub fn grant_token(token: &'a str, action: &'static str) -> Self {
-        Self { action, facts: Facts::default(), name: Name::GrantToken(token) }
+        Self {
+            action,
+            condition_values: ConditionValues::default(),
+            name: TargetName::GrantToken(token),
+        }
     }
 
-    pub fn retiring(name: &'a str, action: &'static str) -> Self {
-        Self { action, facts: Facts::default(), name: Name::RetiringPrincipal(name) }
+    pub fn retiring_principal(name: &'a str, action: &'static str) -> Self {
+        Self {
+            action,
+            condition_values: ConditionValues::default(),
+            name: TargetName::RetiringPrincipal(name),
+        }
     }
 
     /// Adds a value of a condition key. Ignores an empty value.
-    pub fn fact(mut self, key: &'static str, value: impl Into<Cow<'a, str>>) -> Self {
-        self.facts.add(key, value);
+    pub fn condition(mut self, key: &'static str, value: impl Into<Cow<'a, str>>) -> Self {
+        self.condition_values.add(key, value);
         self
     }
 
     /// Adds a boolean condition key, which defaults to false.
     pub fn flag(mut self, key: &'static str, flag: Option<bool>) -> Self {
-        self.facts.add_flag(key, flag);
+        self.condition_values.add_flag(key, flag);
         self
     }
 
     /// Sets `aws:RequestedRegion` to another Region.
     pub fn in_region(mut self, region: &'a str) -> Self {
-        self.facts.set_region(region);
+        self.condition_values.set_region(region);
         self
     }
 
     pub fn context(mut self, context: &'a BTreeMap<String, String>) -> Self {
-        self.facts.set_context(context);
+        self.condition_values.set_encryption_context(context);
         self
     }
 
     /// Sets the tags that the request adds.
     pub fn tags(mut self, tags: &'a [kms::Tag]) -> Self {
-        self.facts.set_tags(tags.iter().map(|tag| (tag.tag_key(), tag.tag_value())));
+        self.condition_values.set_tags(tags.iter().map(|tag| (tag.tag_key(), tag.tag_value())));
         self
     }
 
     /// Sets the keys of the tags that the request removes.
     pub fn tag_keys(mut self, keys: &'a [String]) -> Self {
-        self.facts.set_tag_keys(keys);
+        self.condition_values.set_tag_keys(keys);
         self
     }
 
     /// Targets the key that an alias points at.
     pub fn alias_target(name: &'a str, action: &'static str) -> Self {
-        Self { action, facts: Facts::default(), name: Name::AliasTarget(name) }
+        Self {
+            action,
+            condition_values: ConditionValues::default(),
+            name: TargetName::AliasTarget(name),
+        }
     }
 
-    pub fn with_facts(self, facts: Facts<'a>) -> Self {
-        Self { facts, ..self }
+    pub fn with_condition_values(self, condition_values: ConditionValues<'a>) -> Self {
+        Self { condition_values, ..self }
     }
 
-    pub fn facts(&self) -> &Facts<'a> {
-        &self.facts
+    pub fn condition_values(&self) -> &ConditionValues<'a> {
+        &self.condition_values
     }
 
     pub fn is_key(&self) -> bool {
-        use Name::{AliasTarget, Ciphertext, Key, KeyOrPendingManagedKey};
+        use TargetName::{AliasTarget, Ciphertext, Key, KeyOrPendingManagedKey};
         matches!(self.name, Key { .. } | KeyOrPendingManagedKey(_) | Ciphertext(_) | AliasTarget(_))
     }
 
     /// Describes the target in words if it is the account or an alias.
     pub fn non_key_description(&self) -> Option<&'static str> {
         match self.name {
-            Name::Account => Some("*"),
-            Name::Alias { .. } => Some("the alias"),
+            TargetName::Account => Some("*"),
+            TargetName::Alias { .. } => Some("the alias"),
             _ => None,
         }
     }
 
     /// Returns whether the target is a key that the request may name by an alias.
-    pub fn takes_alias(&self) -> bool {
-        use Name::{AliasTarget, Key, KeyOrPendingManagedKey};
+    pub fn accepts_alias(&self) -> bool {
+        use TargetName::{AliasTarget, Key, KeyOrPendingManagedKey};
         matches!(self.name, Key { aliases: true, .. } | KeyOrPendingManagedKey(_) | AliasTarget(_))
     }
 }

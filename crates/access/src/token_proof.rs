@@ -17,7 +17,7 @@ const SEPARATOR: char = '~';
 /// The HMAC input. It need not name the session, because each session has its own secret.
 const MESSAGE: &[u8] = b"keystead bearer token";
 /// The first cluster version in which all members support proofs.
-const CLUSTER_VERSION: u32 = 10;
+const MIN_CLUSTER_VERSION: u32 = 10;
 
 /// Returns the bearer token of a session: the session token followed by the proof.
 pub fn bearer_token(session_token: &str, secret: &str) -> String {
@@ -25,8 +25,8 @@ pub fn bearer_token(session_token: &str, secret: &str) -> String {
 }
 
 /// Returns whether clients should send proofs: all members support them or this node requires them.
-pub fn is_wanted(region: &RegionServer) -> bool {
-    region.security.require_token_proof || region.view().cluster_version() >= CLUSTER_VERSION
+pub fn clients_should_send(region: &RegionServer) -> bool {
+    region.security.require_token_proof || region.view().cluster_version() >= MIN_CLUSTER_VERSION
 }
 
 /// Splits a bearer token into the session token and the optional proof.

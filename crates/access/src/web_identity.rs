@@ -16,8 +16,8 @@ use crate::conditions::{ConditionContext, RequestSource};
 use crate::request::WireRequest;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
 use crate::role_session::{
-    DEFAULT_SECONDS, SET_SOURCE_IDENTITY, SessionBuilder, TAG_SESSION, facts, holder,
-    managed_policies, policy, seconds, session_tags,
+    DEFAULT_DURATION_SECONDS, SET_SOURCE_IDENTITY, SessionBuilder, TAG_SESSION, condition_values,
+    holder, managed_policies, policy, seconds, session_tags,
 };
 use crate::sessions::{Provider, Session, SessionTag};
 
@@ -124,8 +124,10 @@ impl<'a> WebIdentity<'a> {
             return Err(messages::invalid_identity_token(why));
         }
         let asked = input.duration_seconds;
-        let duration_seconds =
-            claimed.seconds.map(|most| most.min(asked.unwrap_or(DEFAULT_SECONDS))).or(asked);
+        let duration_seconds = claimed
+            .seconds
+            .map(|most| most.min(asked.unwrap_or(DEFAULT_DURATION_SECONDS)))
+            .or(asked);
         let tag = |(key, value)| sts::Tag { key: Some(key), value: Some(value) };
         let request = sts::AssumeRoleRequest {
             role_arn: input.role_arn.clone(),
@@ -176,12 +178,12 @@ fn authorise(
         (SET_SOURCE_IDENTITY, request.source_identity.is_some()),
     ];
     for (action, _) in actions.into_iter().filter(|(_, wanted)| *wanted) {
-        let mut facts = facts(request, request.source_identity());
-        facts.set_claims(&claims);
+        let mut condition_values = condition_values(request, request.source_identity());
+        condition_values.set_claims(&claims);
         let resource = Resource {
             action,
-            facts,
-            by_grant: None,
+            condition_values,
+            authorising_grant: None,
             unused_days: None,
             requested: RequestedName::Role(arn.to_string()),
             owner: Some(arn.account),

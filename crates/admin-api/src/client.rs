@@ -26,11 +26,11 @@ use crate::proto;
 use crate::proto::root_of_trust_client::RootOfTrustClient;
 
 /// The timeout for connecting.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for a response: slightly longer than a node waits for other nodes.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum size of a response.
-const MAX_ANSWER: usize = 256 * 1024 * 1024;
+const MAX_RESPONSE_BYTES: usize = 256 * 1024 * 1024;
 
 /// The reason why an admin call failed.
 #[derive(Debug, thiserror::Error)]
@@ -104,7 +104,7 @@ impl RemoteNode {
             stream.set_nodelay(true)?;
             connector.connect(name, stream).await
         };
-        let connected = tokio::time::timeout(TIMEOUT, connecting).await;
+        let connected = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await;
         let connected = connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
         let unreachable =
             |cause| AdminClientError::Unreachable { address: self.address.clone(), cause };
@@ -142,7 +142,7 @@ impl AdminClient {
                 io::ErrorKind::PermissionDenied => AdminClientError::NotPermitted(path.to_owned()),
                 _ => AdminClientError::NoNode { path: path.to_owned(), cause },
             })?;
-            Self::over(stream, path.display().to_string()).await
+            Self::from_stream(stream, path.display().to_string()).await
         })
     }
 
@@ -153,8 +153,8 @@ impl AdminClient {
     pub fn connect_to(node: &RemoteNode) -> BoxFuture<'_, Result<Self, AdminClientError>> {
         Box::pin(async move {
             let (stream, first) = FirstByteNotifier::new(node.connect().await?);
-            let client = Self::over(stream, node.address.clone()).await?;
-            let heard = match tokio::time::timeout(TIMEOUT, first).await {
+            let client = Self::from_stream(stream, node.address.clone()).await?;
+            let heard = match tokio::time::timeout(CONNECT_TIMEOUT, first).await {
                 Ok(Ok(heard)) => heard,
                 Ok(Err(_)) => Err(io::ErrorKind::ConnectionReset.into()),
                 Err(_) => Err(io::ErrorKind::TimedOut.into()),
@@ -165,7 +165,7 @@ impl AdminClient {
         })
     }
 
-    async fn over<S>(stream: S, at: String) -> Result<Self, AdminClientError>
+    async fn from_stream<S>(stream: S, at: String) -> Result<Self, AdminClientError>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
@@ -176,14 +176,14 @@ impl AdminClient {
             async move { stream.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)) }
         });
         // The URL is used only for the `:authority` header.
-        let endpoint = Endpoint::from_static("http://admin").timeout(ANSWER_TIMEOUT);
+        let endpoint = Endpoint::from_static("http://admin").timeout(RESPONSE_TIMEOUT);
         let channel = endpoint
             .connect_with_connector(connector)
             .await
             .map_err(|cause| AdminClientError::Connection { at, cause })?;
         // A response may list all principals of a Region, or all grants on a key.
         let inner = proto::admin_client::AdminClient::new(channel.clone())
-            .max_decoding_message_size(MAX_ANSWER);
+            .max_decoding_message_size(MAX_RESPONSE_BYTES);
         Ok(Self { inner, root_of_trust: RootOfTrustClient::new(channel) })
     }
 
@@ -211,7 +211,7 @@ impl AdminClient {
     pub fn into_message<T>(
         answer: Result<tonic::Response<T>, tonic::Status>,
     ) -> Result<T, AdminClientError> {
-        Ok(answer.map_err(|status| failed(&status))?.into_inner())
+        Ok(answer.map_err(|status| status_to_error(&status))?.into_inner())
     }
 
     /// Returns the next message of a streaming response.
@@ -219,7 +219,7 @@ impl AdminClient {
     /// # Errors
     /// See [`AdminClient::into_message`].
     pub async fn next<T>(answers: &mut ResponseStream<T>) -> Result<Option<T>, AdminClientError> {
-        answers.message().await.map_err(|status| failed(&status))
+        answers.message().await.map_err(|status| status_to_error(&status))
     }
 
     /// Returns the status of the node and its Regions.
@@ -231,7 +231,7 @@ impl AdminClient {
     }
 }
 
-fn failed(status: &tonic::Status) -> AdminClientError {
+fn status_to_error(status: &tonic::Status) -> AdminClientError {
     // Only a locally created status has an error source, so a source means a failed connection.
     match (root_cause(status), status.code()) {
         (Some(cause), _) => AdminClientError::NoAnswer(cause),

@@ -6,7 +6,7 @@ use std::fmt;
 use crate::proto;
 use crate::proto::add_seal_request::Kind;
 
-macro_rules! hide {
+macro_rules! redact_debug {
     ($($message:ty),* $(,)?) => {$(
         impl fmt::Debug for $message {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -16,7 +16,7 @@ macro_rules! hide {
     )*};
 }
 
-hide![
+redact_debug![
     proto::CreateAccountResponse,
     proto::IssueNodeCertificateResponse,
     proto::CreateJoinTokenResponse,

@@ -24,7 +24,7 @@ pub fn decode<M: Message>(wire: Wire, body: &[u8]) -> Result<M, Error> {
                 .and_then(|message| json.end().map(|()| message));
             match read {
                 Ok(message) => message,
-                Err(error) => return Err(unreadable(&error, violations)),
+                Err(error) => return Err(decode_error(&error, violations)),
             }
         }
         Wire::Proto => {
@@ -51,7 +51,7 @@ pub fn encode<M: Message>(wire: Wire, message: &M) -> Bytes {
 }
 
 /// Returns the error for a body that cannot be decoded, without quoting the body.
-fn unreadable(error: &serde_json::Error, violations: Violations) -> Error {
+fn decode_error(error: &serde_json::Error, violations: Violations) -> Error {
     if let Some(too_many) = violations.item_limit_error() {
         return too_many;
     }

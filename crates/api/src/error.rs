@@ -44,7 +44,7 @@ impl Error {
     /// Returns the message, or else the cause, or else the description of the code.
     pub fn cause(&self) -> &str {
         let text = self.message().filter(|text| !text.is_empty());
-        text.or(self.cause).unwrap_or_else(|| self.code.meaning())
+        text.or(self.cause).unwrap_or_else(|| self.code.description())
     }
 
     /// The HTTP status.
@@ -131,7 +131,7 @@ macro_rules! error_codes {
             }
 
             /// Returns a description of the code, for errors without a message.
-            pub fn meaning(self) -> &'static str {
+            pub fn description(self) -> &'static str {
                 match self { $(Self::$name => $doc,)+ }
             }
 

@@ -191,7 +191,7 @@ pub fn alias_exists(arn: impl Display) -> Error {
 }
 
 /// The alias name lacks the prefix `alias/`.
-pub fn alias_prefix() -> Error {
+pub fn alias_prefix_missing() -> Error {
     let text = "Alias must start with the prefix \"alias/\". Please see \
                 https://docs.aws.amazon.com/kms/latest/developerguide/kms-alias.html";
     Error::new(ErrorCode::ValidationException, text)
@@ -267,7 +267,7 @@ pub fn message_type_not_supported(algorithm: impl Display, message_type: impl Di
 }
 
 /// The digest has the wrong length for the algorithm.
-pub fn digest_length(algorithm: impl Display) -> Error {
+pub fn invalid_digest_length(algorithm: impl Display) -> Error {
     let text = format!("Digest is invalid length for algorithm {algorithm}.");
     Error::new(ErrorCode::ValidationException, text)
 }
@@ -326,7 +326,7 @@ pub fn malformed_policy(reason: impl Display) -> Error {
 }
 
 /// The policy names a principal that does not exist.
-pub fn policy_principal() -> Error {
+pub fn invalid_policy_principal() -> Error {
     let text = "Policy contains a statement with one or more invalid principals.";
     Error::new(ErrorCode::MalformedPolicyDocumentException, text)
 }
@@ -354,7 +354,7 @@ pub fn tags_too_many() -> Error {
 }
 
 /// A tag contains an invalid character.
-pub fn tags_characters() -> Error {
+pub fn invalid_tag_characters() -> Error {
     let text = "Tag keys and values can have letters, numbers, spaces and + - = . _ : / @ only";
     Error::new(ErrorCode::TagException, text)
 }

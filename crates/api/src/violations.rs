@@ -8,9 +8,9 @@ use crate::shape::{EnumShape, ValueShape};
 use crate::wire::Wire;
 
 /// The maximum number of violations that an error lists. The rest are only counted.
-const MAX_LISTED: usize = 25;
+const MAX_LISTED_VIOLATIONS: usize = 25;
 /// How many characters of an offending value are shown.
-const MAX_SHOWN: usize = 256;
+const MAX_QUOTED_CHARS: usize = 256;
 
 /// The violations found so far, and the path of the value being checked.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ pub struct Violations {
     path: Vec<Segment>,
     count: usize,
     texts: Vec<String>,
-    fault: Option<&'static str>,
+    decode_failure: Option<&'static str>,
     /// The first member that exceeds the global limit on items.
     oversized_member: Option<&'static str>,
 }
@@ -41,7 +41,7 @@ impl Violations {
             path: Vec::new(),
             count: 0,
             texts: Vec::new(),
-            fault: None,
+            decode_failure: None,
             oversized_member: None,
         }
     }
@@ -102,21 +102,21 @@ impl Violations {
     }
 
     /// Records a violation if the length is outside the shape's limits.
-    pub(crate) fn length(&mut self, shape: &ValueShape, length: usize, text: Option<&str>) {
+    pub(crate) fn check_length(&mut self, shape: &ValueShape, length: usize, text: Option<&str>) {
         let length = i64::try_from(length).unwrap_or(i64::MAX);
-        self.limits(shape, "length", length, text);
+        self.check_limits(shape, "length", length, text);
     }
 
     /// Whether `items` exceeds `max`. If so, records the member, which needs no further checks.
-    pub(crate) fn exceeds_item_limit(&mut self, items: usize, most: usize) -> bool {
+    pub(crate) fn exceeds_item_limit(&mut self, items: usize, max: usize) -> bool {
         let member = self.path.iter().find_map(|segment| match segment {
             Segment::Member(name) => Some(*name),
             Segment::Item(_) => None,
         });
-        if items > most {
+        if items > max {
             self.oversized_member = self.oversized_member.or(member).or(Some(""));
         }
-        items > most
+        items > max
     }
 
     /// Returns the error for a member with too many items, if there is one.
@@ -133,27 +133,27 @@ impl Violations {
 
     /// Records a violation if the number is outside the shape's limits.
     pub(crate) fn number(&mut self, shape: &ValueShape, number: i32) {
-        self.limits(shape, "value", number.into(), Some(&number.to_string()));
+        self.check_limits(shape, "value", number.into(), Some(&number.to_string()));
     }
 
     /// Records a violation if the text does not match the shape's pattern.
-    pub(crate) fn pattern(&mut self, shape: &ValueShape, text: &str) {
+    pub(crate) fn check_pattern(&mut self, shape: &ValueShape, text: &str) {
         if let Some(pattern) = shape.pattern.filter(|pattern| !pattern.matches(text)) {
-            let subject = subject(shape, Some(text));
+            let subject = describe_value(shape, Some(text));
             let constraint = pattern.text;
             self.record(&subject, format_args!("satisfy regular expression pattern: {constraint}"));
         }
     }
 
     /// Records that a timestamp is out of range.
-    pub(crate) fn timestamp(&mut self) {
+    pub(crate) fn invalid_timestamp(&mut self) {
         self.record("Value", format_args!("be a timestamp of the years 1 to 9999"));
     }
 
     /// Records why decoding fails, and returns the deserializer's error.
-    pub(crate) fn fail<E: serde::de::Error>(&mut self, fault: &'static str) -> E {
-        self.fault = Some(fault);
-        E::custom(fault)
+    pub(crate) fn fail<E: serde::de::Error>(&mut self, decode_failure: &'static str) -> E {
+        self.decode_failure = Some(decode_failure);
+        E::custom(decode_failure)
     }
 
     /// Returns a message that says why and where decoding failed.
@@ -163,25 +163,25 @@ impl Violations {
 
     /// Like `into_decode_error`, but uses the decoder's reason `other` if none was recorded.
     pub(crate) fn into_decode_error_or(self, other: Option<&'static str>) -> String {
-        let fault = self.fault.or(other).unwrap_or("Unexpected type of value");
+        let decode_failure = self.decode_failure.or(other).unwrap_or("Unexpected type of value");
         if self.path.is_empty() {
             return "The request body must be one JSON object.".to_owned();
         }
-        format!("{fault} at '{}'.", Path(&self.path))
+        format!("{decode_failure} at '{}'.", Path(&self.path))
     }
 
-    fn limits(&mut self, shape: &ValueShape, what: &str, actual: i64, text: Option<&str>) {
+    fn check_limits(&mut self, shape: &ValueShape, what: &str, actual: i64, text: Option<&str>) {
         let low = shape.min.filter(|min| actual < *min).map(|min| ("greater", min));
         let high = shape.max.filter(|max| actual > *max).map(|max| ("less", max));
         if let Some((side, limit)) = low.or(high) {
-            let subject = subject(shape, text);
+            let subject = describe_value(shape, text);
             self.record(&subject, format_args!("have {what} {side} than or equal to {limit}"));
         }
     }
 
     fn record(&mut self, subject: &str, constraint: fmt::Arguments<'_>) {
         self.count += 1;
-        if self.texts.len() < MAX_LISTED {
+        if self.texts.len() < MAX_LISTED_VIOLATIONS {
             let path = Path(&self.path);
             self.texts.push(format!(
                 "{subject} at '{path}' failed to satisfy constraint: Member must {constraint}"
@@ -191,7 +191,7 @@ impl Violations {
 }
 
 /// Returns `Value 'x'`, or only `Value` if the value is hidden.
-fn subject(shape: &ValueShape, text: Option<&str>) -> String {
+fn describe_value(shape: &ValueShape, text: Option<&str>) -> String {
     match text {
         Some(text) if !shape.hidden() => quote_value(text),
         _ => "Value".to_owned(),
@@ -202,7 +202,7 @@ fn subject(shape: &ValueShape, text: Option<&str>) -> String {
 fn quote_value(text: &str) -> String {
     let mut out = "Value '".to_owned();
     for (index, next) in text.chars().enumerate() {
-        if index == MAX_SHOWN {
+        if index == MAX_QUOTED_CHARS {
             out.push_str("...");
             break;
         }

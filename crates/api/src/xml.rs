@@ -12,10 +12,15 @@ impl Xml {
 
     /// Writes an element whose children `content` writes.
     pub fn element(&mut self, name: &'static str, content: impl FnOnce(&mut Self)) {
-        self.tagged(name, None, content);
+        self.element_in_namespace(name, None, content);
     }
 
-    fn tagged(&mut self, name: &str, namespace: Option<&str>, content: impl FnOnce(&mut Self)) {
+    fn element_in_namespace(
+        &mut self,
+        name: &str,
+        namespace: Option<&str>,
+        content: impl FnOnce(&mut Self),
+    ) {
         self.0.push('<');
         self.0.push_str(name);
         if let Some(namespace) = namespace {
@@ -58,9 +63,9 @@ pub fn reply(
     result: Option<impl FnOnce(&mut Xml)>,
 ) -> String {
     let mut xml = Xml::default();
-    xml.tagged(&format!("{action}Response"), Some(namespace), |xml| {
+    xml.element_in_namespace(&format!("{action}Response"), Some(namespace), |xml| {
         if let Some(result) = result {
-            xml.tagged(&format!("{action}Result"), None, result);
+            xml.element_in_namespace(&format!("{action}Result"), None, result);
         }
         xml.element("ResponseMetadata", |xml| xml.text("RequestId", request_id));
     });
@@ -70,7 +75,7 @@ pub fn reply(
 /// Builds an error response. `sender` says whether the client is at fault.
 pub fn error(namespace: &str, code: &str, message: &str, request_id: &str, sender: bool) -> String {
     let mut xml = Xml::default();
-    xml.tagged("ErrorResponse", Some(namespace), |xml| {
+    xml.element_in_namespace("ErrorResponse", Some(namespace), |xml| {
         xml.element("Error", |xml| {
             xml.text("Type", if sender { "Sender" } else { "Receiver" });
             xml.text("Code", code);

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use keystead_api::query::{FaultCode, WRAPPED_EMPTY};
+use keystead_api::query::{EMPTY_RESULT_RESPONSES, FaultCode};
 use keystead_api::shape::{Kind, MessageShape, ValueShape};
 use keystead_api::{ErrorCode, OperationShape, iam_operations, operations, sts_operations};
 use serde_json::{Map, Value};
@@ -69,7 +69,7 @@ fn iam_result_wrappers_match_the_model_and_empty_lists_are_emitted() {
     for OperationShape { name, output, .. } in iam_operations() {
         let members = output().members;
         let result = Value::from(format!("{name}Result"));
-        let plain = members.is_empty() && !WRAPPED_EMPTY.contains(&output().name);
+        let plain = members.is_empty() && !EMPTY_RESULT_RESPONSES.contains(&output().name);
         let wrapped = if plain { Value::Null } else { result };
         assert_eq!(model[*name]["result"], wrapped, "{name}");
         for member in members {

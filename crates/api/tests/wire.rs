@@ -26,7 +26,7 @@ fn violations<M: Message>(result: Result<M, Error>) -> String {
 
 /// The text of a `SerializationException`.
 #[track_caller]
-fn unreadable<M: Message>(body: &str) -> String {
+fn serialization_error<M: Message>(body: &str) -> String {
     let error = json::<M>(body).unwrap_err();
     assert_eq!(error.code(), ErrorCode::SerializationException, "{body}: {error}");
     error.message().unwrap().to_owned()
@@ -244,11 +244,11 @@ fn errors_truncate_and_escape_values() {
 #[test]
 fn malformed_and_non_object_bodies_are_rejected() {
     for body in [" ", "{", "{}{}", "{\"KeyId\":\"\\ud800\"}", "nul", "{\"KeyId\":\"a\",}"] {
-        let text = unreadable::<kms::EncryptRequest>(body);
+        let text = serialization_error::<kms::EncryptRequest>(body);
         assert!(text.starts_with("The request body is not valid JSON: line 1"), "{text}");
     }
     for body in ["[]", "null", "1", "\"KeyId\""] {
-        let text = unreadable::<kms::EncryptRequest>(body);
+        let text = serialization_error::<kms::EncryptRequest>(body);
         assert_eq!(text, "The request body must be one JSON object.", "{body}");
     }
     assert!(decode::<kms::EncryptRequest>(Wire::AwsJson, b"{\"KeyId\":\"\xff\"}").is_err());
@@ -276,12 +276,12 @@ fn type_errors_report_the_field_path() {
         (r#"{"GrantTokens":[null]}"#, "grantTokens.1.member"),
         (r#"{"EncryptionAlgorithm":1}"#, "encryptionAlgorithm"),
     ] {
-        let text = unreadable::<kms::EncryptRequest>(body);
+        let text = serialization_error::<kms::EncryptRequest>(body);
         assert_eq!(text, format!("Unexpected type of value at '{place}'."));
     }
     for number in ["2147483648", "1.5", "1e3", "\"1\""] {
         let body = format!(r#"{{"NumberOfBytes":{number}}}"#);
-        let text = unreadable::<kms::GenerateRandomRequest>(&body);
+        let text = serialization_error::<kms::GenerateRandomRequest>(&body);
         assert_eq!(text, "Unexpected type of value at 'numberOfBytes'.");
     }
 }
@@ -290,22 +290,22 @@ fn type_errors_report_the_field_path() {
 fn base64_is_strict() {
     for blob in ["YQ", "YQ==\\n", "YR==", "YQ=", "Y Q==", "YQ-_", "===="] {
         let body = format!(r#"{{"KeyId":"k","Plaintext":"{blob}"}}"#);
-        let text = unreadable::<kms::EncryptRequest>(&body);
+        let text = serialization_error::<kms::EncryptRequest>(&body);
         assert_eq!(text, "Invalid base64 at 'plaintext'.", "{blob}");
     }
 }
 
 #[test]
 fn duplicate_keys_are_rejected() {
-    let text = unreadable::<kms::EncryptRequest>(r#"{"KeyId":"a","KeyId":"a"}"#);
+    let text = serialization_error::<kms::EncryptRequest>(r#"{"KeyId":"a","KeyId":"a"}"#);
     assert_eq!(text, "Duplicate member at 'keyId'.");
-    let text = unreadable::<kms::EncryptRequest>(r#"{"KeyId":null,"KeyId":"a"}"#);
+    let text = serialization_error::<kms::EncryptRequest>(r#"{"KeyId":null,"KeyId":"a"}"#);
     assert_eq!(text, "Duplicate member at 'keyId'.");
     let body = r#"{"EncryptionContext":{"a":"1","\u0061":"2"}}"#;
-    let text = unreadable::<kms::EncryptRequest>(body);
+    let text = serialization_error::<kms::EncryptRequest>(body);
     assert_eq!(text, "Duplicate key at 'encryptionContext'.");
     let body = r#"{"KeyId":"k","Tags":[{"TagKey":"a","TagKey":"b","TagValue":""}]}"#;
-    let text = unreadable::<kms::TagResourceRequest>(body);
+    let text = serialization_error::<kms::TagResourceRequest>(body);
     assert_eq!(text, "Duplicate member at 'tags.1.member.tagKey'.");
 }
 
@@ -420,7 +420,7 @@ prop_compose! {
     }
 }
 
-fn survives_both_wires<M: Message + PartialEq>(message: &M) {
+fn assert_round_trips<M: Message + PartialEq>(message: &M) {
     for wire in [Wire::AwsJson, Wire::Proto] {
         let bytes = encode(wire, message);
         assert_eq!(decode::<M>(wire, &bytes).as_ref(), Ok(message), "{bytes:?}");
@@ -430,15 +430,15 @@ fn survives_both_wires<M: Message + PartialEq>(message: &M) {
 proptest! {
     #[test]
     fn messages_round_trip_in_json_and_protobuf(key in create_key(), import in import()) {
-        survives_both_wires(&key);
-        survives_both_wires(&import);
+        assert_round_trips(&key);
+        assert_round_trips(&import);
     }
 
     #[test]
     fn encryption_contexts_round_trip_in_json_and_protobuf(
         context in proptest::collection::btree_map(any::<String>(), any::<String>(), 0..5),
     ) {
-        survives_both_wires(&kms::EncryptRequest {
+        assert_round_trips(&kms::EncryptRequest {
             encryption_context: context,
             ..encrypt_request()
         });

@@ -117,7 +117,7 @@ pub async fn run(command: AccountCommand) -> Result<()> {
                     json!({ "AccountId": found.id, "Status": status, "Created": created })
                 })
                 .collect();
-            output::rows_of(output, "Accounts", &["AccountId", "Status", "Created"], rows)
+            output::print_rows(output, "Accounts", &["AccountId", "Status", "Created"], rows)
         }
     }
 }

@@ -59,14 +59,14 @@ pub async fn run(arguments: ApplyArguments) -> Result<()> {
     let mut client = arguments.node.connect().await?;
     let mut plan = arguments.request_plan(&mut client, &state).await?;
     loop {
-        show(&plan)?;
+        show_plan(&plan)?;
         if plan.steps.is_empty() || arguments.plan {
             return Ok(());
         }
         match arguments.mass_deletion(&plan) {
             Some(deleted) if arguments.deletions == Some(deleted) => {}
             Some(deleted) => confirm_deletions(deleted, plan.entities).await?,
-            None if arguments.yes || confirmed().await? => {}
+            None if arguments.yes || confirm_plan().await? => {}
             None => bail!("nothing was changed"),
         }
         match arguments.apply_plan(&mut client, &state, &plan).await {
@@ -78,7 +78,7 @@ pub async fn run(arguments: ApplyArguments) -> Result<()> {
             Err(ApplyError::Other(error)) => return Err(error),
         }
         if arguments.yes {
-            show(&plan)?;
+            show_plan(&plan)?;
             bail!("the plan has changed; review it and run the command again");
         }
     }
@@ -160,7 +160,7 @@ fn format_steps(steps: usize) -> String {
     if steps == 1 { "1 step".to_owned() } else { format!("{steps} steps") }
 }
 
-fn show(plan: &PlanDeclaredResponse) -> Result<()> {
+fn show_plan(plan: &PlanDeclaredResponse) -> Result<()> {
     for warning in &plan.warnings {
         eprint_line(&format!("warning: {warning}"));
     }
@@ -212,7 +212,7 @@ async fn confirm_deletions(deleted: usize, of: u32) -> Result<()> {
 }
 
 /// Asks the operator at the terminal to confirm the plan.
-async fn confirmed() -> Result<bool> {
+async fn confirm_plan() -> Result<bool> {
     if !std::io::stdin().is_terminal() {
         bail!(
             "cannot ask for confirmation without a terminal; use --yes to apply this plan, or \

@@ -24,23 +24,24 @@ impl Credentials {
     /// profile of the shared credentials file. Roles are assumed at `endpoint`, unless
     /// `AWS_ENDPOINT_URL_STS` is set.
     pub async fn find(endpoint: &Uri) -> Result<Self> {
-        if let Some(access_key_id) = variable("AWS_ACCESS_KEY_ID") {
-            let secret = variable("AWS_SECRET_ACCESS_KEY");
+        if let Some(access_key_id) = non_empty_env_var("AWS_ACCESS_KEY_ID") {
+            let secret = non_empty_env_var("AWS_SECRET_ACCESS_KEY");
             return Ok(Self {
                 access_key_id,
                 secret_access_key: secret
                     .context("AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not")?
                     .into(),
-                session_token: variable("AWS_SESSION_TOKEN").map(Into::into),
+                session_token: non_empty_env_var("AWS_SESSION_TOKEN").map(Into::into),
             });
         }
         if let Some((role_arn, file)) =
-            variable("AWS_ROLE_ARN").zip(variable("AWS_WEB_IDENTITY_TOKEN_FILE"))
+            non_empty_env_var("AWS_ROLE_ARN").zip(non_empty_env_var("AWS_WEB_IDENTITY_TOKEN_FILE"))
         {
             let role = RoleArguments::from_environment(role_arn, endpoint.clone())?;
             return Self::read(&role.assume_with_file(Path::new(&file)).await?);
         }
-        let name = variable("AWS_PROFILE").or_else(|| variable("AWS_DEFAULT_PROFILE"));
+        let name =
+            non_empty_env_var("AWS_PROFILE").or_else(|| non_empty_env_var("AWS_DEFAULT_PROFILE"));
         if let Some(found) = profile::read_profile(name.as_deref().unwrap_or("default"))? {
             return Self::read(&found);
         }
@@ -69,6 +70,6 @@ impl Credentials {
 }
 
 /// Returns an environment variable, unless it is unset or empty.
-fn variable(name: &str) -> Option<String> {
+fn non_empty_env_var(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }

@@ -19,7 +19,9 @@ use keystead_types::{UnixMillis, lower_hex};
 use serde_json::json;
 
 use crate::config::Config;
-use crate::explain::{CORRECTED, CORRECTED_COLUMNS, corrected, section};
+use crate::explain::{
+    CORRECTED_COLUMNS, CORRECTED_HEADING, corrected_statement_row, print_section,
+};
 use crate::output::{self, Output, line};
 use crate::region::RegionArguments;
 use crate::secret::{SecretArguments, confirmed, eprint_line};
@@ -27,7 +29,7 @@ use crate::server::{ConfigArguments, ensure_join_secret, member};
 use crate::{logging, serve};
 
 /// The timeout of a test restore. The node makes no other backup while one runs.
-const REHEARSAL_LIMIT: Duration = Duration::from_secs(3600);
+const REHEARSAL_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The number of bytes between two progress messages.
 const PROGRESS_BYTES: u64 = 64 << 20;
 
@@ -145,7 +147,7 @@ pub async fn run(command: BackupCommand) -> Result<()> {
             check_policies(&opening, &file, output)
         }
         BackupCommand::Restore { opening, file, yes } => restore(&opening, &file, yes).await,
-        BackupCommand::Schedule { region, output } => schedule(&region, output).await,
+        BackupCommand::Schedule { region, output } => show_schedule(&region, output).await,
         BackupCommand::Rehearse { config, file } => rehearse(&config, &file).await,
     }
 }
@@ -190,7 +192,7 @@ async fn write_parts(mut parts: ResponseStream<proto::BackupPart>, path: &Path) 
     Ok(bytes)
 }
 
-async fn schedule(region: &RegionArguments, shown: Output) -> Result<()> {
+async fn show_schedule(region: &RegionArguments, shown: Output) -> Result<()> {
     let request = proto::BackupScheduleRequest { region: region.name() };
     let answer = region.node.connect().await?.root_of_trust().backup_schedule(request).await;
     let found = AdminClient::into_message(answer)?;
@@ -224,7 +226,7 @@ async fn rehearse(arguments: &ConfigArguments, path: &Path) -> Result<()> {
     fs::create_dir_all(&scratch).with_context(|| format!("make {}", scratch.display()))?;
     let unfinished = scratch.clone();
     std::thread::spawn(move || {
-        std::thread::sleep(REHEARSAL_LIMIT);
+        std::thread::sleep(REHEARSAL_TIMEOUT);
         drop(fs::remove_dir_all(unfinished));
         eprint_line("it took longer than an hour");
         std::process::exit(1);
@@ -312,7 +314,7 @@ fn compare(opening: &OpeningArguments, paths: [&Path; 2], shown: Output) -> Resu
             "The backups end at log indexes {one} and {other}: the changes in between are listed, too."
         ));
     }
-    section("Differences", &["Kind", "Difference", "Name"], &rows)
+    print_section("Differences", &["Kind", "Difference", "Name"], &rows)
 }
 
 fn check_policies(opening: &OpeningArguments, path: &Path, shown: Output) -> Result<()> {
@@ -320,12 +322,20 @@ fn check_policies(opening: &OpeningArguments, path: &Path, shown: Output) -> Res
     let (_, view, _) = backup.read(&[seal])?;
     let found = corrected_statements(&view).into_iter();
     let found: Vec<_> = found
-        .map(|one| corrected(&one.policy, one.statement, one.sid, one.change, &one.principals))
+        .map(|one| {
+            corrected_statement_row(
+                &one.policy,
+                one.statement,
+                one.sid,
+                one.change,
+                &one.principals,
+            )
+        })
         .collect();
     if shown == Output::Json {
         return output::object(true, &json!({ "CorrectedStatements": found }));
     }
-    section(CORRECTED, &CORRECTED_COLUMNS, &found)
+    print_section(CORRECTED_HEADING, &CORRECTED_COLUMNS, &found)
 }
 
 async fn restore(opening: &OpeningArguments, path: &Path, yes: bool) -> Result<()> {
@@ -343,16 +353,16 @@ async fn restore(opening: &OpeningArguments, path: &Path, yes: bool) -> Result<(
         bail!("the backup is of Region {}, the configuration of {}", about.region, config.region);
     }
     let seal = opening.secrets.open(&config.seals, &about.sealed_roots, about.cluster)?;
-    let remains = RecoverySource::of_backup(backup, &[seal])?;
-    ensure_members_stopped(&config, &remains).await?;
-    print_recovery_notice(&remains, "the backup");
+    let source = RecoverySource::from_backup(backup, &[seal])?;
+    ensure_members_stopped(&config, &source).await?;
+    print_recovery_notice(&source, "the backup");
     eprint_line(
         "The cluster that it is of must be gone for good: two of them would contradict each other.",
     );
     if !yes && !confirmed("Restore it?")? {
         bail!("nothing was changed");
     }
-    restore_data_dir(&config, remains)
+    restore_data_dir(&config, source)
 }
 
 /// Runs `keystead cluster recover`.
@@ -371,9 +381,9 @@ pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
     })?;
     let roots = &format.sealed_roots;
     let seal = opening.secrets.open(&config.seals, roots, format.cluster_id)?;
-    let remains = RecoverySource::of_folder(&config.data_dir, &format, &[seal])?;
-    ensure_members_stopped(&config, &remains).await?;
-    print_recovery_notice(&remains, "this node");
+    let source = RecoverySource::from_data_dir(&config.data_dir, &format, &[seal])?;
+    ensure_members_stopped(&config, &source).await?;
+    print_recovery_notice(&source, "this node");
     eprint_line(
         "Continue only if the disks of a majority of the nodes are lost. Other nodes can join",
     );
@@ -381,12 +391,12 @@ pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
     if !yes && !confirmed("Make this node the only member of the cluster?")? {
         bail!("nothing was changed");
     }
-    restore_data_dir(&config, remains)
+    restore_data_dir(&config, source)
 }
 
 /// Fails if members of the old cluster are still running.
-async fn ensure_members_stopped(config: &Config, remains: &RecoverySource) -> Result<()> {
-    let living = remains.live_members(&config.cluster.seeds).await;
+async fn ensure_members_stopped(config: &Config, source: &RecoverySource) -> Result<()> {
+    let living = source.live_members(&config.cluster.seeds).await;
     if living.is_empty() {
         return Ok(());
     }
@@ -399,12 +409,12 @@ async fn ensure_members_stopped(config: &Config, remains: &RecoverySource) -> Re
 }
 
 /// Prints where the recovered state ends and which later changes are lost.
-fn print_recovery_notice(remains: &RecoverySource, what: &str) {
-    let view = remains.view();
+fn print_recovery_notice(source: &RecoverySource, what: &str) {
+    let view = source.view();
     let (index, clock) = (view.applied(), view.clock());
     eprint_line(&format!("The state of {what} ends at log index {index}, {clock}."));
-    if remains.committed_index() < index {
-        let committed_index = remains.committed_index();
+    if source.committed_index() < index {
+        let committed_index = source.committed_index();
         eprint_line(&format!("It is known to be acknowledged up to index {committed_index}."));
     }
     eprint_line("");
@@ -421,7 +431,7 @@ fn print_recovery_notice(remains: &RecoverySource, what: &str) {
 /// A configured seal that does not exist yet is created.
 fn usable_seals(config: &Config, roots: &[SealedRoot]) -> Result<Vec<Seal>> {
     let (mut seals, mut failures) = (Vec::new(), Vec::new());
-    for opened in config.seals.open_or_make(roots, true) {
+    for opened in config.seals.open_or_create(roots, true) {
         match opened {
             Ok(seal) => {
                 if !roots.iter().any(|root| seal.matches(root)) {
@@ -445,12 +455,12 @@ fn usable_seals(config: &Config, roots: &[SealedRoot]) -> Result<Vec<Seal>> {
     Ok(seals)
 }
 
-fn restore_data_dir(config: &Config, remains: RecoverySource) -> Result<()> {
-    let clock: UnixMillis = remains.view().clock();
-    let seals = usable_seals(config, remains.view().sealed_roots())?;
+fn restore_data_dir(config: &Config, source: RecoverySource) -> Result<()> {
+    let clock: UnixMillis = source.view().clock();
+    let seals = usable_seals(config, source.view().sealed_roots())?;
     ensure_join_secret(config)?;
     let Recovered { node, incarnation, former } =
-        remains.recover_into(&config.data_dir, member(config, None), &seals)?;
+        source.recover_into(&config.data_dir, member(config, None), &seals)?;
     line(&format!("{} continues from {clock} as node {node},", config.region))?;
     line(&format!(
         "in incarnation {incarnation}. Start it with `keystead server`; let new nodes join it."

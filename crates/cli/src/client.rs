@@ -45,8 +45,8 @@ impl Client {
 
     /// Calls a KMS operation on a new connection.
     pub async fn call(&self, operation: &str, input: &Value) -> Result<Value> {
-        let request = self.request(operation, serde_json::to_vec(input)?)?;
-        self.output(exchange(&self.endpoint, request).await?)
+        let request = self.kms_request(operation, serde_json::to_vec(input)?)?;
+        self.parse_response(exchange(&self.endpoint, request).await?)
     }
 
     /// Calls a KMS operation on a pooled connection, without a timeout.
@@ -56,15 +56,15 @@ impl Client {
         operation: &str,
         input: &Value,
     ) -> Result<Value> {
-        let mut request = self.request(operation, serde_json::to_vec(input)?)?;
+        let mut request = self.kms_request(operation, serde_json::to_vec(input)?)?;
         let mut url = self.endpoint.clone().into_parts();
         url.path_and_query = request.uri().path_and_query().cloned();
         *request.uri_mut() = url.try_into().context("the endpoint needs https:// or http://")?;
         let response = pool.send(request, MAX_RESPONSE_BYTES).await;
-        self.output(response.with_context(|| format!("call {}", self.endpoint))?)
+        self.parse_response(response.with_context(|| format!("call {}", self.endpoint))?)
     }
 
-    fn output(&self, (status, body): (u16, Bytes)) -> Result<Value> {
+    fn parse_response(&self, (status, body): (u16, Bytes)) -> Result<Value> {
         if status == 200 {
             return if body.is_empty() {
                 Ok(Value::Null)
@@ -96,17 +96,17 @@ impl Client {
         let common = [("Action", action), ("Version", "2011-06-15")];
         let body = form(common.into_iter().chain(fields.iter().copied()));
         let content = [("content-type", "application/x-www-form-urlencoded; charset=utf-8")];
-        let request = self.signed("sts", &content, body.into_bytes())?;
+        let request = self.signed_request("sts", &content, body.into_bytes())?;
         web_identity::call_sts(&self.endpoint, request).await
     }
 
-    fn request(&self, operation: &str, body: Vec<u8>) -> Result<Request<Full<Bytes>>> {
+    fn kms_request(&self, operation: &str, body: Vec<u8>) -> Result<Request<Full<Bytes>>> {
         let target = format!("TrentService.{operation}");
         let headers = [("content-type", "application/x-amz-json-1.1"), ("x-amz-target", &target)];
-        self.signed("kms", &headers, body)
+        self.signed_request("kms", &headers, body)
     }
 
-    fn signed(
+    fn signed_request(
         &self,
         service: &str,
         content: &[(&'static str, &str)],

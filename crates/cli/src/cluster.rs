@@ -163,7 +163,7 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
             line(&AdminClient::into_message(answer)?.token)
         }
         ClusterCommand::RotateAuthority { node } => rotate_authority(&node).await,
-        ClusterCommand::IssueNodeCert { node } => issue(&node).await,
+        ClusterCommand::IssueNodeCert { node } => issue_node_cert(&node).await,
     }
 }
 
@@ -202,7 +202,7 @@ async fn init(
             config.data_dir.display()
         );
     }
-    let mut seals = config.seals.open_or_make(&[], true).collect::<Result<Vec<_>, _>>()?;
+    let mut seals = config.seals.open_or_create(&[], true).collect::<Result<Vec<_>, _>>()?;
     let mut divided = Vec::new();
     if let Some((needed, count)) = new.shares {
         let (seal, shares) = shares::create(needed, count)?;
@@ -281,12 +281,12 @@ async fn join(arguments: JoinArguments) -> Result<()> {
         let admission = read_admission(&text).with_context(|| {
             format!("{} is not the output of `keystead cluster issue-node-cert`", path.display())
         })?;
-        cluster::admit_self(&config.region, &config.data_dir, &config.seals, admission)?;
+        cluster::join_with_admission(&config.region, &config.data_dir, &config.seals, admission)?;
     } else {
         let file = arguments.secret_file.as_deref().or(config.cluster.join_secret.as_deref());
         let ticket =
             ticket(file.context("no join secret: use --secret-file or set cluster.join_secret")?)?;
-        if !ticket.secret.is_of_token() {
+        if !ticket.secret.is_token() {
             config.seals.open_any(&[]).context("open the seal of the cluster")?;
         }
         let seeds =
@@ -387,7 +387,7 @@ async fn rotate_authority(node: &NodeArguments) -> Result<()> {
     }
 }
 
-async fn issue(node: &NodeArguments) -> Result<()> {
+async fn issue_node_cert(node: &NodeArguments) -> Result<()> {
     let request = proto::IssueNodeCertificateRequest::default();
     let answer = node.connect().await?.api().issue_node_certificate(request).await;
     let made = AdminClient::into_message(answer)?;

@@ -40,7 +40,7 @@ pub fn config(command: ConfigCommand) -> Result<()> {
             }
             let files = files.filter(|path| path.exists()).map(Path::to_owned).collect();
             let files = AutomaticSeals { files, ..AutomaticSeals::default() };
-            files.open_or_make(&[], false).try_for_each(|seal| seal.map(drop))?;
+            files.open_or_create(&[], false).try_for_each(|seal| seal.map(drop))?;
             tls(&config)?;
             operator_tls(&config)?;
             let secret = config.cluster.join_secret.as_deref().filter(|path| path.exists());

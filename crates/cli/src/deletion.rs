@@ -12,7 +12,7 @@ use crate::exchange::ServiceError;
 use crate::output;
 
 /// A key that was used within this time is probably still needed.
-const RECENT_MS: u64 = 30 * UnixMillis::DAY;
+const RECENT_USE_MS: u64 = 30 * UnixMillis::DAY;
 
 /// Schedules the deletion of a key. Asks for confirmation unless `agreed` is set.
 pub async fn schedule(
@@ -25,7 +25,7 @@ pub async fn schedule(
     let mut input = Map::new();
     input.insert("KeyId".into(), key_id.into());
     let mut notes = std::io::stderr();
-    for note in last_use(client, &input).await? {
+    for note in last_usage_notes(client, &input).await? {
         writeln!(notes, "{}", output::escaped(&note))?;
     }
     if !agreed {
@@ -54,7 +54,7 @@ pub async fn schedule(
 }
 
 /// Returns messages about the key's last use.
-async fn last_use(client: &Client, input: &Map<String, Value>) -> Result<Vec<String>> {
+async fn last_usage_notes(client: &Client, input: &Map<String, Value>) -> Result<Vec<String>> {
     let answer = match client.call("GetKeyLastUsage", &Value::Object(input.clone())).await {
         Ok(answer) => answer,
         // A caller who may delete a key may still lack permission for GetKeyLastUsage.
@@ -70,7 +70,7 @@ async fn last_use(client: &Client, input: &Map<String, Value>) -> Result<Vec<Str
     };
     let operation = last["Operation"].as_str().unwrap_or_default();
     let mut notes = vec![format!("The key was last used at {at} by {operation}.")];
-    if at.plus(RECENT_MS) > now() {
+    if at.plus(RECENT_USE_MS) > now() {
         let text = "WARNING: that is less than 30 days ago. Nothing that was encrypted under the \
                     key can be decrypted once it is deleted.";
         notes.push(text.into());

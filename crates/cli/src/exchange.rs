@@ -139,7 +139,7 @@ pub fn tls_config() -> Result<rustls::ClientConfig> {
             let path = Path::new(&path);
             let failed = || format!("read AWS_CA_BUNDLE {}", path.display());
             for certificate in CertificateDer::pem_file_iter(path).with_context(failed)? {
-                let certificate = certificate.map_err(|error| anyhow!(pem::problem(&error)));
+                let certificate = certificate.map_err(|error| anyhow!(pem::describe_error(&error)));
                 roots.add(certificate.with_context(failed)?)?;
             }
             ensure!(!roots.is_empty(), "AWS_CA_BUNDLE {} has no certificate", path.display());

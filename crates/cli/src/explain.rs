@@ -182,7 +182,15 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
     let corrected: Vec<Value> = response
         .corrected
         .into_iter()
-        .map(|one| corrected(&one.policy, one.statement, one.sid, &one.change, &one.principals))
+        .map(|one| {
+            corrected_statement_row(
+                &one.policy,
+                one.statement,
+                one.sid,
+                &one.change,
+                &one.principals,
+            )
+        })
         .collect();
     let published: Vec<Value> = response.publishing_aliases.iter().map(publishing_alias).collect();
     let settings: Vec<Value> = response
@@ -204,13 +212,13 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
     }
     let days = arguments.older_than / DAY_MS;
     let access_keys = ["AccessKeyId", "Owner", "AgeDays", "Status"];
-    section("Keys that are open to everybody", &["KeyArn", "Statement", "Sid"], &open)?;
+    print_section("Keys that are open to everybody", &["KeyArn", "Statement", "Sid"], &open)?;
     output::text("")?;
-    section(&format!("Access keys older than {days} days"), &access_keys, &old)?;
+    print_section(&format!("Access keys older than {days} days"), &access_keys, &old)?;
     output::text("")?;
-    section("Access keys of roots", &access_keys, &root)?;
+    print_section("Access keys of roots", &access_keys, &root)?;
     output::text("")?;
-    section(CORRECTED, &CORRECTED_COLUMNS, &corrected)?;
+    print_section(CORRECTED_HEADING, &CORRECTED_COLUMNS, &corrected)?;
     // Omit these sections if empty: older nodes never report them, so "none" could be wrong.
     for (title, columns, rows) in [
         ("Published keys", &["KeyArn", "AliasName", "Since"][..], &published),
@@ -218,7 +226,7 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
     ] {
         if !rows.is_empty() {
             output::text("")?;
-            section(title, columns, rows)?;
+            print_section(title, columns, rows)?;
         }
     }
     Ok(())
@@ -230,13 +238,13 @@ fn publishing_alias(alias: &proto::PublishingAlias) -> Value {
 }
 
 /// The heading for statements that this release evaluates differently from the first release.
-pub(crate) const CORRECTED: &str = "Statements that the first release read otherwise";
+pub(crate) const CORRECTED_HEADING: &str = "Statements that the first release read otherwise";
 
 pub(crate) const CORRECTED_COLUMNS: [&str; 5] =
     ["Policy", "Statement", "Sid", "Change", "Principals"];
 
 /// Returns the row for a statement whose evaluation has changed.
-pub(crate) fn corrected(
+pub(crate) fn corrected_statement_row(
     policy: &str,
     statement: u32,
     sid: Option<String>,
@@ -338,7 +346,7 @@ fn access_key(key: &proto::AccessKey) -> Value {
     })
 }
 
-pub(crate) fn section(title: &str, columns: &[&str], rows: &[Value]) -> Result<()> {
+pub(crate) fn print_section(title: &str, columns: &[&str], rows: &[Value]) -> Result<()> {
     if rows.is_empty() {
         return output::text(&format!("{title}: none."));
     }

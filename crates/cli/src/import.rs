@@ -29,7 +29,7 @@ use crate::output;
 const MAX_FILE_BYTES: usize = 16 * 1024;
 const STANDARD_INPUT: &str = "-";
 /// The first byte of PKCS#8 in DER and in BER.
-const SEQUENCE: u8 = 0x30;
+const ASN1_SEQUENCE_TAG: u8 = 0x30;
 
 /// Arguments of `keystead key import`.
 #[derive(Args)]
@@ -132,7 +132,7 @@ fn warn_if_readable(path: &Path, file: &File) -> io::Result<()> {
 /// Returns the key material in a file, decoded from PEM if necessary. Validates it as the service
 /// would, so that a mistake is reported before import parameters are requested.
 fn material(spec: KeySpec, content: Zeroizing<Vec<u8>>, name: &str) -> Result<Zeroizing<Vec<u8>>> {
-    let has_der = !spec::of(spec).public_key || content.first() == Some(&SEQUENCE);
+    let has_der = !spec::of(spec).public_key || content.first() == Some(&ASN1_SEQUENCE_TAG);
     let material = if has_der { content } else { pkcs8_from_pem(&content, name)? };
     match KeyMaterial::import(spec, &material) {
         Ok(_) => Ok(material),

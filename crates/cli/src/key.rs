@@ -170,12 +170,12 @@ async fn create(client: &Client, json: bool, input: &Value, alias: Option<&str>)
 
 async fn list(client: &Client, json: bool) -> Result<()> {
     let mut aliases = std::collections::BTreeMap::<String, Vec<String>>::new();
-    for alias in pages(client, "ListAliases", "Aliases").await? {
+    for alias in list_all_pages(client, "ListAliases", "Aliases").await? {
         let target = text(&alias, "TargetKeyId").to_owned();
         aliases.entry(target).or_default().push(text(&alias, "AliasName").to_owned());
     }
     let mut rows = Vec::new();
-    for key in pages(client, "ListKeys", "Keys").await? {
+    for key in list_all_pages(client, "ListKeys", "Keys").await? {
         let id = text(&key, "KeyId").to_owned();
         let answer = client.call("DescribeKey", &json!({ "KeyId": id })).await?;
         let mut metadata = answer["KeyMetadata"].clone();
@@ -216,7 +216,7 @@ async fn decrypt(
     Ok(())
 }
 
-async fn pages(client: &Client, operation: &str, member: &str) -> Result<Vec<Value>> {
+async fn list_all_pages(client: &Client, operation: &str, member: &str) -> Result<Vec<Value>> {
     let (mut items, mut marker) = (Vec::new(), Value::Null);
     loop {
         let answer = client.call(operation, &json!({ "Marker": marker })).await?;

@@ -135,7 +135,7 @@ mod exit {
     /// `keystead explain`: the action is denied.
     pub const DENIED: u8 = 1;
     /// `keystead explain` failed; the error is on standard error.
-    pub const UNANSWERED: u8 = 2;
+    pub const EXPLAIN_FAILED: u8 = 2;
     /// The service refused the request.
     pub const REFUSED: u8 = 3;
 }
@@ -167,7 +167,7 @@ pub fn run(commit: &'static str) -> ExitCode {
         }
     };
     let failed = match arguments.command {
-        Command::Explain(_) => exit::UNANSWERED,
+        Command::Explain(_) => exit::EXPLAIN_FAILED,
         _ => exit::FAILED,
     };
     let result = runtime.block_on(async {
@@ -212,7 +212,7 @@ pub fn run(commit: &'static str) -> ExitCode {
 }
 
 /// Prints clap's error or help and exits, with secrets redacted from the message.
-fn refuse_arguments(error: &clap::Error) -> ! {
+fn exit_with_clap_error(error: &clap::Error) -> ! {
     let said = error.to_string();
     let redacted = redact::text(&said);
     if redacted == said {
@@ -227,11 +227,11 @@ fn arguments(commit: &str) -> Arguments {
     let version: &str = format!("{VERSION} (commit {commit})").leak();
     let matches = Arguments::command().version(version).try_get_matches();
     let arguments = matches.and_then(|matches| Arguments::from_arg_matches(&matches));
-    arguments.unwrap_or_else(|error| refuse_arguments(&error))
+    arguments.unwrap_or_else(|error| exit_with_clap_error(&error))
 }
 
 /// Formats an error with its causes. Skips a cause that the previous message already ends with.
-fn with_causes(error: &anyhow::Error) -> String {
+fn format_with_causes(error: &anyhow::Error) -> String {
     error.chain().fold(String::new(), |text, cause| match cause.to_string() {
         cause if text.is_empty() => cause,
         cause if text.ends_with(&cause) => text,
@@ -241,7 +241,7 @@ fn with_causes(error: &anyhow::Error) -> String {
 
 fn report(error: &anyhow::Error, failed: u8) -> ExitCode {
     // If standard error is closed, the exit code still reports the failure.
-    let _ = writeln!(std::io::stderr(), "keystead: {}", redact::text(&with_causes(error)));
+    let _ = writeln!(std::io::stderr(), "keystead: {}", redact::text(&format_with_causes(error)));
     let refused = error.downcast_ref::<exchange::ServiceError>().is_some();
     ExitCode::from(if refused { exit::REFUSED } else { failed })
 }

@@ -75,7 +75,7 @@ fn printable(character: char) -> Vec<char> {
 }
 
 /// Prints rows as a table, or as a JSON object with the rows under `name`.
-pub fn rows_of(shown: Output, name: &str, columns: &[&str], rows: Vec<Value>) -> Result<()> {
+pub fn print_rows(shown: Output, name: &str, columns: &[&str], rows: Vec<Value>) -> Result<()> {
     match shown {
         Output::Table => table(columns, &rows),
         Output::Json => object(true, &json!({ name: rows })),

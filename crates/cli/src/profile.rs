@@ -13,10 +13,10 @@ use zeroize::Zeroizing;
 use crate::exchange::text;
 
 /// The line below the header that marks a profile as written by `keystead login`.
-const MARK: &str = "# written by keystead login";
+const LOGIN_MARKER: &str = "# written by keystead login";
 
 /// The name of each credential in a profile and in the output of `credential_process`.
-const MEMBERS: [(&str, &str); 3] = [
+const CREDENTIAL_FIELDS: [(&str, &str); 3] = [
     ("aws_access_key_id", "AccessKeyId"),
     ("aws_secret_access_key", "SecretAccessKey"),
     ("aws_session_token", "SessionToken"),
@@ -54,8 +54,8 @@ impl Profile {
 
     /// Writes credentials into the profile.
     pub fn put(&self, credentials: &Value) -> Result<()> {
-        let mut section = Zeroizing::new(format!("[{}]\n{MARK}\n", self.name));
-        for (member, named) in MEMBERS {
+        let mut section = Zeroizing::new(format!("[{}]\n{LOGIN_MARKER}\n", self.name));
+        for (member, named) in CREDENTIAL_FIELDS {
             let value = text(credentials, named);
             let plain = !value.is_empty() && value.bytes().all(|b| b.is_ascii_graphic());
             ensure!(plain, "the answer contains an invalid {named}");
@@ -84,7 +84,7 @@ pub fn read_profile(name: &str) -> Result<Option<Value>> {
         });
         Some((named.to_owned(), Value::from(value?)))
     };
-    let found: Map<String, Value> = MEMBERS.into_iter().filter_map(member).collect();
+    let found: Map<String, Value> = CREDENTIAL_FIELDS.into_iter().filter_map(member).collect();
     Ok(found.contains_key("AccessKeyId").then_some(Value::Object(found)))
 }
 
@@ -116,12 +116,13 @@ fn with_section(file: &str, name: &str, section: &str) -> Option<Zeroizing<Strin
             new.push_str(line);
             continue;
         }
-        if found || lines.next().map(str::trim) != Some(MARK) {
+        if found || lines.next().map(str::trim) != Some(LOGIN_MARKER) {
             return None;
         }
         found = true;
         // Only the credential lines are replaced. Other lines before the next section are kept.
-        let members = |line: &str| MEMBERS.iter().any(|(member, _)| line.starts_with(member));
+        let members =
+            |line: &str| CREDENTIAL_FIELDS.iter().any(|(member, _)| line.starts_with(member));
         while lines.next_if(|line| members(line)).is_some() {}
         new.push_str(section);
     }
@@ -165,7 +166,7 @@ fn write_atomically(path: &Path, contents: &str) -> std::io::Result<()> {
 mod tests {
     use super::*;
 
-    const OWN: &str = "[own]\n# written by keystead login\naws_access_key_id = A\n\
+    const LOGIN_PROFILE: &str = "[own]\n# written by keystead login\naws_access_key_id = A\n\
                        aws_secret_access_key = B\naws_session_token = C\n";
 
     #[test]
@@ -173,7 +174,7 @@ mod tests {
         let new = |file: &str| with_section(file, "own", "[own]\nnew\n").map(|new| new.to_string());
         assert_eq!(new("").as_deref(), Some("[own]\nnew\n"));
         assert_eq!(new("[a]\nb = c").as_deref(), Some("[a]\nb = c\n[own]\nnew\n"));
-        let around = format!("# first\n[a]\nb = c\n\n{OWN}\n# last\n [d] # own\ne=f\n");
+        let around = format!("# first\n[a]\nb = c\n\n{LOGIN_PROFILE}\n# last\n [d] # own\ne=f\n");
         let expected = "# first\n[a]\nb = c\n\n[own]\nnew\n\n# last\n [d] # own\ne=f\n";
         assert_eq!(new(&around).as_deref(), Some(expected));
     }
@@ -183,6 +184,6 @@ mod tests {
         for file in ["[own]\naws_access_key_id = A\n", "[own]", " [ own ]\n\n", "[own]#\n"] {
             assert!(with_section(file, "own", "").is_none(), "{file:?}");
         }
-        assert!(with_section(&OWN.repeat(2), "own", "").is_none(), "twice");
+        assert!(with_section(&LOGIN_PROFILE.repeat(2), "own", "").is_none(), "twice");
     }
 }

@@ -15,7 +15,7 @@ const ENCODED_PEM_BEGIN: &str = "LS0tLS1CRUdJT";
 const PEM_ERRORS: [&str; 2] = ["illegal section start: [", "missing section end marker: ["];
 
 /// The shortest run of base64 that counts as a key. A 32-byte key has 43 characters.
-const SHORTEST_KEY: usize = 40;
+const MIN_KEY_LEN: usize = 40;
 
 /// The secret values that are redacted from errors and logs.
 static HIDDEN: RwLock<Vec<String>> = RwLock::new(Vec::new());
@@ -30,7 +30,7 @@ pub fn has_pem(text: &str) -> bool {
 pub fn has_key(text: &str) -> bool {
     let classes = [u8::is_ascii_uppercase, u8::is_ascii_lowercase, u8::is_ascii_digit];
     let is_key = |run: &str| {
-        run.len() >= SHORTEST_KEY && classes.iter().all(|class| run.as_bytes().iter().any(class))
+        run.len() >= MIN_KEY_LEN && classes.iter().all(|class| run.as_bytes().iter().any(class))
     };
     let is_name =
         || text.contains("://") || text.starts_with("arn:") || is_in_directory(Path::new(text));

@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 use crate::output::{self, Output, line};
 use crate::region::RegionArguments;
 use crate::seal::{parse_shares, show_shares};
-use crate::secret::{ask_new_passphrase, can_confirm, confirmed, eprint_line};
+use crate::secret::{ask_new_passphrase, confirmed, eprint_line, require_terminal};
 
 /// `keystead root`
 #[derive(Subcommand)]
@@ -82,7 +82,7 @@ async fn rotate(
 ) -> Result<()> {
     if !yes {
         // Check first, so that no shares are shown for a rotation that cannot be confirmed.
-        can_confirm()?;
+        require_terminal()?;
     }
     let mut client = region.node.connect().await?;
     let division =

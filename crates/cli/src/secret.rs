@@ -53,7 +53,7 @@ impl SecretArguments {
     ) -> Result<Seal> {
         let mut secrets = Secrets::default();
         let mut offer = |secret: &str| {
-            let (progress, opened) = secrets.offer(secret, roots, cluster)?;
+            let (progress, opened) = secrets.submit(secret, roots, cluster)?;
             if opened.is_none() {
                 eprint_line(&format!("{} of {} shares", progress.given, progress.needed));
             }
@@ -136,7 +136,7 @@ pub fn ask_new_passphrase() -> Result<Zeroizing<String>> {
 ///
 /// # Errors
 /// There is no terminal.
-pub fn can_confirm() -> Result<()> {
+pub fn require_terminal() -> Result<()> {
     if !std::io::stdin().is_terminal() {
         bail!("cannot ask for confirmation without a terminal; use --yes");
     }
@@ -145,7 +145,7 @@ pub fn can_confirm() -> Result<()> {
 
 /// Asks a question at the terminal, and returns whether the answer is "yes".
 pub fn confirmed(question: &str) -> Result<bool> {
-    can_confirm()?;
+    require_terminal()?;
     write!(std::io::stderr(), "{question} Enter \"yes\" to continue: ")?;
     let mut answer = String::new();
     std::io::stdin().lock().read_line(&mut answer)?;

@@ -10,8 +10,8 @@ use futures::future::select_all;
 use keystead_net::listener::Service;
 use keystead_server::regions::Exchange;
 use keystead_server::{
-    AuditTrail, Front, Listener, OperationsPort, Readiness, RegionServer, metrics,
-    report_last_uses, upkeep,
+    AuditTrail, Front, Listener, OperationsPort, Readiness, RegionServer, background_tasks,
+    metrics, report_last_uses,
 };
 use keystead_telemetry::{Exporters, Metrics};
 use tokio::net::TcpListener;
@@ -30,7 +30,7 @@ pub fn harden() {
 }
 
 /// Starts the operations listener. With `any_port`, uses a free port if the address is in use.
-pub async fn operations(
+pub async fn start_operations_listener(
     address: SocketAddr,
     any_port: bool,
     readiness: watch::Receiver<Arc<Readiness>>,
@@ -47,7 +47,7 @@ pub async fn operations(
     let recorder = Metrics::install(exporters);
     metrics::describe();
     let port = Arc::new(OperationsPort::new(readiness, recorder));
-    tokio::spawn(port.clone().keep_fresh());
+    tokio::spawn(port.clone().run_metrics_refresh());
     tokio::spawn(port.serve(listener));
     Ok(address)
 }
@@ -94,7 +94,7 @@ pub async fn reopen_on_sighup(mut hangup: Signal, audit: Arc<AuditTrail>) {
 }
 
 /// Starts watching for SIGHUP, which then no longer terminates the process.
-pub fn hangups() -> Result<Signal> {
+pub fn watch_sighup() -> Result<Signal> {
     signal(SignalKind::hangup()).context("watch for signals")
 }
 
@@ -128,7 +128,7 @@ impl Running {
     pub fn start(front: Front, exchanges: Vec<Arc<Exchange>>, readiness: Arc<Readiness>) -> Self {
         let mut tasks = vec![tokio::spawn(readiness.clone().report())];
         for exchange in exchanges {
-            tasks.push(tokio::spawn(upkeep::run(exchange, front.audit().clone())));
+            tasks.push(tokio::spawn(background_tasks::run(exchange, front.audit().clone())));
         }
         Self { front: Arc::new(front), readiness, tasks }
     }

@@ -15,15 +15,15 @@ use clap::Args;
 use keystead_server::admin::{AdminListener, AdminSocket, OperatorTls};
 use keystead_server::backup::Schedule;
 use keystead_server::boot::{self, DataLocation, Setup};
-use keystead_server::cluster::{self, Assembly, MemberHost, Ticket};
+use keystead_server::cluster::{self, ClusterDiscovery, MemberHost, Ticket};
 use keystead_server::peer::{GrpcTransport, PeerListener};
 use keystead_server::process::seal::{SealedRoot, file};
 use keystead_server::process::{Seal, random};
 use keystead_server::regions::{Exchange, GrpcRegionTransport, RegionListener};
 use keystead_server::tls::TlsIdentity;
 use keystead_server::{
-    AuditTrail, Front, FrontOptions, Gate, Issuers, Listener, Member, MinFree, OpenedSeal,
-    Readiness, Workload, run_seals, serve_sealed_until,
+    AuditTrail, Front, FrontOptions, Issuers, Listener, Member, MinFree, OpenedSeal, Readiness,
+    UnsealGate, Workload, run_seals, serve_sealed_until,
 };
 use keystead_telemetry::Exporters;
 use tokio::sync::watch;
@@ -54,13 +54,14 @@ pub async fn run(arguments: ConfigArguments) -> Result<()> {
     let signals = serve::Signals::watch()?;
     // `late` catches signals that arrive during sealing, when `signals` is no longer awaited.
     let mut late = serve::Signals::watch()?;
-    let hangups = serve::hangups()?;
+    let hangups = serve::watch_sighup()?;
     serve::harden();
     let config = Config::load(arguments.path())?;
     for doubt in config.warnings() {
         tracing::warn!(%doubt, "the configuration may have a mistake");
     }
-    let gate = Arc::new(Gate::new(&config.data_dir, config.seals.clone(), &config.cluster.seeds));
+    let gate =
+        Arc::new(UnsealGate::new(&config.data_dir, config.seals.clone(), &config.cluster.seeds));
     let closing = gate.subscribe_to_sealing();
     let audit = open_audit(&config)?;
     tokio::spawn(serve::reopen_on_sighup(hangups, audit.clone()));
@@ -95,26 +96,27 @@ fn restart_sealed() -> Result<()> {
 async fn run_node(
     (config, config_file): (&Config, &Path),
     mut signals: serve::Signals,
-    (gate, audit): (Arc<Gate>, Arc<AuditTrail>),
+    (gate, audit): (Arc<UnsealGate>, Arc<AuditTrail>),
     exporters: Option<&Exporters>,
 ) -> Result<()> {
     let clients =
-        Listener::bind(config.clients, tls(config)?).await?.behind(config.proxies.clone());
+        Listener::bind(config.clients, tls(config)?).await?.with_proxies(config.proxies.clone());
     let peers = match config.peers {
         Some(address) => Some(bind_peers(address).await?),
         None => None,
     };
     let operators = bind_operators(config).await?;
     let readiness =
-        Arc::new(Readiness::starting().behind(gate.clone()).with_audit_trail(audit.clone()));
+        Arc::new(Readiness::starting().with_unsealer(gate.clone()).with_audit_trail(audit.clone()));
     let (_, reported) = watch::channel(readiness.clone());
-    let operations = serve::operations(config.operations, false, reported, exporters).await?;
+    let operations =
+        serve::start_operations_listener(config.operations, false, reported, exporters).await?;
 
     let starting = async {
         let place = DataLocation::Folder(config.data_dir.clone());
         let ticket = config.cluster.join_secret.as_deref().map(ticket).transpose()?;
         let transport = Arc::new(GrpcTransport::new(&config.cluster.seeds));
-        let backups = schedule(config, config_file);
+        let backups = backup_schedule(config, config_file);
         let mut node = StartingNode {
             config,
             audit: audit.clone(),
@@ -124,10 +126,10 @@ async fn run_node(
             peers,
             ticket,
         };
-        let founds = node.assemble().await?;
+        let bootstraps = node.join_or_bootstrap().await?;
         let admin = AdminListeners::open(config, operators, &readiness, &audit).await?;
         let (clients, seals, received_root) = node.unseal(clients, &gate).await?;
-        let started = node.start((&seals, received_root), founds).await?;
+        let started = node.start((&seals, received_root), bootstraps).await?;
         Ok::<_, anyhow::Error>((started, admin, clients))
     };
     let started = tokio::select! {
@@ -136,18 +138,19 @@ async fn run_node(
     };
     let (started, admin, clients) =
         started.with_context(|| format!("start the node of {}", config.data_dir.display()))?;
-    let Started { exchange, peers, region_listener } = started;
+    let StartedNode { exchange, peers, region_listener } = started;
     let regions = vec![exchange.region().clone()];
     readiness.started(regions.clone());
     tracing::info!(
         region = %config.region,
         clients = %clients.address(),
-        operators = admin.operators_at.map(tracing::field::display),
+        operators = admin.operators_address.map(tracing::field::display),
         regions = region_listener.as_ref().map(RegionListener::address).map(tracing::field::display),
         %operations,
         "serving"
     );
-    let serving = Serving { config, exchange, clients, admin, peers, region_listener, readiness };
+    let serving =
+        ServingNode { config, exchange, clients, admin, peers, region_listener, readiness };
     let outcome = serving.until_stopped(audit, signals).await;
     serve::shut_down(&regions, outcome).await?;
     tracing::info!("stopped");
@@ -231,7 +234,7 @@ pub fn setup<'a>(
 }
 
 /// Builds the backup schedule. `keystead backup rehearse` tests each backup.
-fn schedule(config: &Config, file: &Path) -> Option<Schedule> {
+fn backup_schedule(config: &Config, file: &Path) -> Option<Schedule> {
     let BackupConfig { folder, every, keep, copies } = config.backups.clone()?;
     let arguments = ["backup", "rehearse", "--config"].map(OsString::from).into_iter();
     let rehearsal = arguments.chain([file.into()]).collect();
@@ -246,7 +249,7 @@ fn workloads(config: &Config) -> Vec<Workload> {
 
 /// The admin socket and the listener for remote operators. Both open before the node is unsealed.
 struct AdminListeners {
-    operators_at: Option<std::net::SocketAddr>,
+    operators_address: Option<std::net::SocketAddr>,
     operators: Option<JoinHandle<()>>,
     stopping: watch::Sender<bool>,
 }
@@ -264,7 +267,7 @@ impl AdminListeners {
         let (served, trail) = (readiness.clone(), audit.clone());
         tokio::spawn(socket.serve(served, trail, Box::pin(std::future::pending())));
         let stopping = watch::Sender::new(false);
-        let operators_at = operators.as_ref().map(AdminListener::address);
+        let operators_address = operators.as_ref().map(AdminListener::address);
         let operators = operators.map(|listener| {
             let (served, trail) = (readiness.clone(), audit.clone());
             let (mut stopped, grace) = (stopping.subscribe(), config.shutdown_grace);
@@ -272,7 +275,7 @@ impl AdminListeners {
             let stop = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
             tokio::spawn(listener.serve(served, trail, Box::pin(stop), grace))
         });
-        Ok(Self { operators_at, operators, stopping })
+        Ok(Self { operators_address, operators, stopping })
     }
 
     /// Stops the listener for remote operators, and waits for its running calls.
@@ -297,7 +300,7 @@ struct StartingNode<'a> {
     ticket: Option<Ticket>,
 }
 
-struct Started {
+struct StartedNode {
     exchange: Arc<Exchange>,
     peers: Option<JoinHandle<()>>,
     region_listener: Option<RegionListener>,
@@ -306,12 +309,13 @@ struct Started {
 impl StartingNode<'_> {
     /// Ensures that the data directory belongs to a cluster. Returns whether this node must
     /// bootstrap the cluster.
-    async fn assemble(&mut self) -> Result<bool> {
+    async fn join_or_bootstrap(&mut self) -> Result<bool> {
         let config = self.config;
         // After a crash during bootstrap, the data directory is already formatted. Resume then.
-        let founds = config.cluster.expect.is_some() && !cluster::has_identity(&config.data_dir);
+        let bootstraps =
+            config.cluster.expect.is_some() && !cluster::has_identity(&config.data_dir);
         if boot::read_format(self.place)?.is_some() {
-            return Ok(founds);
+            return Ok(bootstraps);
         }
         let Some(ticket) = self.ticket.as_ref().filter(|_| !config.cluster.seeds.is_empty()) else {
             bail!(
@@ -319,7 +323,7 @@ impl StartingNode<'_> {
                 `keystead cluster join` to join one"
             );
         };
-        if !ticket.secret.is_of_token() {
+        if !ticket.secret.is_token() {
             let seals = config.seals.open_any(&[]);
             seals.context(
                 "open the seal of the cluster; copy it from another member, or join with a token \
@@ -330,7 +334,7 @@ impl StartingNode<'_> {
             .peers
             .take()
             .context("listen.peers is missing: the other members connect to it")?;
-        let assembly = Assembly {
+        let assembly = ClusterDiscovery {
             region: &config.region,
             data_dir: &config.data_dir,
             seals: &config.seals,
@@ -349,7 +353,7 @@ impl StartingNode<'_> {
     async fn unseal(
         &self,
         clients: Listener,
-        gate: &Gate,
+        gate: &UnsealGate,
     ) -> Result<(Listener, Vec<Seal>, Option<SealedRoot>)> {
         match boot::read_format(self.place)? {
             Some(format) => {
@@ -360,8 +364,9 @@ impl StartingNode<'_> {
             }
             None => {
                 let files = &self.config.seals.files;
-                files.iter().try_for_each(|path| file::adopt(path).map(drop))?;
-                let seals = self.config.seals.open_or_make(&[], false).collect::<Result<_, _>>()?;
+                files.iter().try_for_each(|path| file::open_for_new_seal(path).map(drop))?;
+                let seals =
+                    self.config.seals.open_or_create(&[], false).collect::<Result<_, _>>()?;
                 Ok((clients, seals, None))
             }
         }
@@ -370,15 +375,15 @@ impl StartingNode<'_> {
     async fn start(
         self,
         (seals, received_root): (&[Seal], Option<SealedRoot>),
-        founds: bool,
-    ) -> Result<Started> {
+        bootstraps: bool,
+    ) -> Result<StartedNode> {
         let Self { config, audit, backups, place, transport, peers, ticket } = self;
         let issuers = Issuers::new(&config.issuers)?;
         let backends = config.external.backends(&config.region)?;
         let attestation = config.external.attestation()?;
         let setup = setup(config, place, seals, transport.clone(), peers.as_ref());
         let setup = Setup { received_root, ..setup };
-        let opened = if founds { setup.open_or_initialise().await } else { setup.open().await };
+        let opened = if bootstraps { setup.open_or_initialise().await } else { setup.open().await };
         let region = opened?
             .with_use_interval(config.use_interval)
             .with_erase_within(config.erase_within)
@@ -399,12 +404,12 @@ impl StartingNode<'_> {
             if peers.is_none() && config.regions.is_none() {
                 // A single node has no member certificate, so a CA rotation need not wait for it.
                 region.node().set_authority_step(u64::MAX);
-                return Ok(Started { exchange, peers: None, region_listener: None });
+                return Ok(StartedNode { exchange, peers: None, region_listener: None });
             }
             let identity = Arc::new(cluster::ensure_identity(&region, &config.data_dir).await?);
-            transport.identify(identity.clone());
+            transport.set_identity(identity.clone());
             let seeds = &config.cluster.seeds;
-            cluster::ask_who_joined(&region, &identity, &config.data_dir, seeds).await?;
+            cluster::check_for_rollback(&region, &identity, &config.data_dir, seeds).await?;
             let (renewed, own, folder) =
                 (region.clone(), identity.clone(), config.data_dir.clone());
             tokio::spawn(async move { cluster::run_renewals(&renewed, &own, &folder).await });
@@ -416,16 +421,16 @@ impl StartingNode<'_> {
                 None => None,
             };
             let Some(listener) = peers else {
-                return Ok(Started { exchange, peers: None, region_listener });
+                return Ok(StartedNode { exchange, peers: None, region_listener });
             };
             let audit = config.cluster.unseal_members.then_some(audit);
             let host = MemberHost::new(region.clone(), config.name.clone()).with_unsealing(audit);
             // A join token is single-use, so only a join secret is kept to admit other nodes.
-            let secret = ticket.map(|ticket| ticket.secret).filter(|secret| !secret.is_of_token());
+            let secret = ticket.map(|ticket| ticket.secret).filter(|secret| !secret.is_token());
             let serving = listener.serve(identity, region.node().inbox(), (secret, Arc::new(host)));
-            Ok(Started { exchange, peers: Some(tokio::spawn(serving)), region_listener })
+            Ok(StartedNode { exchange, peers: Some(tokio::spawn(serving)), region_listener })
         };
-        let started: Result<Started> = taking_part.await;
+        let started: Result<StartedNode> = taking_part.await;
         if started.is_err() {
             // A database that is still open at exit may abort the process.
             drop(node.node().shutdown().await);
@@ -435,7 +440,7 @@ impl StartingNode<'_> {
 }
 
 /// A running node and its listeners.
-struct Serving<'a> {
+struct ServingNode<'a> {
     config: &'a Config,
     exchange: Arc<Exchange>,
     clients: Listener,
@@ -445,7 +450,7 @@ struct Serving<'a> {
     readiness: Arc<Readiness>,
 }
 
-impl Serving<'_> {
+impl ServingNode<'_> {
     async fn until_stopped(self, audit: Arc<AuditTrail>, signals: serve::Signals) -> Result<()> {
         let Self { config, exchange, clients, admin, peers, region_listener, readiness } = self;
         let region = exchange.region().clone();
@@ -455,7 +460,7 @@ impl Serving<'_> {
         }
         let options = FrontOptions { jwks_account: config.jwks_account, ..FrontOptions::default() };
         let front = Front::new(vec![region], audit, readiness.clone(), options)
-            .behind(config.proxies.clone());
+            .with_proxies(config.proxies.clone());
         let running = Arc::new(serve::Running::start(front, vec![exchange], readiness));
         let (front, (_, running)) = (running.front.clone(), watch::channel(running));
         let stopping = watch::Sender::new(false);

@@ -103,7 +103,7 @@ fn list(services: Vec<proto::Service>, format: Output) -> Result<()> {
         })
     });
     let columns = ["Service", "AccountId", "Status", "Created", "AccessKeyIds"];
-    output::rows_of(format, "Services", &columns, rows.collect())
+    output::print_rows(format, "Services", &columns, rows.collect())
 }
 
 fn show(service: &ServiceName, key: &proto::ServiceKey) -> Result<()> {

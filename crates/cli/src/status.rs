@@ -133,7 +133,7 @@ fn commit(status: &StatusResponse) -> Option<&str> {
 fn region_as_json(region: &RegionStatus) -> Value {
     let mut members = serde_json::Map::new();
     members.insert("Region".into(), region.name.as_str().into());
-    members.extend(facts(region).map(|(name, _, value)| (name.to_owned(), value)));
+    members.extend(status_fields(region).map(|(name, _, value)| (name.to_owned(), value)));
     Value::Object(members)
 }
 
@@ -143,7 +143,7 @@ fn as_table(status: &StatusResponse) -> (Vec<String>, Vec<Value>) {
     let columns = std::iter::once("Region".to_owned()).chain(names).collect();
     let mut rows = Vec::<Value>::new();
     for region in &status.regions {
-        for (at, (_, label, value)) in facts(region).enumerate() {
+        for (at, (_, label, value)) in status_fields(region).enumerate() {
             if rows.len() == at {
                 rows.push(json!({ "Region": label }));
             }
@@ -161,7 +161,9 @@ fn as_table(status: &StatusResponse) -> (Vec<String>, Vec<Value>) {
 }
 
 /// Returns a Region's status fields: JSON name, table label and value.
-fn facts(region: &RegionStatus) -> impl Iterator<Item = (&'static str, &'static str, Value)> {
+fn status_fields(
+    region: &RegionStatus,
+) -> impl Iterator<Item = (&'static str, &'static str, Value)> {
     let role = match region.role() {
         Role::Unspecified => "unknown",
         Role::Learner => "learner",

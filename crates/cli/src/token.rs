@@ -36,7 +36,7 @@ pub async fn run(arguments: TokenArguments) -> Result<()> {
     let client = Client::from_environment(endpoint.as_deref()).await?;
     let own = client.credentials();
     if let Some(token) = &own.session_token {
-        return print(token, &own.secret_access_key, probe(&client).await);
+        return print(token, &own.secret_access_key, cluster_wants_proof(&client).await);
     }
     let seconds = arguments.duration.to_string();
     let response = client.call_sts("GetSessionToken", &[("DurationSeconds", &seconds)]).await?;
@@ -46,7 +46,7 @@ pub async fn run(arguments: TokenArguments) -> Result<()> {
 
 /// Asks whether the cluster expects a token proof. An existing session's token can be printed
 /// without a node, so a failure only causes a warning.
-async fn probe(client: &Client) -> bool {
+async fn cluster_wants_proof(client: &Client) -> bool {
     let asked =
         tokio::time::timeout(PROBE_TIMEOUT, client.call_sts("GetCallerIdentity", &[])).await;
     match asked.context("no answer in time").and_then(|response| response) {

@@ -18,13 +18,13 @@ pub struct ZeroingAllocator<A = System> {
 impl ZeroingAllocator {
     /// Wraps the system allocator.
     pub const fn new() -> Self {
-        Self::over(System)
+        Self::with_inner(System)
     }
 }
 
 impl<A> ZeroingAllocator<A> {
     /// Wraps another allocator.
-    pub const fn over(inner: A) -> Self {
+    pub const fn with_inner(inner: A) -> Self {
         Self { inner }
     }
 }
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn freed_and_moved_blocks_are_erased() {
-        let allocator = ZeroingAllocator::over(Inspector::default());
+        let allocator = ZeroingAllocator::with_inner(Inspector::default());
         for (size, new_size) in [(1, 2), (24, 4096), (4096, 24), (300_000, 600_000)] {
             let layout = Layout::from_size_align(size, 8).unwrap();
             let new_layout = Layout::from_size_align(new_size, 8).unwrap();

@@ -40,12 +40,12 @@ pub(crate) fn pkcs8_to_der(bytes: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         return None;
     }
     let octets = private_key.octets()?;
-    let private_key = encoded(OCTET_STRING, &Element::parse_exact(&octets)?.der()?);
+    let private_key = encode_der(OCTET_STRING, &Element::parse_exact(&octets)?.der()?);
     let mut contents = vec![version.der()?, algorithm.der()?, private_key];
     for attribute in attributes {
         contents.push(attribute.der()?);
     }
-    Some(encoded(SEQUENCE, &joined(&contents)))
+    Some(encode_der(SEQUENCE, &concat_parts(&contents)))
 }
 
 /// A parsed BER element.
@@ -70,8 +70,8 @@ impl<'a> Element<'a> {
     fn read(bytes: &'a [u8], depth: usize) -> Option<(Self, &'a [u8])> {
         let depth = depth.checked_sub(1)?;
         let (&tag, rest) = bytes.split_first()?;
-        let (length, rest) = length(rest)?;
-        if !is_known(tag) {
+        let (length, rest) = parse_length(rest)?;
+        if !is_valid_tag(tag) {
             return None;
         }
         let constructed = tag & CONSTRUCTED != 0;
@@ -79,12 +79,12 @@ impl<'a> Element<'a> {
             Some(length) => {
                 let (contents, rest) = rest.split_at_checked(length)?;
                 match constructed {
-                    true => (Contents::Elements(Self::all(contents, depth)?), rest),
+                    true => (Contents::Elements(Self::read_all(contents, depth)?), rest),
                     false => (Contents::Bytes(contents), rest),
                 }
             }
             None if constructed => {
-                let (elements, rest) = Self::until_end(rest, depth)?;
+                let (elements, rest) = Self::read_until_end_marker(rest, depth)?;
                 (Contents::Elements(elements), rest)
             }
             None => return None,
@@ -93,7 +93,7 @@ impl<'a> Element<'a> {
     }
 
     /// Parses all of `bytes` as a series of elements.
-    fn all(mut bytes: &'a [u8], depth: usize) -> Option<Vec<Self>> {
+    fn read_all(mut bytes: &'a [u8], depth: usize) -> Option<Vec<Self>> {
         let mut elements = Vec::new();
         while !bytes.is_empty() {
             let (element, rest) = Self::read(bytes, depth)?;
@@ -104,7 +104,7 @@ impl<'a> Element<'a> {
     }
 
     /// Parses elements up to the end-of-contents marker. Also returns the remaining bytes.
-    fn until_end(mut bytes: &'a [u8], depth: usize) -> Option<(Vec<Self>, &'a [u8])> {
+    fn read_until_end_marker(mut bytes: &'a [u8], depth: usize) -> Option<(Vec<Self>, &'a [u8])> {
         let mut elements = Vec::new();
         loop {
             if let Some(rest) = bytes.strip_prefix(&END_OF_CONTENTS) {
@@ -119,15 +119,15 @@ impl<'a> Element<'a> {
     /// Encodes the element in DER.
     fn der(&self) -> Option<Zeroizing<Vec<u8>>> {
         let parts = match &self.contents {
-            Contents::Bytes(bytes) => return Some(encoded(self.tag, bytes)),
+            Contents::Bytes(bytes) => return Some(encode_der(self.tag, bytes)),
             Contents::Elements(parts) => parts,
         };
         match self.tag & !CONSTRUCTED {
-            OCTET_STRING => Some(encoded(OCTET_STRING, &self.octets()?)),
-            BIT_STRING => Some(encoded(BIT_STRING, &self.bits()?)),
+            OCTET_STRING => Some(encode_der(OCTET_STRING, &self.octets()?)),
+            BIT_STRING => Some(encode_der(BIT_STRING, &self.bits()?)),
             _ => {
                 let parts: Option<Vec<_>> = parts.iter().map(Self::der).collect();
-                Some(encoded(self.tag, &joined(&parts?)))
+                Some(encode_der(self.tag, &concat_parts(&parts?)))
             }
         }
     }
@@ -170,7 +170,7 @@ impl<'a> Element<'a> {
 
 /// Whether the tag has one byte and a valid form. Universal type 0 is invalid. Of the universal
 /// types, SEQUENCE and SET must be constructed, the two string types may be, and no other is.
-fn is_known(tag: u8) -> bool {
+fn is_valid_tag(tag: u8) -> bool {
     if tag & LONG_TAG == LONG_TAG {
         return false;
     }
@@ -186,7 +186,7 @@ fn is_known(tag: u8) -> bool {
 }
 
 /// Parses a length (`None` if indefinite), and returns it with the remaining bytes.
-fn length(bytes: &[u8]) -> Option<(Option<usize>, &[u8])> {
+fn parse_length(bytes: &[u8]) -> Option<(Option<usize>, &[u8])> {
     let (&first, rest) = bytes.split_first()?;
     match first {
         0..=0x7f => Some((Some(first.into()), rest)),
@@ -204,7 +204,7 @@ fn length(bytes: &[u8]) -> Option<(Option<usize>, &[u8])> {
 }
 
 /// Encodes an element in DER.
-fn encoded(tag: u8, contents: &[u8]) -> Zeroizing<Vec<u8>> {
+fn encode_der(tag: u8, contents: &[u8]) -> Zeroizing<Vec<u8>> {
     let header = match contents.len().to_be_bytes() {
         [.., 0, len @ 0..=0x7f] => vec![tag, len],
         [.., 0, len] => vec![tag, 0x81, len],
@@ -214,7 +214,7 @@ fn encoded(tag: u8, contents: &[u8]) -> Zeroizing<Vec<u8>> {
     Zeroizing::new([&header, contents].concat())
 }
 
-fn joined(parts: &[Zeroizing<Vec<u8>>]) -> Zeroizing<Vec<u8>> {
+fn concat_parts(parts: &[Zeroizing<Vec<u8>>]) -> Zeroizing<Vec<u8>> {
     let parts: Vec<&[u8]> = parts.iter().map(|part| &part[..]).collect();
     Zeroizing::new(parts.concat())
 }

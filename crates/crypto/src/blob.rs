@@ -33,7 +33,7 @@ const MULTI_REGION: u8 = 0x01;
 pub(crate) const HEADER_LEN: usize = 36;
 const _: () = assert!(OVERHEAD == HEADER_LEN + committing::OVERHEAD);
 /// The minimum and maximum number of bytes that the outer layer of double encryption adds.
-const OUTER_LEN: (usize, usize) = (78, 102);
+const OUTER_LAYER_OVERHEAD: (usize, usize) = (78, 102);
 const ID_LEN: usize = 16;
 
 /// Why a plaintext was not encrypted.
@@ -66,7 +66,9 @@ impl<'a> ParsedBlob<'a> {
     pub fn parse(bytes: &'a [u8]) -> Result<Self, OpenError> {
         let (flags, ids, (least, most)) = match bytes {
             [VERSION, SUITE, flags @ (0 | MULTI_REGION), 0, ids @ ..] => (flags, ids, (0, 0)),
-            [VERSION, DOUBLE_ENCRYPTION_SUITE, flags @ 0, 0, ids @ ..] => (flags, ids, OUTER_LEN),
+            [VERSION, DOUBLE_ENCRYPTION_SUITE, flags @ 0, 0, ids @ ..] => {
+                (flags, ids, OUTER_LAYER_OVERHEAD)
+            }
             _ => return Err(OpenError),
         };
         if !(OVERHEAD + least + 1..=OVERHEAD + most + MAX_PLAINTEXT).contains(&bytes.len()) {

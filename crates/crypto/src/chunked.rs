@@ -18,7 +18,7 @@ use crate::keyring::{Keyring, Purpose};
 
 /// Bytes of plaintext in each chunk except the last.
 const CHUNK_LEN: usize = 64 * 1024;
-const HEAD_LEN: usize = 5;
+const CHUNK_HEADER_LEN: usize = 5;
 
 /// The keys and the associated data that all chunks of a stream share.
 #[derive(Debug, Clone, Copy)]
@@ -32,8 +32,8 @@ pub struct StreamContext<'a> {
 }
 
 impl StreamContext<'_> {
-    fn binding(&self, number: u64, last: bool) -> Vec<u8> {
-        [self.binding, &number.to_be_bytes(), &[u8::from(last)]].concat()
+    fn binding(&self, chunk_index: u64, last: bool) -> Vec<u8> {
+        [self.binding, &chunk_index.to_be_bytes(), &[u8::from(last)]].concat()
     }
 }
 
@@ -41,14 +41,14 @@ impl StreamContext<'_> {
 pub struct SealingWriter<'a, W> {
     stream: StreamContext<'a>,
     inner: W,
-    number: u64,
+    chunk_index: u64,
     chunk: Zeroizing<Vec<u8>>,
 }
 
 impl<'a, W: Write> SealingWriter<'a, W> {
     /// Creates a writer that writes chunks to `inner`.
     pub fn new(stream: StreamContext<'a>, inner: W) -> Self {
-        Self { stream, inner, number: 0, chunk: Zeroizing::new(Vec::with_capacity(CHUNK_LEN)) }
+        Self { stream, inner, chunk_index: 0, chunk: Zeroizing::new(Vec::with_capacity(CHUNK_LEN)) }
     }
 
     /// Writes the last chunk and returns the inner writer.
@@ -62,7 +62,7 @@ impl<'a, W: Write> SealingWriter<'a, W> {
 
     fn write_chunk(&mut self, last: bool) -> io::Result<()> {
         let StreamContext { keyring, purpose, .. } = self.stream;
-        let binding = self.stream.binding(self.number, last);
+        let binding = self.stream.binding(self.chunk_index, last);
         let sealed =
             keyring.seal_value(purpose, &binding, &self.chunk).map_err(io::Error::other)?;
         let length = u32::try_from(sealed.len()).map_err(io::Error::other)?;
@@ -70,7 +70,7 @@ impl<'a, W: Write> SealingWriter<'a, W> {
         self.inner.write_all(&length.to_be_bytes())?;
         self.inner.write_all(&sealed)?;
         self.chunk.clear();
-        self.number += 1;
+        self.chunk_index += 1;
         Ok(())
     }
 }
@@ -96,36 +96,43 @@ impl<W: Write> Write for SealingWriter<'_, W> {
 pub struct OpeningReader<'a, R> {
     stream: StreamContext<'a>,
     inner: R,
-    number: u64,
+    chunk_index: u64,
     chunk: Zeroizing<Vec<u8>>,
-    at: usize,
+    position: usize,
     ended: bool,
 }
 
 impl<'a, R: Read> OpeningReader<'a, R> {
     /// Creates a reader that reads chunks from `inner`.
     pub fn new(stream: StreamContext<'a>, inner: R) -> Self {
-        Self { stream, inner, number: 0, chunk: Zeroizing::default(), at: 0, ended: false }
+        Self {
+            stream,
+            inner,
+            chunk_index: 0,
+            chunk: Zeroizing::default(),
+            position: 0,
+            ended: false,
+        }
     }
 
     fn read_chunk(&mut self) -> io::Result<()> {
-        let mut head = [0; HEAD_LEN];
-        self.inner.read_exact(&mut head).map_err(|_| damaged())?;
+        let mut head = [0; CHUNK_HEADER_LEN];
+        self.inner.read_exact(&mut head).map_err(|_| corrupt_stream_error())?;
         let [last, length @ ..] = head;
         let length = u32::from_be_bytes(length) as usize;
         if last > 1 || length > CHUNK_LEN + envelope::OVERHEAD {
-            return Err(damaged());
+            return Err(corrupt_stream_error());
         }
         let mut sealed = vec![0; length];
-        self.inner.read_exact(&mut sealed).map_err(|_| damaged())?;
-        let binding = self.stream.binding(self.number, last == 1);
+        self.inner.read_exact(&mut sealed).map_err(|_| corrupt_stream_error())?;
+        let binding = self.stream.binding(self.chunk_index, last == 1);
         let StreamContext { keyring, purpose, .. } = self.stream;
         let opened = keyring.open_value(purpose, &binding, &sealed);
-        (self.chunk, self.at) = (opened.map_err(|_| damaged())?, 0);
-        self.number += 1;
+        (self.chunk, self.position) = (opened.map_err(|_| corrupt_stream_error())?, 0);
+        self.chunk_index += 1;
         self.ended = last == 1;
         if self.ended && self.inner.read(&mut [0])? != 0 {
-            return Err(damaged());
+            return Err(corrupt_stream_error());
         }
         Ok(())
     }
@@ -133,19 +140,19 @@ impl<'a, R: Read> OpeningReader<'a, R> {
 
 impl<R: Read> Read for OpeningReader<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.at == self.chunk.len() {
+        while self.position == self.chunk.len() {
             if self.ended {
                 return Ok(0);
             }
             self.read_chunk()?;
         }
-        let count = (&self.chunk[self.at..]).read(buffer)?;
-        self.at += count;
+        let count = (&self.chunk[self.position..]).read(buffer)?;
+        self.position += count;
         Ok(count)
     }
 }
 
-fn damaged() -> io::Error {
+fn corrupt_stream_error() -> io::Error {
     let text = "it is damaged, cut short, or sealed with another root key";
     io::Error::new(io::ErrorKind::InvalidData, text)
 }
@@ -184,7 +191,7 @@ mod tests {
     fn missing_reordered_or_extra_chunks_are_rejected() {
         let keyring = Keyring::new(&RootKey::generate().unwrap()).unwrap();
         let sealed = sealed(&keyring, b"", &vec![7; 2 * CHUNK_LEN + 5]);
-        let chunk = HEAD_LEN + CHUNK_LEN + envelope::OVERHEAD;
+        let chunk = CHUNK_HEADER_LEN + CHUNK_LEN + envelope::OVERHEAD;
         let (first, rest) = sealed.split_at(chunk);
         let (second, last) = rest.split_at(chunk);
         assert!(opened(&keyring, b"", &[first, second, last].concat()).is_ok());

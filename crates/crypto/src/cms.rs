@@ -45,7 +45,10 @@ impl RecipientKey {
     pub fn envelop(&self, secret: &[u8]) -> Result<Vec<u8>, OperationError> {
         let key = Zeroizing::new(random::bytes::<32>()?);
         let recipients = definite(SET, &[&self.recipient_info(&*key)?]);
-        let enveloped = indefinite(SEQUENCE, &[VERSION_2, &recipients, &content(&*key, secret)?]);
+        let enveloped = indefinite(
+            SEQUENCE,
+            &[VERSION_2, &recipients, &encrypted_content_info(&*key, secret)?],
+        );
         Ok(indefinite(SEQUENCE, &[ID_ENVELOPED_DATA, &indefinite(CONTEXT_0, &[&enveloped])]))
     }
 
@@ -61,7 +64,7 @@ impl RecipientKey {
 }
 
 /// Encrypts `secret` and returns the `EncryptedContentInfo`.
-fn content(key: &[u8], secret: &[u8]) -> Result<Vec<u8>, CryptoError> {
+fn encrypted_content_info(key: &[u8], secret: &[u8]) -> Result<Vec<u8>, CryptoError> {
     let mut text = Zeroizing::new(secret.to_vec());
     let context = UnboundCipherKey::new(&AES_256, key)
         .and_then(PaddedBlockEncryptingKey::cbc_pkcs7)

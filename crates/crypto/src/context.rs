@@ -98,7 +98,7 @@ mod tests {
     }
 
     /// Generates strings that resemble the encoding, or that normalisation would make equal.
-    fn edgy_text(rng: &mut fastrand::Rng) -> String {
+    fn edge_case_string(rng: &mut fastrand::Rng) -> String {
         const PARTS: [&str; 16] = [
             "",
             "a",
@@ -125,8 +125,9 @@ mod tests {
     fn a_million_random_contexts_round_trip() {
         let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..1_000_000 {
-            let pairs: BTreeMap<String, String> =
-                (0..rng.usize(..5)).map(|_| (edgy_text(&mut rng), edgy_text(&mut rng))).collect();
+            let pairs: BTreeMap<String, String> = (0..rng.usize(..5))
+                .map(|_| (edge_case_string(&mut rng), edge_case_string(&mut rng)))
+                .collect();
             let context = CanonicalContext::from_map(&pairs).unwrap();
             assert_eq!(parse(context.bytes()), Some(pairs));
         }

@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 use crate::error::CryptoError;
 
 /// Bytes of an Ed25519 signature.
-pub(crate) const ED25519_SIGNATURE: usize = 64;
+pub(crate) const ED25519_SIGNATURE_LEN: usize = 64;
 
 /// A key parsed by AWS-LC, which erases the key's memory when it is freed.
 pub(crate) struct Pkey(NonNull<EVP_PKEY>);
@@ -33,14 +33,14 @@ impl Pkey {
     pub(crate) fn from_pkcs8(der: &[u8]) -> Result<Self, CryptoError> {
         let mut input = cbs(der);
         // SAFETY: `input` describes `der`, which outlives the call and is only read.
-        Self::owned(unsafe { EVP_parse_private_key(&raw mut input) })
+        Self::from_owned_ptr(unsafe { EVP_parse_private_key(&raw mut input) })
     }
 
     /// Parses a SubjectPublicKeyInfo.
     pub(crate) fn from_spki(der: &[u8]) -> Result<Self, CryptoError> {
         let mut input = cbs(der);
         // SAFETY: as in `from_pkcs8`.
-        Self::owned(unsafe { EVP_parse_public_key(&raw mut input) })
+        Self::from_owned_ptr(unsafe { EVP_parse_public_key(&raw mut input) })
     }
 
     /// The raw private key, which must have `len` bytes.
@@ -107,7 +107,7 @@ impl Pkey {
     }
 
     /// Takes ownership of a key that AWS-LC returned.
-    fn owned(key: *mut EVP_PKEY) -> Result<Self, CryptoError> {
+    fn from_owned_ptr(key: *mut EVP_PKEY) -> Result<Self, CryptoError> {
         NonNull::new(key).map(Self).ok_or(CryptoError::Library)
     }
 }
@@ -148,8 +148,8 @@ impl Drop for Context {
 pub(crate) fn ed25519ph_sign(
     key: &[u8; 64],
     message: &[u8],
-) -> Result<[u8; ED25519_SIGNATURE], CryptoError> {
-    let mut signature = [0; ED25519_SIGNATURE];
+) -> Result<[u8; ED25519_SIGNATURE_LEN], CryptoError> {
+    let mut signature = [0; ED25519_SIGNATURE_LEN];
     // SAFETY: signature and key have 64 bytes each, as the function requires; the message is only
     // read, and there is no context.
     let result = unsafe {
@@ -169,7 +169,7 @@ pub(crate) fn ed25519ph_sign(
 pub(crate) fn ed25519ph_verify(
     public_key: &[u8; 32],
     message: &[u8],
-    signature: &[u8; ED25519_SIGNATURE],
+    signature: &[u8; ED25519_SIGNATURE_LEN],
 ) -> bool {
     // SAFETY: public key and signature have 32 and 64 bytes, as the function requires; all is only
     // read, and there is no context.

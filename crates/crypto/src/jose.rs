@@ -8,9 +8,9 @@ use aws_lc_rs::signature::{
 };
 
 /// The accepted modulus lengths, in bytes. The library verifies with 2048 to 8192 bits.
-const MODULUS: std::ops::RangeInclusive<usize> = 256..=1024;
+const MODULUS_LEN: std::ops::RangeInclusive<usize> = 256..=1024;
 /// The maximum length of a public exponent, in bytes. A larger one would only slow verification.
-const EXPONENT: usize = 4;
+const MAX_EXPONENT_LEN: usize = 4;
 /// The first byte of an uncompressed point.
 const UNCOMPRESSED: u8 = 4;
 
@@ -65,10 +65,10 @@ impl JwsKey {
     /// Creates an RSA key from its big-endian modulus and public exponent. Returns `None` if the
     /// modulus is even or not 256 to 1024 bytes long, or if the exponent is invalid.
     pub fn rsa(modulus: &[u8], exponent: &[u8]) -> Option<Self> {
-        let (modulus, exponent) = (without_zeros(modulus), without_zeros(exponent));
+        let (modulus, exponent) = (strip_leading_zeros(modulus), strip_leading_zeros(exponent));
         let odd = |number: &[u8]| number.last().is_some_and(|byte| byte & 1 == 1);
-        let sound = MODULUS.contains(&modulus.len())
-            && (1..=EXPONENT).contains(&exponent.len())
+        let sound = MODULUS_LEN.contains(&modulus.len())
+            && (1..=MAX_EXPONENT_LEN).contains(&exponent.len())
             && exponent != [1]
             && odd(modulus)
             && odd(exponent);
@@ -94,7 +94,7 @@ impl JwsKey {
     }
 
     /// Whether this key can verify signatures of `algorithm`.
-    pub fn fits(&self, algorithm: JwsAlgorithm) -> bool {
+    pub fn supports(&self, algorithm: JwsAlgorithm) -> bool {
         match &self.0 {
             Kind::Rsa { .. } => algorithm.rsa().is_some(),
             Kind::Ec { algorithm: own, .. } => *own == algorithm,
@@ -124,7 +124,7 @@ impl fmt::Debug for JwsKey {
     }
 }
 
-fn without_zeros(number: &[u8]) -> &[u8] {
+fn strip_leading_zeros(number: &[u8]) -> &[u8] {
     let zeros = number.iter().take_while(|byte| **byte == 0).count();
     &number[zeros..]
 }
@@ -138,7 +138,7 @@ mod tests {
     use crate::material::KeyMaterial;
 
     /// Modulus and exponent of a SubjectPublicKeyInfo.
-    fn numbers(spki: &[u8]) -> (Vec<u8>, Vec<u8>) {
+    fn rsa_components(spki: &[u8]) -> (Vec<u8>, Vec<u8>) {
         let (_, info, _) = der::element(spki).unwrap();
         let (_, _algorithm, rest) = der::element(info).unwrap();
         let (_, bits, _) = der::element(rest).unwrap();
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn rsa_verifies_only_the_signed_message_and_algorithm() {
         let material = KeyMaterial::generate(KeySpec::Rsa2048).unwrap();
-        let (modulus, exponent) = numbers(material.public_key().unwrap().der());
+        let (modulus, exponent) = rsa_components(material.public_key().unwrap().der());
         let key = JwsKey::rsa(&modulus, &exponent).unwrap();
         let all = [
             (JwsAlgorithm::Rs256, SigningAlgorithm::RsassaPkcs1V15Sha256),
@@ -161,14 +161,14 @@ mod tests {
         for (name, algorithm) in all {
             let signature = material.sign(algorithm, MessageType::Raw, b"message").unwrap();
             for (other, _) in all {
-                assert!(key.fits(other));
+                assert!(key.supports(other));
                 assert_eq!(key.verifies(other, b"message", &signature), other == name);
             }
             assert!(!key.verifies(name, b"massage", &signature));
             assert!(!key.verifies(name, b"message", &signature[1..]));
             assert!(!key.verifies(JwsAlgorithm::Es256, b"message", &signature));
         }
-        assert!(!key.fits(JwsAlgorithm::Es256));
+        assert!(!key.supports(JwsAlgorithm::Es256));
     }
 
     #[test]

@@ -9,9 +9,9 @@ use crate::public::PublicKey;
 #[derive(Debug)]
 pub struct Jwk<'a> {
     /// The string members: `kty`, and for curves `crv` and `alg`. RSA has no single `alg`.
-    pub names: Vec<(&'static str, &'static str)>,
+    pub string_members: Vec<(&'static str, &'static str)>,
     /// The binary members, which the caller must encode in base64url.
-    pub numbers: Vec<(&'static str, &'a [u8])>,
+    pub binary_members: Vec<(&'static str, &'a [u8])>,
 }
 
 impl<'a> Jwk<'a> {
@@ -27,8 +27,8 @@ impl<'a> Jwk<'a> {
             KeySpec::EccNistP521 => Self::point("P-521", "ES512", bits),
             KeySpec::EccSecgP256k1 => Self::point("secp256k1", "ES256K", bits),
             KeySpec::EccNistEdwards25519 => Some(Self {
-                names: vec![("kty", "OKP"), ("crv", "Ed25519"), ("alg", "EdDSA")],
-                numbers: vec![("x", bits)],
+                string_members: vec![("kty", "OKP"), ("crv", "Ed25519"), ("alg", "EdDSA")],
+                binary_members: vec![("x", bits)],
             }),
             _ => None,
         }
@@ -38,13 +38,13 @@ impl<'a> Jwk<'a> {
         let (_, n, rest) = der::element(der::sequence(sequence)?)?;
         let (_, e, _) = der::element(rest)?;
         let unsigned = |integer: &'a [u8]| integer.strip_prefix(&[0]).unwrap_or(integer);
-        let numbers = vec![("n", unsigned(n)), ("e", unsigned(e))];
-        Some(Self { names: vec![("kty", "RSA")], numbers })
+        let binary_members = vec![("n", unsigned(n)), ("e", unsigned(e))];
+        Some(Self { string_members: vec![("kty", "RSA")], binary_members })
     }
 
     fn point(curve: &'static str, algorithm: &'static str, uncompressed: &'a [u8]) -> Option<Self> {
         let (x, y) = uncompressed.get(1..)?.split_at(uncompressed.len() / 2);
-        let names = vec![("kty", "EC"), ("crv", curve), ("alg", algorithm)];
-        Some(Self { names, numbers: vec![("x", x), ("y", y)] })
+        let string_members = vec![("kty", "EC"), ("crv", curve), ("alg", algorithm)];
+        Some(Self { string_members, binary_members: vec![("x", x), ("y", y)] })
     }
 }

@@ -230,7 +230,7 @@ impl Keyring {
     }
 
     /// Stores an announced root key, with its sealed forms, until it takes effect.
-    pub fn expect_root(&self, root: Arc<RootKey>, sealed: Vec<SealedRoot>) {
+    pub fn add_pending_root(&self, root: Arc<RootKey>, sealed: Vec<SealedRoot>) {
         let pending_roots = &mut self.rotation().pending_roots;
         pending_roots.push_back((root, sealed));
         if pending_roots.len() > MAX_PENDING_ROOTS {
@@ -244,7 +244,7 @@ impl Keyring {
     /// # Errors
     /// [`OpenError`] if the key is neither pending nor unwrappable with this node's seals, or if it
     /// does not extend the current root key.
-    pub fn follow(&self, sealed: &[SealedRoot], cluster: ClusterId) -> Result<(), OpenError> {
+    pub fn switch_root(&self, sealed: &[SealedRoot], cluster: ClusterId) -> Result<(), OpenError> {
         if seal::newest_epoch(sealed) <= self.root_epoch() {
             return Ok(());
         }
@@ -285,7 +285,7 @@ impl Keyring {
         binding: &[u8],
         plaintext: &[u8],
     ) -> Result<Vec<u8>, CryptoError> {
-        let (epoch, keys) = self.newest();
+        let (epoch, keys) = self.current_root_keys();
         envelope::seal(Label::Value, keys.purpose(purpose), epoch, binding, plaintext)
     }
 
@@ -320,7 +320,7 @@ impl Keyring {
         token: &[u8],
     ) -> Result<Zeroizing<[u8; SESSION_SECRET_LEN]>, CryptoError> {
         let mut secret = Zeroizing::new([0; SESSION_SECRET_LEN]);
-        let (_, keys) = self.newest();
+        let (_, keys) = self.current_root_keys();
         let key = keys.purpose(Purpose::Credential).expose();
         kbkdf::derive(key, SESSION_SECRET_LABEL, &[token], &mut *secret)?;
         Ok(secret)
@@ -332,7 +332,7 @@ impl Keyring {
     /// [`CryptoError::Library`].
     pub fn join_secret(&self, about: &[u8]) -> Result<Zeroizing<[u8; 32]>, CryptoError> {
         let mut secret = Zeroizing::new([0; 32]);
-        let (_, keys) = self.newest();
+        let (_, keys) = self.current_root_keys();
         let key = keys.purpose(Purpose::Token).expose();
         kbkdf::derive(key, JOIN_SECRET_LABEL, &[about], &mut *secret)?;
         Ok(secret)
@@ -343,7 +343,7 @@ impl Keyring {
     /// # Errors
     /// The random generator or the library failed.
     pub fn wrap_domain_key(&self, key: &DomainKey) -> Result<Vec<u8>, CryptoError> {
-        let (_, keys) = self.newest();
+        let (_, keys) = self.current_root_keys();
         envelope::seal(Label::DomainKey, &keys.domain_wrap, key.epoch, &[], key.key.expose())
     }
 
@@ -379,7 +379,7 @@ impl Keyring {
     }
 
     /// Returns the epoch of the current domain key, or `None` if none has been added.
-    pub fn current_epoch(&self) -> Option<u32> {
+    pub fn domain_epoch(&self) -> Option<u32> {
         self.current_domain_key().map(|key| key.epoch)
     }
 
@@ -425,7 +425,7 @@ impl Keyring {
     }
 
     /// Returns the epoch and the keys of the current root key.
-    fn newest(&self) -> (u32, Arc<RootKeys>) {
+    fn current_root_keys(&self) -> (u32, Arc<RootKeys>) {
         let roots = self.roots.read().unwrap_or_else(PoisonError::into_inner);
         let newest = roots.last().expect("invariant: a keyring has a root key");
         (u32::try_from(roots.len() - 1).unwrap_or(u32::MAX), Arc::clone(newest))

@@ -18,10 +18,10 @@ use zeroize::Zeroize;
 use crate::error::CryptoError;
 
 /// The size of one chunk, in bytes.
-const CHUNK: usize = 64 * 1024;
+const CHUNK_LEN: usize = 64 * 1024;
 
 /// The slot sizes in bytes. The last one is the maximum size of a secret.
-const SLOTS: [usize; 4] = [64, 256, 1024, 4096];
+const SLOT_SIZES: [usize; 4] = [64, 256, 1024, 4096];
 
 static ARENA: Mutex<Arena> = Mutex::new(Arena::new());
 
@@ -44,7 +44,7 @@ impl LockedBytes {
     /// # Errors
     /// [`CryptoError::Memory`] if `len` is above 4096 or the system has no memory left.
     pub fn zeroed(len: usize) -> Result<Self, CryptoError> {
-        let class = SLOTS.iter().position(|&slot| len <= slot).ok_or(CryptoError::Memory)?;
+        let class = SLOT_SIZES.iter().position(|&slot| len <= slot).ok_or(CryptoError::Memory)?;
         let start = arena().take(class)?;
         Ok(Self { start, len, class })
     }
@@ -142,7 +142,7 @@ pub fn harden_process() -> Vec<HardeningFailure> {
             locking,
         ),
     ];
-    raise_open_files();
+    raise_open_file_limit();
     let failures = attempts.into_iter().filter_map(|(what, remedy, result)| {
         result.err().map(|cause| HardeningFailure { what, remedy, cause })
     });
@@ -151,7 +151,7 @@ pub fn harden_process() -> Vec<HardeningFailure> {
 
 /// Raises the soft limit on open files to the hard limit. A failure is ignored: it only limits the
 /// number of connections.
-fn raise_open_files() {
+fn raise_open_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     if limit.current != limit.maximum {
         let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
@@ -160,7 +160,7 @@ fn raise_open_files() {
 
 /// The free slots of every size.
 struct Arena {
-    free: [Vec<Slot>; SLOTS.len()],
+    free: [Vec<Slot>; SLOT_SIZES.len()],
     mapped_bytes: usize,
     locked_bytes: usize,
 }
@@ -178,7 +178,7 @@ fn arena() -> MutexGuard<'static, Arena> {
 
 impl Arena {
     const fn new() -> Self {
-        Self { free: [const { Vec::new() }; SLOTS.len()], mapped_bytes: 0, locked_bytes: 0 }
+        Self { free: [const { Vec::new() }; SLOT_SIZES.len()], mapped_bytes: 0, locked_bytes: 0 }
     }
 
     fn take(&mut self, class: usize) -> Result<NonNull<u8>, CryptoError> {
@@ -192,20 +192,20 @@ impl Arena {
 
     /// Splits a chunk into free slots. Returns the error if the chunk could not be locked.
     fn add(&mut self, class: usize, chunk: Chunk) -> Option<io::Error> {
-        self.mapped_bytes += CHUNK;
+        self.mapped_bytes += CHUNK_LEN;
         if chunk.lock_failure.is_none() {
-            self.locked_bytes += CHUNK;
+            self.locked_bytes += CHUNK_LEN;
         }
         // Slots are popped from the end, so this order uses the lowest address first.
-        for offset in (0..CHUNK).step_by(SLOTS[class]).rev() {
-            // SAFETY: `offset` is below `CHUNK`, the length of the mapping.
+        for offset in (0..CHUNK_LEN).step_by(SLOT_SIZES[class]).rev() {
+            // SAFETY: `offset` is below `CHUNK_LEN`, the length of the mapping.
             self.free[class].push(Slot(unsafe { chunk.start.add(offset) }));
         }
         chunk.lock_failure
     }
 }
 
-/// A fresh mapping of `CHUNK` zero bytes, which is never unmapped.
+/// A fresh mapping of `CHUNK_LEN` zero bytes, which is never unmapped.
 struct Chunk {
     start: NonNull<u8>,
     lock_failure: Option<io::Error>,
@@ -217,12 +217,12 @@ impl Chunk {
         // SAFETY: an anonymous private mapping at an address of the kernel's choice overlaps
         // nothing that exists.
         let start =
-            unsafe { mmap_anonymous(ptr::null_mut(), CHUNK, protection, MapFlags::PRIVATE)? };
+            unsafe { mmap_anonymous(ptr::null_mut(), CHUNK_LEN, protection, MapFlags::PRIVATE)? };
         // SAFETY: the range is the mapping just made. The advice changes what a core dump holds
         // and nothing else; without it the dump is still forbidden by `harden_process`.
-        let _ = unsafe { madvise(start, CHUNK, Advice::LinuxDontDump) };
+        let _ = unsafe { madvise(start, CHUNK_LEN, Advice::LinuxDontDump) };
         // SAFETY: the range is the mapping just made.
-        let lock_failure = unsafe { mlock(start, CHUNK) }.err().map(io::Error::from);
+        let lock_failure = unsafe { mlock(start, CHUNK_LEN) }.err().map(io::Error::from);
         let start = NonNull::new(start.cast()).ok_or_else(|| io::Error::other("null mapping"))?;
         Ok(Self { start, lock_failure })
     }
@@ -251,7 +251,7 @@ mod tests {
             }
         }
         let usage = usage();
-        assert!(usage.mapped_bytes >= 4 * CHUNK && usage.locked_bytes <= usage.mapped_bytes);
+        assert!(usage.mapped_bytes >= 4 * CHUNK_LEN && usage.locked_bytes <= usage.mapped_bytes);
     }
 
     #[test]

@@ -5,27 +5,27 @@ use keystead_types::KeySpec;
 use zeroize::Zeroizing;
 
 /// The length in bytes of the seed, FIPS 203's `d ‖ z`.
-pub(crate) const SEED: usize = 64;
+pub(crate) const SEED_LEN: usize = 64;
 
 /// One set of parameters of FIPS 203, with the lengths of its table 3.
 #[derive(Clone, Copy)]
 pub(crate) struct Parameters {
     pub(crate) algorithm: &'static kem::Algorithm<AlgorithmId>,
     /// The last byte of the object identifier 2.16.840.1.101.3.4.4.x.
-    arc: u8,
-    pub(crate) encapsulation_key: usize,
-    pub(crate) decapsulation_key: usize,
+    oid_suffix: u8,
+    pub(crate) encapsulation_key_len: usize,
+    pub(crate) decapsulation_key_len: usize,
 }
 
 /// Returns the parameters of an ML-KEM spec, or `None` for other specs.
 pub(crate) fn parameters(spec: KeySpec) -> Option<Parameters> {
-    let (algorithm, arc, encapsulation_key, decapsulation_key) = match spec {
+    let (algorithm, oid_suffix, encapsulation_key_len, decapsulation_key_len) = match spec {
         KeySpec::MlKem512 => (&kem::ML_KEM_512, 1, 800, 1632),
         KeySpec::MlKem768 => (&kem::ML_KEM_768, 2, 1184, 2400),
         KeySpec::MlKem1024 => (&kem::ML_KEM_1024, 3, 1568, 3168),
         _ => return None,
     };
-    Some(Parameters { algorithm, arc, encapsulation_key, decapsulation_key })
+    Some(Parameters { algorithm, oid_suffix, encapsulation_key_len, decapsulation_key_len })
 }
 
 impl Parameters {
@@ -38,7 +38,7 @@ impl Parameters {
     /// Encodes `SEQUENCE { SEQUENCE { OID }, BIT STRING raw }` (RFC 9935, section 4). The lengths
     /// are always those of a whole key, so an empty `raw` gives the prefix that all keys share.
     pub(crate) fn spki(self, raw: &[u8]) -> Vec<u8> {
-        let bits = self.encapsulation_key + 1;
+        let bits = self.encapsulation_key_len + 1;
         let all = bits + 4 + self.algorithm_identifier().len();
         let [_, .., all_high, all_low] = all.to_be_bytes();
         let [_, .., bits_high, bits_low] = bits.to_be_bytes();
@@ -50,7 +50,7 @@ impl Parameters {
     }
 
     /// RFC 9935, section 6: `SEQUENCE { 0, SEQUENCE { OID }, OCTET STRING { [0] seed } }`.
-    pub(crate) fn pkcs8(self, seed: &[u8; SEED]) -> Zeroizing<Vec<u8>> {
+    pub(crate) fn pkcs8(self, seed: &[u8; SEED_LEN]) -> Zeroizing<Vec<u8>> {
         let mut der = Zeroizing::new(Vec::with_capacity(86));
         der.extend_from_slice(&[0x30, 84, 0x02, 1, 0]);
         der.extend_from_slice(&self.algorithm_identifier());
@@ -60,6 +60,6 @@ impl Parameters {
     }
 
     fn algorithm_identifier(self) -> [u8; 13] {
-        [0x30, 11, 0x06, 9, 0x60, 0x86, 0x48, 0x01, 0x65, 3, 4, 4, self.arc]
+        [0x30, 11, 0x06, 9, 0x60, 0x86, 0x48, 0x01, 0x65, 3, 4, 4, self.oid_suffix]
     }
 }

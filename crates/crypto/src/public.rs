@@ -80,7 +80,7 @@ impl PublicKey {
         message: &[u8],
         signature: &[u8],
     ) -> Result<(), OperationError> {
-        spec::of(self.spec).accept(algorithm, message_type, message.len())?;
+        spec::of(self.spec).check_signing_input(algorithm, message_type, message.len())?;
         let valid = match (&self.parsed, message_type) {
             (Parsed::Rsa(_), _) => self.verify_rsa(algorithm, message_type, message, signature)?,
             (Parsed::Signing(_), MessageType::ExternalMu) => {

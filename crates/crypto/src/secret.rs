@@ -15,7 +15,7 @@ impl Key32 {
     /// # Errors
     /// [`CryptoError::Random`] or [`CryptoError::Memory`].
     pub fn generate() -> Result<Self, CryptoError> {
-        Self::filled_by(random::fill)
+        Self::fill_with(random::fill)
     }
 
     /// Copies `bytes` into locked memory. The caller must erase the original.
@@ -23,7 +23,7 @@ impl Key32 {
     /// # Errors
     /// [`CryptoError::Memory`].
     pub fn from_bytes(bytes: &[u8; 32]) -> Result<Self, CryptoError> {
-        Self::filled_by(|key| {
+        Self::fill_with(|key| {
             key.copy_from_slice(bytes);
             Ok(())
         })
@@ -34,11 +34,11 @@ impl Key32 {
     /// # Errors
     /// [`CryptoError::Library`] or [`CryptoError::Memory`].
     pub(crate) fn derive(&self, label: &str, context: &[&[u8]]) -> Result<Self, CryptoError> {
-        Self::filled_by(|key| kbkdf::derive(self.expose(), label, context, key))
+        Self::fill_with(|key| kbkdf::derive(self.expose(), label, context, key))
     }
 
     /// Creates a key that `fill` writes directly into locked memory.
-    pub(crate) fn filled_by<E: From<CryptoError>>(
+    pub(crate) fn fill_with<E: From<CryptoError>>(
         fill: impl FnOnce(&mut [u8]) -> Result<(), E>,
     ) -> Result<Self, E> {
         let mut bytes = LockedBytes::zeroed(32)?;

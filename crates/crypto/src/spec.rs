@@ -169,7 +169,7 @@ impl Spec {
     /// # Errors
     /// [`OperationError::Unsupported`], or [`OperationError::Length`] if `len` is not the length
     /// that the message type has.
-    pub fn accept(
+    pub fn check_signing_input(
         &self,
         algorithm: SigningAlgorithm,
         message_type: MessageType,

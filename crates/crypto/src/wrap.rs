@@ -6,7 +6,7 @@ use zeroize::Zeroizing;
 use crate::error::{CryptoError, OpenError};
 
 /// The longest wrapped key: AWS's limit for `EncryptedKeyMaterial`.
-const MAX_WRAPPED: usize = 6144;
+const MAX_WRAPPED_LEN: usize = 6144;
 
 /// Unwraps a key that was wrapped with AES-256-KWP (RFC 5649), as in `RSA_AES_KEY_WRAP_SHA_256`.
 ///
@@ -17,7 +17,7 @@ pub fn unwrap_padded(
     wrapped: &[u8],
 ) -> Result<Zeroizing<Vec<u8>>, OpenError> {
     // The shortest wrapped key has 16 bytes, and holds a key of 1 to 8 bytes.
-    if wrapped.len() < 16 || wrapped.len() > MAX_WRAPPED || !wrapped.len().is_multiple_of(8) {
+    if wrapped.len() < 16 || wrapped.len() > MAX_WRAPPED_LEN || !wrapped.len().is_multiple_of(8) {
         return Err(OpenError);
     }
     let kek = AesKek::new(&AES_256, wrapping_key).map_err(|_| OpenError)?;

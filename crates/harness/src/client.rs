@@ -20,7 +20,7 @@ use crate::tls::Tls;
 /// The default timeout for a response.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
-const FORM: &str = "application/x-www-form-urlencoded";
+const FORM_CONTENT_TYPE: &str = "application/x-www-form-urlencoded";
 /// The signing Region of IAM, which is global. STS also accepts it.
 const GLOBAL_REGION: &str = "us-east-1";
 
@@ -110,7 +110,7 @@ impl Target {
         extra_headers: &[(HeaderName, HeaderValue)],
     ) -> Result<Request<Full<Bytes>>> {
         let mut headers = HeaderMap::new();
-        headers.insert("content-type", HeaderValue::from_static(FORM));
+        headers.insert("content-type", HeaderValue::from_static(FORM_CONTENT_TYPE));
         headers.extend(extra_headers.iter().cloned());
         self.sign(&Scope { region: GLOBAL_REGION, service }, headers, form)
     }

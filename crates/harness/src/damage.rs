@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 const TIMEOUT: Duration = Duration::from_secs(30);
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-const LINES: &[&[u8]] = &[
+const BAD_HEADER_LINES: &[&[u8]] = &[
     b"content-length: 5\r\n",
     b"content-length: -1\r\n",
     b"content-length: 99999999999999999999\r\n",
@@ -106,7 +106,7 @@ pub async fn send(address: SocketAddr, bytes: &[u8]) -> Result<Vec<u8>> {
 }
 
 /// Summarises a response as an AWS error code, `OK`, a status, or how the connection ended.
-pub fn kind(answer: &[u8]) -> String {
+pub fn classify(answer: &[u8]) -> String {
     let text = String::from_utf8_lossy(answer);
     let code = text.split("\"__type\":\"").nth(1).and_then(|rest| rest.split('"').next());
     let status = text.strip_prefix("HTTP/1.").and_then(|rest| rest.get(2..5));
@@ -115,7 +115,7 @@ pub fn kind(answer: &[u8]) -> String {
         (None, Some("200")) => "OK".to_owned(),
         (None, Some(status)) => format!("HTTP {status}"),
         (None, None) if answer.is_empty() => "closed".to_owned(),
-        (None, None) => frames::kind(answer).unwrap_or_else(|| "HTTP/2, cut off".to_owned()),
+        (None, None) => frames::classify(answer).unwrap_or_else(|| "HTTP/2, cut off".to_owned()),
     }
 }
 
@@ -127,7 +127,7 @@ async fn with_deadline(exchange: impl Future<Output = Result<Vec<u8>>>) -> Resul
 }
 
 fn insert_line(rng: &mut Rng, request: &mut Vec<u8>) {
-    let line = rng.choice(LINES).copied().unwrap_or_default();
+    let line = rng.choice(BAD_HEADER_LINES).copied().unwrap_or_default();
     insert_after_first_line(request, line);
 }
 

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 const DESCRIPTIONS: &str = include_str!("../../api/tests/data/operations.json");
 
 /// Every operation with its description.
-pub struct Catalogue {
+pub struct OperationCatalogue {
     operations: Map<String, Value>,
 }
 
@@ -19,14 +19,14 @@ pub struct KnownResources {
     /// Keys that stay usable.
     pub keys: Vec<String>,
     /// Keys that may be disabled and deleted.
-    pub victims: Vec<String>,
+    pub disposable_keys: Vec<String>,
     /// Aliases of the keys.
     pub aliases: Vec<String>,
     /// Ciphertexts under the keys, in base64.
     pub ciphertexts: Vec<String>,
 }
 
-impl Catalogue {
+impl OperationCatalogue {
     /// Loads the descriptions of all operations.
     ///
     /// # Errors
@@ -111,7 +111,7 @@ impl InputGenerator<'_> {
             return text.to_owned();
         }
         let known = match name {
-            _ if self.destructive && name == "KeyId" => rng.choice(&self.known.victims),
+            _ if self.destructive && name == "KeyId" => rng.choice(&self.known.disposable_keys),
             "TargetKeyId" => rng.choice(&self.known.keys),
             name if name.ends_with("KeyId") && rng.u8(..8) == 0 => rng.choice(&self.known.aliases),
             name if name.ends_with("KeyId") => rng.choice(&self.known.keys),
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn inputs_are_deterministic_and_include_required_members() {
-        let catalogue = Catalogue::new().unwrap();
+        let catalogue = OperationCatalogue::new().unwrap();
         let known = KnownResources { keys: vec!["the key".into()], ..KnownResources::default() };
         for name in catalogue.names() {
             let input = catalogue.input(&mut Rng::with_seed(7), name, &known);

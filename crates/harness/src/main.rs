@@ -130,7 +130,7 @@ fn report(outcome: Result<Outcome>) -> ExitCode {
     // Write errors cannot be reported anywhere; the exit code still carries the result.
     match outcome {
         Ok(outcome) => {
-            let _ = writeln!(std::io::stdout(), "{}", outcome.figures);
+            let _ = writeln!(std::io::stdout(), "{}", outcome.summary);
             for violation in &outcome.violations {
                 let _ = writeln!(errors, "violation: {violation}");
             }

@@ -11,7 +11,7 @@ const LENGTHS: &[usize] = &[
     2049, 4095, 4096, 4097, 6143, 6144, 6145, 8191, 8192, 8193, 32_768, 32_769, 131_072, 131_073,
 ];
 
-const TEXTS: &[&str] = &[
+const EDGE_CASE_STRINGS: &[&str] = &[
     "\0",
     "🔑",
     "\u{202e}dlrow",
@@ -41,7 +41,7 @@ const TEXTS: &[&str] = &[
     "true",
 ];
 
-const NUMBERS: &[&str] = &[
+const EDGE_CASE_NUMBERS: &[&str] = &[
     "-1",
     "0",
     "-0",
@@ -98,7 +98,7 @@ fn change(rng: &mut Rng, value: &mut Value) {
     }
     match value {
         Value::Object(members) if rng.u8(..4) < 3 => change_members(rng, members),
-        value => *value = other_value(rng),
+        value => *value = random_value(rng),
     }
 }
 
@@ -115,12 +115,12 @@ fn change_members(rng: &mut Rng, members: &mut Map<String, Value>) {
         _ => {
             let name = ["KeyId", "Plaintext", "GrantTokens", "", "\u{0}", "__type"];
             let name = rng.choice(name).unwrap_or_default();
-            members.insert(name.to_owned(), other_value(rng));
+            members.insert(name.to_owned(), random_value(rng));
         }
     }
 }
 
-fn other_value(rng: &mut Rng) -> Value {
+fn random_value(rng: &mut Rng) -> Value {
     let length = rng.choice(LENGTHS).copied().unwrap_or_default();
     match rng.u8(..9) {
         0 => Value::Null,
@@ -132,7 +132,7 @@ fn other_value(rng: &mut Rng) -> Value {
             "QUJD".repeat(length / 3),
             ["", "QQ==", "QUI="][length % 3]
         )),
-        4 => Value::String(rng.choice(TEXTS).copied().unwrap_or_default().to_owned()),
+        4 => Value::String(rng.choice(EDGE_CASE_STRINGS).copied().unwrap_or_default().to_owned()),
         5 => Number::from_f64(rng.f64() * 1e12).map_or(Value::Null, Value::Number),
         6 => vec![json!("x"); length.min(3000)].into(),
         7 => (0..length.min(3000)).map(|at| (format!("k{at}"), json!("v"))).collect(),
@@ -157,7 +157,11 @@ fn break_text(rng: &mut Rng, body: &mut Vec<u8>) {
         3 => body.extend_from_slice(
             rng.choice([&b"}"[..], b"{}", b"\0", b"x", b" \n"]).unwrap_or_default(),
         ),
-        4 => splice_value(body, at, rng.choice(NUMBERS).copied().unwrap_or_default().as_bytes()),
+        4 => splice_value(
+            body,
+            at,
+            rng.choice(EDGE_CASE_NUMBERS).copied().unwrap_or_default().as_bytes(),
+        ),
         5 => splice_value(body, at, &nested(rng)),
         6 => splice_value(
             body,
@@ -184,7 +188,7 @@ fn break_text(rng: &mut Rng, body: &mut Vec<u8>) {
 fn repeat_member(rng: &mut Rng, body: &mut Vec<u8>) {
     let Some(Value::Object(members)) = serde_json::from_slice(body).ok() else { return };
     let Some((name, value)) = members.into_iter().next() else { return };
-    let value = if rng.bool() { value } else { other_value(rng) };
+    let value = if rng.bool() { value } else { random_value(rng) };
     let member = format!("{}:{value},", Value::String(name));
     body.splice(1..1, member.into_bytes());
 }

@@ -232,7 +232,7 @@ impl Node {
 
     async fn ready(&mut self) -> bool {
         if self.mode == Mode::Ephemeral {
-            let printed = self.process.printed();
+            let printed = self.process.read_stdout();
             let Some(address) = operations_address(&printed) else { return false };
             self.operations = address;
             let Ok(access_key) = AccessKey::from_exports(&printed) else { return false };

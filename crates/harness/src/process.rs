@@ -99,7 +99,7 @@ impl Process {
     }
 
     /// Returns the standard output since the last start.
-    pub fn printed(&self) -> String {
+    pub fn read_stdout(&self) -> String {
         fs::read_to_string(self.output()).unwrap_or_default()
     }
 
@@ -196,7 +196,7 @@ mod tests {
             process.start().unwrap();
             while process.last_lines().lines().count() < start {}
             assert!(process.is_alive(), "it waits to be continued");
-            assert_eq!(process.printed(), "told\n");
+            assert_eq!(process.read_stdout(), "told\n");
             assert!(process.resident_bytes().unwrap() > 0);
             process.kill().unwrap();
             assert!(!process.is_alive());

@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 
 /// The length of the prefix that is compared: too long for two secrets to match by chance.
-const LENGTH: usize = 12;
+const PREFIX_LEN: usize = 12;
 
 /// A set of secrets to search for.
 ///
@@ -14,7 +14,7 @@ const LENGTH: usize = 12;
 /// least its first 14 bytes are present.
 #[derive(Debug, Default)]
 pub struct SecretScanner {
-    forms: HashSet<[u8; LENGTH]>,
+    prefixes: HashSet<[u8; PREFIX_LEN]>,
     count: usize,
 }
 
@@ -39,14 +39,14 @@ impl SecretScanner {
 
     /// Returns the offset of the first secret in `text`.
     pub fn find(&self, text: &[u8]) -> Option<usize> {
-        text.windows(LENGTH).position(|window| {
-            <&[u8; LENGTH]>::try_from(window).is_ok_and(|window| self.forms.contains(window))
+        text.windows(PREFIX_LEN).position(|window| {
+            <&[u8; PREFIX_LEN]>::try_from(window).is_ok_and(|window| self.prefixes.contains(window))
         })
     }
 
     fn add_encoding(&mut self, form: &[u8]) {
-        if let Some(start) = form.first_chunk::<LENGTH>() {
-            self.forms.insert(*start);
+        if let Some(start) = form.first_chunk::<PREFIX_LEN>() {
+            self.prefixes.insert(*start);
         }
     }
 }

@@ -51,7 +51,7 @@ pub enum Pkcs11Error {
         "one more wrong PIN would lock token {0:?}: log in to it once by hand with the right one, \
          such as by `pkcs11-tool --login --list-objects`"
     )]
-    LastTry(String),
+    FinalPinAttempt(String),
     /// The token is locked after too many wrong PINs.
     #[error("token {0:?} is locked after too many wrong PINs: its security officer can unlock it")]
     Locked(String),
@@ -89,7 +89,7 @@ pub enum Pkcs11Error {
          cluster, or it is damaged",
         reason(cause)
     )]
-    Refused {
+    DecryptionFailed {
         /// The label of the key.
         key: String,
         /// The error that the token reported.

@@ -16,7 +16,7 @@ use tokio::process::{Child, Command};
 use tokio::sync::{Mutex, Semaphore, oneshot};
 use tokio::time::timeout;
 
-use crate::protocol::{Failure, OpenSession, Request, Response, Token, line};
+use crate::protocol::{Failure, OpenSession, Request, Response, Token, json_line};
 
 /// The subcommand of this program that calls [`serve`](crate::serve).
 pub const WORKER_COMMAND: &str = "hsm-worker";
@@ -33,8 +33,8 @@ pub struct LoginState(Arc<Mutex<Option<(Instant, Failure)>>>);
 
 /// A pool of sessions with one token. Sessions start on demand and end when the pool is dropped.
 pub struct Pool {
-    opening: Arc<OpenSession>,
-    limit: Duration,
+    open_request: Arc<OpenSession>,
+    call_timeout: Duration,
     logins: LoginState,
     permits: Semaphore,
     idle: Arc<Mutex<Vec<Worker>>>,
@@ -43,9 +43,20 @@ pub struct Pool {
 impl Pool {
     /// Creates a pool. A request waits up to `call_timeout` for a free session, and as long again
     /// for the token's response (`START_FACTOR` times as long for requests that usually log in).
-    pub fn new(token: Token, pin: Option<String>, logins: LoginState, limit: Duration) -> Self {
-        let opening = Arc::new(OpenSession { token, pin });
-        Self { opening, limit, logins, permits: Semaphore::new(WORKERS), idle: Arc::default() }
+    pub fn new(
+        token: Token,
+        pin: Option<String>,
+        logins: LoginState,
+        call_timeout: Duration,
+    ) -> Self {
+        let open_request = Arc::new(OpenSession { token, pin });
+        Self {
+            open_request,
+            call_timeout,
+            logins,
+            permits: Semaphore::new(WORKERS),
+            idle: Arc::default(),
+        }
     }
 
     /// Whether the token has rejected the PIN. A rejected PIN is not tried again.
@@ -59,21 +70,21 @@ impl Pool {
     /// See [`Failure`].
     pub async fn call(&self, request: &Request) -> Result<Vec<u8>, Failure> {
         let _permit =
-            timeout(self.limit, self.permits.acquire()).await.or(Err(Failure::TimedOut))?;
-        let limit = match request {
+            timeout(self.call_timeout, self.permits.acquire()).await.or(Err(Failure::TimedOut))?;
+        let call_timeout = match request {
             // These requests usually have to start a worker and log in, so allow more time.
             Request::Check | Request::CountsWrongPins | Request::Find { .. } => {
-                self.limit * START_FACTOR
+                self.call_timeout * START_FACTOR
             }
-            _ => self.limit,
+            _ => self.call_timeout,
         };
-        timeout(limit, self.ask(request)).await.unwrap_or(Err(Failure::TimedOut))
+        timeout(call_timeout, self.send(request)).await.unwrap_or(Err(Failure::TimedOut))
     }
 
-    async fn ask(&self, request: &Request) -> Response {
+    async fn send(&self, request: &Request) -> Response {
         let mut idle = self.idle.lock().await.pop();
         let first = match &mut idle {
-            Some(worker) => worker.ask(request).await.ok(),
+            Some(worker) => worker.send(request).await.ok(),
             None => None,
         };
         // Modules report a dead session in many ways, so retry any error on a new worker, unless
@@ -86,7 +97,8 @@ impl Pool {
             }
             doubted => match self.start().await {
                 Ok(mut worker) => {
-                    let response = worker.ask(request).await.map_err(|error| broken(&error))?;
+                    let response =
+                        worker.send(request).await.map_err(|error| worker_failure(&error))?;
                     (Some(worker), response)
                 }
                 // Keep the old worker, because its session may still work for other keys.
@@ -104,15 +116,17 @@ impl Pool {
         {
             return Err(failure.clone());
         }
-        let (opening, idle, limit) = (self.opening.clone(), self.idle.clone(), self.limit);
+        let (open_request, idle, call_timeout) =
+            (self.open_request.clone(), self.idle.clone(), self.call_timeout);
         let (done, started) = oneshot::channel();
         // Log in on a separate task that outlives the request: the token counts a wrong PIN even if
         // the request times out.
         tokio::spawn(async move {
-            let started = match timeout(limit * START_FACTOR, Worker::start(&opening)).await {
-                Ok(started) => started.unwrap_or_else(|error| Err(broken(&error))),
-                Err(_) => Err(Failure::TimedOut),
-            };
+            let started =
+                match timeout(call_timeout * START_FACTOR, Worker::start(&open_request)).await {
+                    Ok(started) => started.unwrap_or_else(|error| Err(worker_failure(&error))),
+                    Err(_) => Err(Failure::TimedOut),
+                };
             *failed = started.as_ref().err().map(|failure| (Instant::now(), failure.clone()));
             if let Err(Ok(late)) = done.send(started) {
                 let mut idle = idle.lock().await;
@@ -124,7 +138,7 @@ impl Pool {
     }
 }
 
-fn broken(error: &io::Error) -> Failure {
+fn worker_failure(error: &io::Error) -> Failure {
     Failure::Other(format!("the process with the PKCS#11 module ended or did not start: {error}"))
 }
 
@@ -136,7 +150,7 @@ struct Worker {
 }
 
 impl Worker {
-    async fn start(opening: &OpenSession) -> io::Result<Result<Self, Failure>> {
+    async fn start(open_request: &OpenSession) -> io::Result<Result<Self, Failure>> {
         let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
         ours.set_nonblocking(true)?;
         // Use `/proc/self/exe`, because an upgrade may have replaced the program's file.
@@ -149,11 +163,11 @@ impl Worker {
             .spawn()?;
         let socket = BufReader::new(UnixStream::from_std(ours)?);
         let mut worker = Self { socket, started: Instant::now(), _process: process };
-        Ok(worker.ask(opening).await?.map(|_| worker))
+        Ok(worker.send(open_request).await?.map(|_| worker))
     }
 
-    async fn ask(&mut self, request: &impl Serialize) -> io::Result<Response> {
-        self.socket.write_all(&line(request)?).await?;
+    async fn send(&mut self, request: &impl Serialize) -> io::Result<Response> {
+        self.socket.write_all(&json_line(request)?).await?;
         let mut response = Vec::new();
         self.socket.read_until(b'\n', &mut response).await?;
         Ok(serde_json::from_slice(&response)?)

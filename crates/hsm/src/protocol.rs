@@ -78,7 +78,9 @@ impl From<Pkcs11Error> for Failure {
     fn from(error: Pkcs11Error) -> Self {
         match error {
             Pkcs11Error::NoToken { .. } => Self::Absent(error.to_string()),
-            Pkcs11Error::LastTry(_) | Pkcs11Error::Locked(_) => Self::Locked(error.to_string()),
+            Pkcs11Error::FinalPinAttempt(_) | Pkcs11Error::Locked(_) => {
+                Self::Locked(error.to_string())
+            }
             _ => Self::Other(error.to_string()),
         }
     }
@@ -90,7 +92,7 @@ impl From<cryptoki::error::Error> for Failure {
     }
 }
 
-pub(crate) fn line(message: &impl Serialize) -> std::io::Result<Vec<u8>> {
+pub(crate) fn json_line(message: &impl Serialize) -> std::io::Result<Vec<u8>> {
     let mut line = serde_json::to_vec(message)?;
     line.push(b'\n');
     Ok(line)

@@ -28,7 +28,9 @@ use cryptoki::slot::Slot;
 use zeroize::Zeroizing;
 
 use crate::error::Pkcs11Error;
-use crate::token::{self, IV_LEN, KEY_LEN, TAG_LEN, decrypt, is_decryption_failure, refuse_weak};
+use crate::token::{
+    self, IV_LEN, KEY_LEN, TAG_LEN, decrypt, is_decryption_failure, reject_weak_key,
+};
 
 const VERSION: u8 = 1;
 
@@ -58,7 +60,7 @@ impl Pkcs11Key {
     pub fn ensure_key(&self) -> Result<(), Pkcs11Error> {
         self.with_session(Pkcs11::open_rw_session, |session| {
             if let Some(key) = self.find_key(session)? {
-                return refuse_weak(session, key, &self.key);
+                return reject_weak_key(session, key, &self.key);
             }
             token::generate_key(session, &self.key)?;
             Ok(())
@@ -76,7 +78,7 @@ impl Pkcs11Key {
     ) -> Result<Vec<u8>, Pkcs11Error> {
         self.with_session(Pkcs11::open_ro_session, |session| {
             let key = self.find_key(session)?.ok_or_else(|| self.no_key())?;
-            refuse_weak(session, key, &self.key)?;
+            reject_weak_key(session, key, &self.key)?;
             let encrypted = token::encrypt(session, &self.token, key, plaintext, binding)?;
             Ok([&[VERSION], &encrypted[..]].concat())
         })
@@ -96,7 +98,7 @@ impl Pkcs11Key {
             let key = self.find_key(session)?.ok_or_else(|| self.no_key())?;
             let decrypted = decrypt(session, key, iv, encrypted, binding).map_err(|cause| {
                 if is_decryption_failure(&cause) {
-                    Pkcs11Error::Refused { key: self.key.clone(), cause }
+                    Pkcs11Error::DecryptionFailed { key: self.key.clone(), cause }
                 } else {
                     cause.into()
                 }
@@ -119,13 +121,13 @@ impl Pkcs11Key {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert(Module::load(&self.module)?),
         };
-        if module.has_refused(&self.token, &pin) {
+        if module.is_rejected_pin(&self.token, &pin) {
             return Err(self.wrong_pin());
         }
         let done = token::find_token(&module.library, &self.token).and_then(|(slot, found)| {
             let session = open(&module.library, slot)?;
             if !token::log_in(&session, &found, &pin)? {
-                module.remember_refused(&self.token, &pin);
+                module.remember_rejected_pin(&self.token, &pin);
                 return Err(self.wrong_pin());
             }
             // Closing the session also logs out, because it is the only session.
@@ -156,25 +158,25 @@ impl Pkcs11Key {
 struct Module {
     library: Pkcs11,
     /// Fingerprints of rejected PINs, each combined with the label of its token.
-    refused: HashSet<u64>,
+    rejected_pins: HashSet<u64>,
 }
 
 impl Module {
     fn load(path: &Path) -> Result<Self, Pkcs11Error> {
-        Ok(Self { library: token::load(path)?, refused: HashSet::new() })
+        Ok(Self { library: token::load(path)?, rejected_pins: HashSet::new() })
     }
 
-    fn has_refused(&self, token: &str, pin: &[u8]) -> bool {
-        self.refused.contains(&self.fingerprint(token, pin))
+    fn is_rejected_pin(&self, token: &str, pin: &[u8]) -> bool {
+        self.rejected_pins.contains(&self.fingerprint(token, pin))
     }
 
-    fn remember_refused(&mut self, token: &str, pin: &[u8]) {
-        self.refused.insert(self.fingerprint(token, pin));
+    fn remember_rejected_pin(&mut self, token: &str, pin: &[u8]) {
+        self.rejected_pins.insert(self.fingerprint(token, pin));
     }
 
     /// Hashes a PIN with the set's random key, so the result reveals nothing outside this process.
     fn fingerprint(&self, token: &str, pin: &[u8]) -> u64 {
-        self.refused.hasher().hash_one((token, pin))
+        self.rejected_pins.hasher().hash_one((token, pin))
     }
 }
 

@@ -61,7 +61,7 @@ pub(crate) fn log_in(
         return Err(Pkcs11Error::Locked(label));
     }
     if token.user_pin_final_try() {
-        return Err(Pkcs11Error::LastTry(label));
+        return Err(Pkcs11Error::FinalPinAttempt(label));
     }
     match session.login_with_raw(UserType::User, &RawAuthPin::new(Box::new(pin.to_vec()))) {
         // Other code in this process may have logged in, or an earlier session was not closed.
@@ -111,7 +111,7 @@ pub(crate) fn generate_key(session: &Session, label: &str) -> Result<ObjectHandl
 }
 
 /// Rejects a key that could leave the token, or that does not have 256 bits.
-pub(crate) fn refuse_weak(
+pub(crate) fn reject_weak_key(
     session: &Session,
     key: ObjectHandle,
     label: &str,

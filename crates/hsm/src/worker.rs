@@ -9,7 +9,7 @@ use cryptoki::object::{Attribute, AttributeType, ObjectHandle};
 use cryptoki::session::Session;
 
 use crate::error::Pkcs11Error;
-use crate::protocol::{Failure, OpenSession, Request, Response, line};
+use crate::protocol::{Failure, OpenSession, Request, Response, json_line};
 use crate::token;
 
 /// Answers requests on the socket that is standard input, until the node closes it. Standard output
@@ -19,7 +19,7 @@ use crate::token;
 /// Standard input is not a socket to a node.
 pub fn serve() -> io::Result<()> {
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
-    let respond = |response: Response| (&socket).write_all(&line(&response)?);
+    let respond = |response: Response| (&socket).write_all(&json_line(&response)?);
     let mut lines = BufReader::new(&socket).lines();
     let Some(first) = lines.next() else { return Ok(()) };
     let mut worker = match Worker::open(serde_json::from_str(&first?)?) {
@@ -66,7 +66,7 @@ impl Worker {
                     Some(handle) => handle,
                     None => token::generate_key(&self.session, &key)?,
                 };
-                token::refuse_weak(&self.session, handle, &key)?;
+                token::reject_weak_key(&self.session, handle, &key)?;
             }
             Request::Destroy { key } => {
                 if let Some(handle) = self.find(&key)? {

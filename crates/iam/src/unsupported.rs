@@ -261,7 +261,7 @@ const STS_FEATURES: &[Feature] = &[
 ];
 
 /// The response to an unsupported action.
-enum Answer {
+enum StubResponse {
     /// An empty list in the named response member.
     Empty(&'static str),
     Missing,
@@ -269,12 +269,12 @@ enum Answer {
 }
 
 impl Feature {
-    fn answer(&self, action: &str) -> Option<(&'static str, Answer)> {
+    fn stub_response(&self, action: &str) -> Option<(&'static str, StubResponse)> {
         let list = self.lists.iter().find(|(listed, _)| name(listed) == action);
         let named = |all: &'static [&'static str]| all.iter().find(|one| name(one) == action);
-        let list = list.map(|(name, member)| (*name, Answer::Empty(member)));
-        let used = || named(self.item_actions).map(|name| (*name, Answer::Missing));
-        let made = || named(self.create_actions).map(|name| (*name, Answer::Unsupported));
+        let list = list.map(|(name, member)| (*name, StubResponse::Empty(member)));
+        let used = || named(self.item_actions).map(|name| (*name, StubResponse::Missing));
+        let made = || named(self.create_actions).map(|name| (*name, StubResponse::Unsupported));
         list.or_else(used).or_else(made)
     }
 }
@@ -296,43 +296,43 @@ fn name(action: &'static str) -> &'static str {
 
 /// Returns the name and the handler of an unsupported IAM action.
 pub fn iam_handler(action: &str) -> Option<(&'static str, Handler)> {
-    find(IAM_FEATURES, action).map(|(_, action, _)| (name(action), handle as Handler))
+    find(IAM_FEATURES, action).map(|(_, action, _)| (name(action), handle_iam as Handler))
 }
 
 /// Returns the name and the handler of an unsupported STS action.
 pub fn sts_handler(action: &str) -> Option<(&'static str, Handler)> {
-    find(STS_FEATURES, action).map(|(_, action, _)| (name(action), refuse as Handler))
+    find(STS_FEATURES, action).map(|(_, action, _)| (name(action), handle_sts as Handler))
 }
 
 fn find(
     features: &'static [Feature],
     action: &str,
-) -> Option<(&'static Feature, &'static str, Answer)> {
+) -> Option<(&'static Feature, &'static str, StubResponse)> {
     features.iter().find_map(|feature| {
-        let (action, answer) = feature.answer(action)?;
+        let (action, answer) = feature.stub_response(action)?;
         Some((feature, action, answer))
     })
 }
 
-fn handle<'a>(call: &'a QueryCall<'a>, record: &'a mut Record) -> BoxFuture<'a, AttemptResult> {
+fn handle_iam<'a>(call: &'a QueryCall<'a>, record: &'a mut Record) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
         let action = call.form.get("Action").unwrap_or_default();
         let (feature, action, answer) =
             find(IAM_FEATURES, action).ok_or_else(|| messages::invalid_action(action))?;
         // The parameters are not audited, because they may contain a password.
-        record.parameters(Parameters::new());
+        record.set_parameters(Parameters::new());
         authorise_by_parameters(call, action, record)?;
         match answer {
-            Answer::Empty(member) => {
+            StubResponse::Empty(member) => {
                 Ok(call.format.empty_list(name(action), IAM_NAMESPACE, call.id, member))
             }
-            Answer::Missing => Err(feature.missing(call).into()),
-            Answer::Unsupported => Err(messages::unsupported(feature.label).into()),
+            StubResponse::Missing => Err(feature.not_found_error(call).into()),
+            StubResponse::Unsupported => Err(messages::unsupported(feature.label).into()),
         }
     })
 }
 
-fn refuse<'a>(call: &'a QueryCall<'a>, _: &'a mut Record) -> BoxFuture<'a, AttemptResult> {
+fn handle_sts<'a>(call: &'a QueryCall<'a>, _: &'a mut Record) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
         let action = call.form.get("Action").unwrap_or_default();
         let found = find(STS_FEATURES, action).ok_or_else(|| messages::invalid_action(action))?;
@@ -349,7 +349,7 @@ pub fn assume_role_with_saml<'a>(
 }
 
 impl Feature {
-    fn missing(&self, call: &QueryCall<'_>) -> Fault {
+    fn not_found_error(&self, call: &QueryCall<'_>) -> Fault {
         let account = call.caller.principal.account().to_string();
         let name = call.form.get(self.name_parameter).unwrap_or(&account);
         Fault::new(FaultCode::NoSuchEntity, format!("{} {name} cannot be found.", self.item_label))

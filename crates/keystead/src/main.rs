@@ -6,7 +6,7 @@ use mimalloc::MiMalloc;
 
 /// Erases memory when it is freed.
 #[global_allocator]
-static ALLOCATOR: ZeroingAllocator<MiMalloc> = ZeroingAllocator::over(MiMalloc);
+static ALLOCATOR: ZeroingAllocator<MiMalloc> = ZeroingAllocator::with_inner(MiMalloc);
 
 fn main() -> std::process::ExitCode {
     keystead::run(env!("KEYSTEAD_BUILT_FROM"))

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
-use keystead_access::facts::Facts;
+use keystead_access::condition_values::ConditionValues;
 use keystead_access::resource::Resource;
 use keystead_api::Message;
 
 use crate::operations::Operation;
-use crate::registry::{Visit, visit_all};
+use crate::registry::{OperationVisitor, visit_all};
 
 /// An action on keys.
 #[derive(Debug)]
@@ -16,13 +16,13 @@ pub struct Action {
     /// The name, such as `kms:Encrypt`.
     pub name: &'static str,
     /// The condition keys of a request that omits all optional parameters.
-    pub facts: Facts<'static>,
+    pub condition_values: ConditionValues<'static>,
     /// Whether a request may name the key by an alias.
-    pub takes_alias: bool,
+    pub accepts_alias: bool,
     /// Describes the resource other than the key (`*` or an alias) that also needs this action.
     pub other_resource: Option<&'static str>,
     /// The operation's [`Operation::add_cross_resource_conditions`].
-    pub add_shared_facts: fn(&mut [Resource<'_>]),
+    pub add_cross_resource_conditions: fn(&mut [Resource<'_>]),
 }
 
 /// Looks up an action, ignoring case. Returns `None` if the action does not apply to keys.
@@ -41,7 +41,7 @@ struct Actions {
     by_name: BTreeMap<String, Action>,
 }
 
-impl Visit for Actions {
+impl OperationVisitor for Actions {
     fn visit<O: Operation>(&mut self) {
         let input = minimal_request::<O::Input>();
         // `targets` fails for operations that need more input, like RetireGrant. Skip those.
@@ -50,10 +50,10 @@ impl Visit for Actions {
             let related = || targets.iter().filter(|other| other.action == target.action);
             let action = Action {
                 name: target.action,
-                facts: target.facts().to_static(),
-                takes_alias: related().any(|other| other.takes_alias()),
+                condition_values: target.condition_values().to_static(),
+                accepts_alias: related().any(|other| other.accepts_alias()),
                 other_resource: related().find_map(|other| other.non_key_description()),
-                add_shared_facts: O::add_shared_facts,
+                add_cross_resource_conditions: O::add_cross_resource_conditions,
             };
             self.by_name.insert(target.action.to_ascii_lowercase(), action);
         }
@@ -77,7 +77,7 @@ mod tests {
     #[derive(Default)]
     struct Names(Vec<&'static str>);
 
-    impl Visit for Names {
+    impl OperationVisitor for Names {
         fn visit<O: Operation>(&mut self) {
             self.0.push(O::NAME);
         }
@@ -123,7 +123,7 @@ mod tests {
             ("kms:ScheduleKeyDeletion", "kms:ScheduleKeyDeletionPendingWindowInDays", "30"),
         ] {
             let mut context = keystead_policy::Context::new();
-            action(name).unwrap().facts.fill(&mut context);
+            action(name).unwrap().condition_values.add_to(&mut context);
             assert_eq!(context.values(key), [value], "{name}");
         }
     }

@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use keystead_access::authorisation_query;
 use keystead_access::caller::Caller;
-use keystead_access::conditions::{ConditionContext, KeyFacts, RequestSource};
+use keystead_access::conditions::{ConditionContext, KeyProperties, RequestSource};
 use keystead_access::request::WireRequest;
 use keystead_access::resource::{ResolvedTarget, Resource};
 use keystead_api::{Error, messages};
-use keystead_nitro::Attested;
+use keystead_nitro::Attestation;
 use keystead_region::paging::List;
 use keystead_region::region::RegionServer;
 use keystead_state::{Grant, Key, KeyUse, View, proto};
@@ -26,7 +26,7 @@ pub struct Call<'a> {
     pub operation: &'static str,
     pub resources: Vec<Resource<'a>>,
     /// The attested recipient that gets the secret in the response instead of the caller.
-    pub recipient: Option<&'a Attested>,
+    pub recipient: Option<&'a Attestation>,
     /// The log index at which the request was evaluated or took effect.
     pub index: AtomicU64,
 }
@@ -59,12 +59,12 @@ impl Call<'_> {
     }
 
     /// Returns the grant that authorised the target at index `at`, if no policy did.
-    pub fn by_grant(&self, at: usize) -> Option<&Arc<Grant>> {
-        self.view.grant(self.resources.get(at)?.by_grant.as_ref()?)
+    pub fn authorising_grant(&self, at: usize) -> Option<&Arc<Grant>> {
+        self.view.grant(self.resources.get(at)?.authorising_grant.as_ref()?)
     }
 
     /// Returns the caller's grants for an operation on the target at index `at`.
-    pub fn own_grants(&self, at: usize, operation: GrantOperation) -> Vec<&Grant> {
+    pub fn caller_grants(&self, at: usize, operation: GrantOperation) -> Vec<&Grant> {
         let Ok(key) = self.key(at) else { return Vec::new() };
         authorisation_query::grants_to(&self.view, key, &self.caller.principal, operation.as_str())
     }
@@ -79,7 +79,7 @@ impl Call<'_> {
 
     /// Builds the input of the policy lockout check: the condition keys and the session policy with
     /// which the caller would send a future PutKeyPolicy.
-    pub fn lockout_check(&self, key: &KeyFacts<'_>, owner: AccountId) -> proto::LockoutCheck {
+    pub fn lockout_check(&self, key: &KeyProperties<'_>, owner: AccountId) -> proto::LockoutCheck {
         let condition_context = ConditionContext {
             view: &self.view,
             region: self.region.name(),
@@ -170,7 +170,7 @@ impl Call<'_> {
     }
 
     /// Returns a paginator whose markers are bound to the operation, account and arguments.
-    pub fn list(&self, operation: &str, arguments: &[Option<&str>]) -> List<'_> {
+    pub fn paginator(&self, operation: &str, arguments: &[Option<&str>]) -> List<'_> {
         List::new(self.region.keyring(), operation, self.account(), arguments)
     }
 }

@@ -47,7 +47,7 @@ pub struct Reply {
 
 impl Reply {
     /// Creates the reply to a request that failed before it got a View.
-    pub fn unevaluated(error: Error, request_id: RequestId) -> Self {
+    pub fn early_error(error: Error, request_id: RequestId) -> Self {
         Self { result: Err(error), index: None, leader: None, request_id }
     }
 }
@@ -61,9 +61,9 @@ pub fn handle<O: Operation>(kms_request: KmsRequest) -> ReplyFuture {
         let KmsRequest { region, audit, request, operation, .. } = &kms_request;
         let begun = Instant::now();
         let mut record = request.record(operation, region.name());
-        record.read_only(O::READ_ONLY);
+        record.set_read_only(O::READ_ONLY);
         let result = pipeline::run(&handler, region, request, &mut record).await;
-        let index = record.evaluated_at();
+        let index = record.log_index();
         let leader = region.node().leader().map(|(_, member)| member.name);
         let result = pipeline::audit_and_finish(audit, request, begun, record, result).await;
         Reply { result, index, leader, request_id: request.request_id }
@@ -112,7 +112,7 @@ async fn execute<O: Operation>(
     }
     let parse = || keystead_api::decode(kms_request.wire, &kms_request.request.body);
     let input = handler.input.get_or_init(parse).as_ref().map_err(Clone::clone)?;
-    record.parameters(O::audit_parameters(input));
+    record.set_parameters(O::audit_parameters(input));
     if caller.via().is_some() && !O::ALLOWED_VIA_SERVICE {
         let action = format!("kms:{}", O::NAME);
         return Err(messages::access_denied_through_service(&caller.principal, &action).into());
@@ -129,7 +129,7 @@ async fn execute<O: Operation>(
     for target in O::targets(input)? {
         resources.push(resolver.resolve(target)?);
     }
-    O::add_shared_facts(&mut resources);
+    O::add_cross_resource_conditions(&mut resources);
     if O::RECORDS_RESOURCES {
         record_resources(record, &resources, region);
     }
@@ -144,8 +144,10 @@ async fn execute<O: Operation>(
         None => None,
     };
     if let Some(attested) = &recipient {
-        record.recipient(recipient::audit_fields(attested));
-        resources.iter_mut().for_each(|resource| resource.facts.set_claims(&attested.conditions));
+        record.set_recipient(recipient::audit_fields(attested));
+        resources
+            .iter_mut()
+            .for_each(|resource| resource.condition_values.set_claims(&attested.conditions));
     }
     let condition_context = ConditionContext {
         view: &view,
@@ -180,11 +182,11 @@ async fn execute<O: Operation>(
     if let Some(kind) = unsafe_use {
         pipeline::record_unsafe_use(kind, record);
     }
-    record.response(O::audit_response(&call, &output));
+    record.set_response(O::audit_response(&call, &output));
     if let Some(arn) = O::created_key_arn(&call, &output) {
-        record.resource(arn.account, KmsArn::Key(arn));
+        record.add_resource(arn.account, KmsArn::Key(arn));
     }
-    record.index(call.index.load(Ordering::Relaxed));
+    record.set_log_index(call.index.load(Ordering::Relaxed));
     Ok(encode_response::<O>(kms_request.wire, &output))
 }
 
@@ -203,7 +205,7 @@ async fn create_missing_managed_keys(
             false => managed_keys::create(call, pending).await?,
         };
         let arn = call.key_arn(&key);
-        record.resource(arn.account, KmsArn::Key(arn));
+        record.add_resource(arn.account, KmsArn::Key(arn));
         call.resources[at].resolved = ResolvedTarget::Key(key);
     }
     Ok(())
@@ -296,13 +298,13 @@ fn record_resources(record: &mut Record, resources: &[Resource<'_>], region: &Re
         match (&resource.resolved, &resource.requested) {
             (ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. }, _) => {
                 let (region, account, id) = (region.name().clone(), key.account, key.id);
-                record.resource(account, KmsArn::Key(KeyArn { region, account, id }));
+                record.add_resource(account, KmsArn::Key(KeyArn { region, account, id }));
                 if let Some(stored) = &key.stored {
-                    record.key_store(&stored.store_id, key.xks_key_id());
+                    record.set_key_store(&stored.store_id, key.xks_key_id());
                 }
             }
             (ResolvedTarget::Alias(_), RequestedName::Arn(KmsArn::Alias(arn))) => {
-                record.resource(arn.account, KmsArn::Alias(arn.clone()));
+                record.add_resource(arn.account, KmsArn::Alias(arn.clone()));
             }
             _ => {}
         }

@@ -13,10 +13,10 @@ use keystead_types::{KeySpec, UnixMillis};
 use zeroize::Zeroizing;
 
 /// The lifetime of a token in milliseconds.
-pub const LIFETIME: u64 = UnixMillis::DAY;
+pub const LIFETIME_MS: u64 = UnixMillis::DAY;
 
 /// The start of the associated data. The account and the key id follow.
-const BINDING: &[u8] = b"import token";
+const AAD_PREFIX: &[u8] = b"import token";
 
 /// The length of the header in bytes: version, algorithm, spec and expiry.
 const HEADER_LEN: usize = 1 + 1 + 1 + 8;
@@ -57,7 +57,7 @@ impl ImportToken {
         content.extend_from_slice(secret);
         region
             .keyring()
-            .seal_value(Purpose::Token, &binding(key), &content)
+            .seal_value(Purpose::Token, &aad(key), &content)
             .map_err(|_| messages::internal())
     }
 
@@ -73,7 +73,7 @@ impl ImportToken {
         now: UnixMillis,
     ) -> Result<Self, Error> {
         let invalid = || Error::bare(ErrorCode::InvalidImportTokenException);
-        let content = region.keyring().open_value(Purpose::Token, &binding(key), token);
+        let content = region.keyring().open_value(Purpose::Token, &aad(key), token);
         let content = content.map_err(|_| invalid())?;
         let (header, secret) = content.split_at_checked(HEADER_LEN).ok_or_else(invalid)?;
         let [VERSION, algorithm, spec, expires @ ..] = header else { return Err(invalid()) };
@@ -90,10 +90,10 @@ impl ImportToken {
     }
 }
 
-fn binding(key: &Key) -> Vec<u8> {
-    let mut binding = BINDING.to_vec();
-    binding.extend_from_slice(&key.account.number().to_be_bytes());
-    binding.push(u8::from(key.id.multi_region()));
-    binding.extend_from_slice(key.id.bytes());
-    binding
+fn aad(key: &Key) -> Vec<u8> {
+    let mut aad = AAD_PREFIX.to_vec();
+    aad.extend_from_slice(&key.account.number().to_be_bytes());
+    aad.push(u8::from(key.id.multi_region()));
+    aad.extend_from_slice(key.id.bytes());
+    aad
 }

@@ -30,7 +30,7 @@ pub async fn submit_raw(
 ) -> Result<outcome::Result, Failure> {
     let author = Author { caller: &call.caller, view: &call.view };
     let mut command = author.command(call.idempotency_key()?, operation);
-    call.region.quotas.resources.put_into(&mut command);
+    call.region.quotas.resources.add_to_command(&mut command);
     let _step = call.request.trace.step("commit");
     let applied = call.region.propose(command).await?;
     call.record_index(applied.index);
@@ -75,7 +75,7 @@ pub fn rejection(call: &Call<'_>, reason: proto::Reason) -> Error {
             Error::new(ErrorCode::ValidationException, text)
         }
         Reason::PolicyMalformed => messages::malformed_policy("it is no key policy"),
-        Reason::PolicyPrincipal => messages::policy_principal(),
+        Reason::PolicyPrincipal => messages::invalid_policy_principal(),
         Reason::PolicyLockout => messages::policy_lockout(),
         Reason::GrantLimit => limit_exceeded("A key", quotas.grants_per_key, "grants"),
         Reason::GrantNotFound => call

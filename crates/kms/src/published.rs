@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 const PREFIX: &str = "alias/well-known/jwks/";
 /// The maximum number of aliases under `PREFIX` that are read for one account.
 const MAX_ALIASES: usize = 100;
-const DEADLINE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether an alias of this name publishes its key.
 pub fn publishes(name: &AliasName) -> bool {
@@ -40,7 +40,7 @@ pub fn aliases(view: &View, account: AccountId) -> impl Iterator<Item = &Alias> 
 /// The node cannot confirm that its state is current.
 pub async fn key_set(region: &RegionServer, account: AccountId) -> Result<Value, Error> {
     let _in_flight = region.throttle.enter()?;
-    let view = region.barrier(Instant::now() + DEADLINE).await?;
+    let view = region.barrier(Instant::now() + REQUEST_TIMEOUT).await?;
     let now = clock::now().max(view.clock());
     let counted = aliases(&view, account).take(MAX_ALIASES);
     let ids: BTreeSet<KeyId> = counted.map(|alias| alias.target).collect();
@@ -58,10 +58,10 @@ pub async fn key_set(region: &RegionServer, account: AccountId) -> Result<Value,
 
 fn to_json(id: KeyId, jwk: Jwk<'_>) -> Value {
     let mut members = json!({ "kid": id.to_string(), "use": "sig" });
-    for (name, text) in jwk.names {
+    for (name, text) in jwk.string_members {
         members[name] = text.into();
     }
-    for (name, number) in jwk.numbers {
+    for (name, number) in jwk.binary_members {
         members[name] = URL_SAFE_NO_PAD.encode(number).into();
     }
     members

@@ -17,7 +17,7 @@ const ACTION: &str = "kms:PublishKey";
 /// The effect of an operation on the JWK Set, if its first target is a JWKS alias.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Publishing {
-    Nothing,
+    NoEffect,
     Publishes,
     Withdraws,
 }
@@ -34,7 +34,7 @@ pub(crate) fn authorise(
     resources: &mut [Resource<'_>],
     record: &mut Record,
 ) -> Result<Option<UnsafeUse>, Error> {
-    match (publishing, resources.first().and_then(permission_for)) {
+    match (publishing, resources.first().and_then(publish_key_resource)) {
         (Publishing::Withdraws, Some(permission)) if authoriser.allows(&permission) => {
             authoriser.check(&mut resources[..1], record)?;
         }
@@ -52,7 +52,7 @@ pub(crate) fn authorise(
 }
 
 /// Returns the resource to check for `kms:PublishKey`, if this is an alias that publishes a key.
-fn permission_for<'a>(resource: &Resource<'a>) -> Option<Resource<'a>> {
+fn publish_key_resource<'a>(resource: &Resource<'a>) -> Option<Resource<'a>> {
     let ResolvedTarget::Alias(name) = &resource.resolved else { return None };
     published::publishes(name).then(|| Resource {
         action: ACTION,

@@ -7,7 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use keystead_api::{Error, ErrorCode, kms, messages};
-use keystead_nitro::Attested;
+use keystead_nitro::Attestation;
 use keystead_region::region::RegionServer;
 use keystead_types::{AccountId, UnixMillis};
 
@@ -19,7 +19,7 @@ pub(crate) async fn verify(
     account: AccountId,
     recipient: &kms::RecipientInfo,
     now: UnixMillis,
-) -> Result<Attested, Error> {
+) -> Result<Attestation, Error> {
     let Some(roots) = region.attestation.clone() else {
         let text =
             "Recipient needs the setting attestation.ca_file, which this node does not have.";
@@ -29,7 +29,8 @@ pub(crate) async fn verify(
         return Err(messages::required_member("recipient.attestationDocument"));
     };
     // Verifying five P-384 signatures takes milliseconds, so use the thread pool.
-    let verified = region.private_keys.run(account, move || roots.verify(&document, now)).await?;
+    let verified =
+        region.private_key_pool.run(account, move || roots.verify(&document, now)).await?;
     verified.map_err(|why| {
         let text = format!("The attestation document is not valid: {why}.");
         Error::new(ErrorCode::ValidationException, text)
@@ -37,7 +38,7 @@ pub(crate) async fn verify(
 }
 
 /// Returns a secret as (plaintext, `CiphertextForRecipient`). Exactly one of the two is set.
-pub(crate) fn deliver(
+pub(crate) fn encrypt_if_attested(
     call: &Call<'_>,
     secret: &[u8],
 ) -> Result<(Option<Bytes>, Option<Bytes>), Error> {
@@ -49,7 +50,7 @@ pub(crate) fn deliver(
 }
 
 /// Returns the fields that CloudTrail records for a recipient.
-pub(crate) fn audit_fields(recipient: &Attested) -> BTreeMap<String, String> {
+pub(crate) fn audit_fields(recipient: &Attestation) -> BTreeMap<String, String> {
     let pcrs = recipient.pcrs.iter().filter_map(|(index, value)| {
         let name = match (recipient.is_tpm, index) {
             (false, 0) => "EnclaveImageDigest".to_owned(),

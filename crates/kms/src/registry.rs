@@ -54,18 +54,18 @@ impl Registry {
     }
 }
 
-impl Visit for Registry {
+impl OperationVisitor for Registry {
     fn visit<O: Operation>(&mut self) {
         self.handlers.insert(O::NAME, handle::<O>);
     }
 }
 
 /// A visitor over the types of all operations.
-pub(super) trait Visit {
+pub(super) trait OperationVisitor {
     fn visit<O: Operation>(&mut self);
 }
 
-pub(super) fn visit_all(visitor: &mut impl Visit) {
+pub(super) fn visit_all(visitor: &mut impl OperationVisitor) {
     visitor.visit::<cancel_key_deletion::CancelKeyDeletion>();
     visitor.visit::<connect_custom_key_store::ConnectCustomKeyStore>();
     visitor.visit::<create_alias::CreateAlias>();

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
-use keystead_region::backups::{SAMPLES, Schedule};
+use keystead_region::backups::{SAMPLES_EXTENSION, Schedule};
 use keystead_region::region::RegionServer;
 
-use crate::backup_owner::{Owner, Writer, file_names, head, remove, report_others};
+use crate::backup_owner::{Owner, Writer, file_names, head, remove, warn_about_foreign_backups};
 
 const TEST_RESTORE_TIMEOUT: Duration = Duration::from_secs(3600);
 
@@ -21,8 +21,8 @@ pub(crate) struct BackupFolder {
 /// The ages of the cluster's newest backups; `None` where there is none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct BackupAges {
-    pub made: Option<Duration>,
-    pub restored: Option<Duration>,
+    pub created: Option<Duration>,
+    pub verified: Option<Duration>,
 }
 
 /// A file whose name has the format of a scheduled backup.
@@ -31,7 +31,7 @@ struct BackupFile {
     path: PathBuf,
     age: Duration,
     /// Whether the backup passed its test restore.
-    restored: bool,
+    verified: bool,
 }
 
 impl BackupFolder {
@@ -55,24 +55,24 @@ impl BackupFolder {
     pub fn remove_old(&self, made: &Path) -> io::Result<()> {
         let (own, others): (Vec<_>, Vec<_>) =
             self.newest_first()?.into_iter().partition(|file| self.is_own(file));
-        report_others(&self.schedule.folder.display(), others.len());
-        let last_good = own.iter().position(|file| file.restored);
+        warn_about_foreign_backups(&self.schedule.folder.display(), others.len());
+        let last_good = own.iter().position(|file| file.verified);
         for (at, file) in own.iter().enumerate().skip(self.schedule.keep.max(1)) {
-            let in_test = !file.restored
+            let in_test = !file.verified
                 && file.age < TEST_RESTORE_TIMEOUT
-                && self.owner.is_of_other_node(&file.name);
+                && self.owner.is_from_other_node(&file.name);
             if Some(at) != last_good && file.path != made && !in_test {
                 remove(&file.path)?;
-                drop(fs::remove_file(file.path.with_extension(SAMPLES)));
+                drop(fs::remove_file(file.path.with_extension(SAMPLES_EXTENSION)));
             }
         }
         Ok(())
     }
 
     /// Returns the cluster's newest backup, or the newest that passed its test restore.
-    fn newest(&self, must_be_restored: bool) -> io::Result<Option<BackupFile>> {
+    fn newest(&self, must_be_verified: bool) -> io::Result<Option<BackupFile>> {
         let mut found = self.newest_first()?.into_iter();
-        Ok(found.find(|file| (file.restored || !must_be_restored) && self.is_own(file)))
+        Ok(found.find(|file| (file.verified || !must_be_verified) && self.is_own(file)))
     }
 
     fn is_own(&self, file: &BackupFile) -> bool {
@@ -94,14 +94,14 @@ impl BackupFolder {
             let path = folder.join(&name);
             // Check the samples file first. Removal deletes it last, so a backup that is being
             // removed does not look tested.
-            let restored = !path.with_extension(SAMPLES).exists();
+            let verified = !path.with_extension(SAMPLES_EXTENSION).exists();
             let Ok(made) = fs::metadata(&path).and_then(|file| file.modified()) else { continue };
             // A file server's clock may be slightly ahead. A time far in the future comes from a
             // wrong clock and must not delay the next backup.
             let age = now.duration_since(made).unwrap_or_else(|ahead| {
                 if ahead.duration() < *every { Duration::ZERO } else { Duration::MAX }
             });
-            found.push(BackupFile { name, path, age, restored });
+            found.push(BackupFile { name, path, age, verified });
         }
         found.sort_by(|one, other| one.age.cmp(&other.age).then(other.name.cmp(&one.name)));
         Ok(found)
@@ -116,14 +116,14 @@ pub async fn ages(server: &RegionServer) -> io::Result<BackupAges> {
     let Some(folder) = BackupFolder::of(server) else { return Ok(BackupAges::default()) };
     // Use a blocking thread, because the directory may be on a file server that hangs.
     let looking = tokio::task::spawn_blocking(move || {
-        let age = |restored| folder.newest(restored).map(|file| file.map(|file| file.age));
-        Ok(BackupAges { made: age(false)?, restored: age(true)? })
+        let age = |verified| folder.newest(verified).map(|file| file.map(|file| file.age));
+        Ok(BackupAges { created: age(false)?, verified: age(true)? })
     });
     looking.await.map_err(io::Error::other)?
 }
 
 /// Returns the name of the cluster's newest backup that passed its test restore.
-pub(crate) async fn newest_restored(server: &RegionServer) -> Option<(Owner, String)> {
+pub(crate) async fn newest_verified(server: &RegionServer) -> Option<(Owner, String)> {
     let folder = BackupFolder::of(server)?;
     let looking = tokio::task::spawn_blocking(move || {
         let newest = folder.newest(true).ok()??;

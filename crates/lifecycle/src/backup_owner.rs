@@ -11,7 +11,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use keystead_region::backups::made_at;
+use keystead_region::backups::parse_creation_time;
 use keystead_state::View;
 use keystead_types::{ClusterId, Incarnation, NodeId, Region, UnixMillis};
 
@@ -58,7 +58,7 @@ impl Owner {
 
     /// Returns the file name for a copy of a backup. Adds the ids if `name` has the old format.
     pub fn name_of_copy(&self, name: &str) -> String {
-        match self.parts(name) {
+        match self.parse_name(name) {
             Some((time, None)) => self.name_at(time),
             _ => name.to_owned(),
         }
@@ -66,17 +66,17 @@ impl Owner {
 
     /// Whether this is the name of a scheduled backup of the Region, by any cluster.
     pub fn is_backup_name(&self, name: &str) -> bool {
-        self.parts(name).is_some()
+        self.parse_name(name).is_some()
     }
 
     /// Whether the name says that another node wrote the backup.
-    pub fn is_of_other_node(&self, name: &str) -> bool {
-        matches!(self.parts(name), Some((_, Some(ids))) if ids.node != self.node)
+    pub fn is_from_other_node(&self, name: &str) -> bool {
+        matches!(self.parse_name(name), Some((_, Some(ids))) if ids.node != self.node)
     }
 
     /// Determines the writer of a file from its name and its first [`HEAD_BYTES`] bytes.
     pub fn writer(&self, name: &str, head: &io::Result<Vec<u8>>) -> Writer {
-        let named = self.parts(name).and_then(|(_, ids)| ids);
+        let named = self.parse_name(name).and_then(|(_, ids)| ids);
         let by_name = named.map(|ids| self.compare(ids.cluster, ids.incarnation));
         match (by_name, head) {
             (None | Some(Writer::ThisCluster), Ok(head)) => match Backup::open(&head[..]) {
@@ -96,8 +96,8 @@ impl Owner {
     }
 
     /// Splits a file name into its time and its ids.
-    fn parts<'n>(&self, name: &'n str) -> Option<(&'n str, Option<Ids>)> {
-        made_at(name)?;
+    fn parse_name<'n>(&self, name: &'n str) -> Option<(&'n str, Option<WriterIds>)> {
+        parse_creation_time(name)?;
         let name = name.strip_suffix(&format!("-{}.backup", self.region))?;
         let (time, ids) = name.split_at(name.find('Z')? + 1);
         if ids.is_empty() {
@@ -107,11 +107,11 @@ impl Owner {
         let (cluster, incarnation) = ids.rsplit_once('-')?;
         let number = |text: &str| u64::from_str_radix(text, 16).ok();
         let (incarnation, node) = (Incarnation(number(incarnation)?), NodeId(number(node)?));
-        Some((time, Some(Ids { cluster: cluster.parse().ok()?, incarnation, node })))
+        Some((time, Some(WriterIds { cluster: cluster.parse().ok()?, incarnation, node })))
     }
 }
 
-struct Ids {
+struct WriterIds {
     cluster: ClusterId,
     incarnation: Incarnation,
     node: NodeId,
@@ -145,7 +145,7 @@ pub(crate) fn remove(path: &Path) -> io::Result<()> {
 }
 
 /// Warns the operator about backups that retention will never remove.
-pub(crate) fn report_others(place: &dyn std::fmt::Display, count: usize) {
+pub(crate) fn warn_about_foreign_backups(place: &dyn std::fmt::Display, count: usize) {
     if count > 0 {
         tracing::warn!(%place, count, "keeping backups that this cluster cannot prove it wrote");
     }

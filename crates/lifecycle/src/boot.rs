@@ -78,7 +78,7 @@ impl<'a> Setup<'a> {
     fn disk(&self) -> DiskGuard {
         match self.place {
             DataLocation::Folder(folder) => DiskGuard::of_folder(folder, self.min_free),
-            DataLocation::Memory => DiskGuard::off(),
+            DataLocation::Memory => DiskGuard::disabled(),
         }
     }
 
@@ -91,7 +91,7 @@ impl<'a> Setup<'a> {
             if read_format(self.place)?.is_none() {
                 return Err(RegionError::NotInitialised);
             }
-            self.disk().make_room();
+            self.disk().release_reserve_if_full();
             let store = open_store(self.place)?;
             let format = Format::read(&*store)?.ok_or(RegionError::NotInitialised)?;
             start(self, store, format).await
@@ -223,7 +223,7 @@ async fn start(
         DataLocation::Folder(folder) => SnapshotStore::in_folder(&folder.join(SNAPSHOTS))?,
         DataLocation::Memory => SnapshotStore::in_memory(),
     };
-    let mut options = NodeOptions::alone(format, store, snapshots, keyring.clone());
+    let mut options = NodeOptions::single_node(format, store, snapshots, keyring.clone());
     options.clock = Arc::new(ServerClock);
     (options.member, options.transport, options.reads) = (member, transport, reads);
     options.disk = disk;

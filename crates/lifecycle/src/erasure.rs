@@ -13,16 +13,16 @@ use keystead_state::proto::{self, command};
 use keystead_types::UnixMillis;
 
 use crate::backup_folder::BackupFolder;
-use crate::recovery::former_data;
+use crate::recovery::leftover_data;
 
 /// How often to check for material to erase.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to wait after a failure.
-const RETRY: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Why an erasure is not confirmed.
 #[derive(Debug, thiserror::Error)]
-enum Failure {
+enum ErasureError {
     #[error(transparent)]
     Node(#[from] EraseError),
     #[error("it is erased, but the region could not be told: {0}")]
@@ -50,7 +50,7 @@ pub async fn run_erasures(server: &RegionServer) {
                 %error, region = %server.name(),
                 "erasure of deleted key material is delayed"
             );
-            not_before = Instant::now() + RETRY;
+            not_before = Instant::now() + RETRY_DELAY;
         }
     }
 }
@@ -72,20 +72,20 @@ fn must_erase(server: &RegionServer, view: &View) -> bool {
 pub fn copies_from_before(server: &RegionServer, time: UnixMillis) -> Vec<String> {
     let time = SystemTime::UNIX_EPOCH + Duration::from_millis(time.0);
     let backups = BackupFolder::of(server).into_iter().flat_map(|folder| folder.made_before(time));
-    let former = server.folder.iter().flat_map(|folder| former_data(folder).unwrap_or_default());
+    let former = server.folder.iter().flat_map(|folder| leftover_data(folder).unwrap_or_default());
     let own = backups.chain(former).map(|path| path.display().to_string());
     let copies = server.backups.iter().flat_map(|schedule| &schedule.copies);
     own.chain(copies.flat_map(|place| place.made_before(time))).collect()
 }
 
-async fn erase(server: &RegionServer, through: u64) -> Result<(), Failure> {
+async fn erase(server: &RegionServer, through: u64) -> Result<(), ErasureError> {
     let began = Instant::now();
     server.node().erase(through).await?;
     // A request with an older View may have cached the material again in the meantime.
     server.evict_deleted_material(&server.view());
     let node_id = server.node().id().0;
     let recorded = command::Operation::RecordErased(proto::RecordErased { node_id, through });
-    server.propose_system(recorded).await.map_err(Failure::NotRecorded)?;
+    server.propose_system(recorded).await.map_err(ErasureError::NotRecorded)?;
     let seconds = began.elapsed().as_secs_f64();
     tracing::info!(region = %server.name(), through, seconds, "erased deleted key material");
     Ok(())

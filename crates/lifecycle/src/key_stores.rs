@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_region::key_stores::{Fault, RequestMetadata, TrialReason, label};
+use keystead_region::key_stores::{AttemptReason, Fault, RequestMetadata, label};
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, Connection, command};
 use keystead_state::{Backend, KeyStore};
@@ -13,11 +13,11 @@ use keystead_types::RequestId;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-const INTERVAL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The delay after a failure to destroy a key.
 const DESTROY_RETRY_DELAY: Duration = Duration::from_secs(20);
 /// The delay between retries of a command, and between scans for deleted keys.
-const PAUSE: Duration = Duration::from_secs(2);
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 struct AbortOnDrop(JoinHandle<()>);
 
@@ -32,7 +32,7 @@ pub async fn run(server: Arc<RegionServer>) {
     // Keyed by the store's revision, which is a log index and therefore unique to one store.
     let mut tasks = HashMap::new();
     loop {
-        sleep(INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
         let (view, leads) = (server.view(), server.node().leads());
         server.key_stores.close_outdated(&view);
         let mut former = std::mem::take(&mut tasks);
@@ -62,7 +62,7 @@ async fn maintain_store(server: Arc<RegionServer>, store: Arc<KeyStore>) {
         error_code: error_code.into(),
     });
     while server.propose_system(operation.clone()).await.is_err() {
-        sleep(PAUSE).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }
 
@@ -75,7 +75,7 @@ async fn connect(server: &RegionServer, store: &KeyStore) -> Result<(), Fault> {
     };
     let link = server
         .key_stores
-        .trial(&server.view(), store, server.keyring(), TrialReason::Connect)
+        .test_client(&server.view(), store, server.keyring(), AttemptReason::Connect)
         .await?;
     link.check(cause).await
 }
@@ -103,10 +103,10 @@ async fn destroy_deleted_keys(server: &RegionServer, store: &KeyStore) {
                 break;
             }
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }
 
 async fn destroy(server: &RegionServer, store: &KeyStore, key: &str) -> Result<(), Fault> {
-    server.key_stores.to(store, server.keyring())?.release_key(key).await
+    server.key_stores.client_for(store, server.keyring())?.release_key(key).await
 }

@@ -35,7 +35,7 @@ use crate::boot::{DATABASE, SNAPSHOTS};
 use crate::diverged;
 
 /// The name prefix of the directory in which recovery builds the new store, then keeps the old one.
-const FORMER: &str = "before-recovery";
+const OLD_DATA_PREFIX: &str = "before-recovery";
 
 /// Why a recovery failed.
 #[derive(Debug, thiserror::Error)]
@@ -92,7 +92,7 @@ impl RecoverySource {
     ///
     /// # Errors
     /// See [`RecoveryError`]. One cause is that the node is still running.
-    pub fn of_folder(
+    pub fn from_data_dir(
         folder: &Path,
         format: &Format,
         seals: &[Seal],
@@ -116,7 +116,7 @@ impl RecoverySource {
     ///
     /// # Errors
     /// See [`BackupError`].
-    pub fn of_backup<R: Read>(
+    pub fn from_backup<R: Read>(
         backup: Backup<io::BufReader<R>>,
         seals: &[Seal],
     ) -> Result<Self, RecoveryError> {
@@ -174,14 +174,14 @@ impl RecoverySource {
             sealed_roots: view.sealed_roots().to_vec(),
             incarnation,
         };
-        let aside = folder.join(format!("{FORMER}-{incarnation}"));
+        let aside = folder.join(format!("{OLD_DATA_PREFIX}-{incarnation}"));
         let draft = aside.join(DATABASE);
         let made = fs::create_dir_all(&draft).map_err(RecoveryError::from).and_then(|()| {
             let store = RocksStore::open(&draft)?;
             at_rest::write(&format, member, &store, keyring, (&view, term + 1))?;
             store.close()?;
             drop(store);
-            Ok(exchange(&draft, &folder.join(DATABASE))?)
+            Ok(swap_stores(&draft, &folder.join(DATABASE))?)
         });
         if let Err(error) = made {
             // `aside` contains only the incomplete new store, so it is safe to remove.
@@ -190,7 +190,7 @@ impl RecoverySource {
             }
             return Err(error);
         }
-        let former = set_aside(folder, &aside)?;
+        let former = move_snapshots_aside(folder, &aside)?;
         Ok(Recovered { node: format.node_id, incarnation, former })
     }
 
@@ -226,12 +226,14 @@ impl RecoverySource {
 }
 
 /// Lists the old data that recoveries and repairs of a diverged state left in a data directory.
-pub fn former_data(folder: &Path) -> io::Result<Vec<PathBuf>> {
+pub fn leftover_data(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         let name = entry.file_name();
-        if [FORMER, diverged::PREFIX].iter().any(|start| name.to_string_lossy().starts_with(start))
+        if [OLD_DATA_PREFIX, diverged::PREFIX]
+            .iter()
+            .any(|start| name.to_string_lossy().starts_with(start))
         {
             found.push(entry.path());
         }
@@ -241,7 +243,7 @@ pub fn former_data(folder: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// Swaps the new store with the old one, if that exists. The swap is atomic, so the data directory
 /// always has a store.
-fn exchange(draft: &Path, database: &Path) -> io::Result<()> {
+fn swap_stores(draft: &Path, database: &Path) -> io::Result<()> {
     if !database.exists() {
         return fs::rename(draft, database);
     }
@@ -256,7 +258,7 @@ fn exchange(draft: &Path, database: &Path) -> io::Result<()> {
 
 /// Moves the old snapshots into `aside`, next to the old store. Until then, the new node ignores
 /// them because they end before its log begins. Returns `aside` unless that directory is empty.
-fn set_aside(folder: &Path, aside: &Path) -> io::Result<Option<PathBuf>> {
+fn move_snapshots_aside(folder: &Path, aside: &Path) -> io::Result<Option<PathBuf>> {
     let snapshots = folder.join(SNAPSHOTS);
     if snapshots.exists() {
         fs::rename(&snapshots, aside.join(SNAPSHOTS))?;

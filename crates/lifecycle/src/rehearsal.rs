@@ -56,7 +56,8 @@ pub(super) fn samples(region: &RegionServer, view: &View) -> Result<Vec<u8>, Err
     }
     let samples = chosen.into_values().map(|(key, stored)| {
         let material = region.material(view, key, stored)?;
-        let sample = material.sample(&key.id, &stored.id).map_err(|error| unusable(&error))?;
+        let sample =
+            material.sample(&key.id, &stored.id).map_err(|error| unusable_key_error(&error))?;
         Ok(Sample {
             key_id: key.id.bytes().to_vec(),
             multi_region: key.id.multi_region(),
@@ -89,11 +90,11 @@ pub fn rehearse<'a>(
         let backup = Backup::open(File::open(backup)?)?;
         let region = backup.about().region.clone();
         let seals = seals.open_any(&backup.about().sealed_roots)?;
-        let remains = RecoverySource::of_backup(backup, &seals)?;
+        let remains = RecoverySource::from_backup(backup, &seals)?;
         remains.recover_into(scratch, Member::default(), &seals)?;
         let place = DataLocation::Folder(scratch.to_owned());
         let server = Setup::alone(&region, &place, &seals).open().await?;
-        let opened = samples.iter().try_for_each(|sample| open(&server, sample));
+        let opened = samples.iter().try_for_each(|sample| verify_sample(&server, sample));
         let stopped = server.node().shutdown().await;
         opened?;
         stopped?;
@@ -101,7 +102,7 @@ pub fn rehearse<'a>(
     })
 }
 
-fn open(server: &RegionServer, sample: &Sample) -> Result<(), RehearsalError> {
+fn verify_sample(server: &RegionServer, sample: &Sample) -> Result<(), RehearsalError> {
     let malformed = || io::Error::from(io::ErrorKind::InvalidData);
     let id = sample.key_id[..].try_into().map_err(|_| malformed())?;
     let id = KeyId::new(id, sample.multi_region);
@@ -116,7 +117,7 @@ fn open(server: &RegionServer, sample: &Sample) -> Result<(), RehearsalError> {
     if used() == Some(true) { Ok(()) } else { Err(RehearsalError::Key(id)) }
 }
 
-fn unusable(error: &OperationError) -> Error {
+fn unusable_key_error(error: &OperationError) -> Error {
     tracing::error!(%error, "a key cannot be used");
     keystead_api::messages::internal()
 }

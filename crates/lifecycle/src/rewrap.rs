@@ -7,7 +7,7 @@ use keystead_api::{Error, messages};
 use keystead_crypto::envelope;
 use keystead_crypto::keyring::DomainKey;
 use keystead_region::error::RegionError;
-use keystead_region::region::{RegionServer, binding, unreadable};
+use keystead_region::region::{RegionServer, binding, decryption_error};
 use keystead_state::proto::{self, Reason, command};
 use keystead_state::{Key, Material, View};
 use keystead_types::{AccountId, KeyId, UnixMillis};
@@ -29,7 +29,7 @@ pub struct RewrapProgress {
     pub since: UnixMillis,
     pub materials: usize,
     /// How many of `materials` are still under an older domain key.
-    pub left: usize,
+    pub outdated: usize,
 }
 
 /// The scan for material under older domain keys. It repeats until a full pass finds none.
@@ -82,22 +82,22 @@ pub async fn rotate_domain_key(server: &RegionServer) -> Result<(), RegionError>
 pub fn due_rewraps(
     server: &RegionServer,
     view: &View,
-    search: &mut RewrapScan,
+    scan: &mut RewrapScan,
 ) -> Result<Option<command::Operation>, Error> {
     let Some(newest) = view.domain_keys().last() else { return Ok(None) };
-    if search.epoch != newest.epoch {
-        *search = RewrapScan { epoch: newest.epoch, ..RewrapScan::default() };
+    if scan.epoch != newest.epoch {
+        *scan = RewrapScan { epoch: newest.epoch, ..RewrapScan::default() };
     }
-    if newest.epoch <= 1 || search.finished {
+    if newest.epoch <= 1 || scan.finished {
         return Ok(None);
     }
     server.load_domain_keys(view)?;
-    if search.after.is_none() {
-        search.clean = newest.created.plus(MAX_IN_FLIGHT_MS) <= view.clock();
+    if scan.after.is_none() {
+        scan.clean = newest.created.plus(MAX_IN_FLIGHT_MS) <= view.clock();
     }
-    let materials = rewrap_next(server, view, search);
-    search.clean &= materials.is_empty();
-    search.finished = search.clean && search.after.is_none();
+    let materials = rewrap_next(server, view, scan);
+    scan.clean &= materials.is_empty();
+    scan.finished = scan.clean && scan.after.is_none();
     let rewrap = proto::RewrapMaterials { materials };
     Ok((!rewrap.materials.is_empty()).then_some(command::Operation::RewrapMaterials(rewrap)))
 }
@@ -106,22 +106,22 @@ pub fn due_rewraps(
 fn rewrap_next(
     server: &RegionServer,
     view: &View,
-    search: &mut RewrapScan,
+    scan: &mut RewrapScan,
 ) -> Vec<proto::RewrappedMaterial> {
     let mut materials = Vec::new();
-    for (looked, key) in (1..).zip(view.all_keys(search.after.take())) {
-        for material in present(key).filter(|one| epoch(one) < search.epoch) {
+    for (looked, key) in (1..).zip(view.all_keys(scan.after.take())) {
+        for material in present_materials(key).filter(|one| epoch(one) < scan.epoch) {
             match rewrap(server, key, material) {
                 Ok(rewrapped) => materials.push(rewrapped),
                 // One unreadable key must not block the others.
-                Err(_) if search.clean => {
+                Err(_) if scan.clean => {
                     tracing::error!(key = %key.id, "cannot rewrap the key material");
                 }
                 Err(_) => {}
             }
         }
         if looked == SCAN_BATCH || materials.len() >= REWRAP_BATCH {
-            search.after = Some((key.account, key.id));
+            scan.after = Some((key.account, key.id));
             break;
         }
     }
@@ -135,7 +135,7 @@ fn rewrap(
 ) -> Result<proto::RewrappedMaterial, Error> {
     let binding = binding(key.account, key.id, material, key.spec, key.usage);
     let unwrapped = server.keyring().unwrap_material(&binding, &material.wrapped);
-    let unwrapped = unwrapped.map_err(|_| unreadable("key material"))?;
+    let unwrapped = unwrapped.map_err(|_| decryption_error("key material"))?;
     let wrapped = server.keyring().wrap_material(&binding, &unwrapped);
     Ok(proto::RewrappedMaterial {
         key: Some(key.id.into()),
@@ -145,19 +145,19 @@ fn rewrap(
 }
 
 /// Counts the key material that is not yet under the newest domain key.
-pub fn rewrapping(server: &RegionServer) -> Option<RewrapProgress> {
+pub fn rewrap_progress(server: &RegionServer) -> Option<RewrapProgress> {
     let view = server.view();
     let newest = view.domain_keys().last()?;
-    let (mut materials, mut left) = (0, 0);
-    for material in view.all_keys(None).flat_map(|key| present(key)) {
+    let (mut materials, mut outdated) = (0, 0);
+    for material in view.all_keys(None).flat_map(|key| present_materials(key)) {
         materials += 1;
-        left += usize::from(epoch(material) < newest.epoch);
+        outdated += usize::from(epoch(material) < newest.epoch);
     }
-    Some(RewrapProgress { epoch: newest.epoch, since: newest.created, materials, left })
+    Some(RewrapProgress { epoch: newest.epoch, since: newest.created, materials, outdated })
 }
 
 /// Returns the key materials that are present, skipping deleted ones.
-fn present(key: &Key) -> impl Iterator<Item = &Material> {
+fn present_materials(key: &Key) -> impl Iterator<Item = &Material> {
     key.materials.iter().filter(|material| material.is_present())
 }
 

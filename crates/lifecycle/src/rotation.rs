@@ -18,13 +18,11 @@ pub async fn due_rotations(
 ) -> Result<Option<command::Operation>, Error> {
     let mut rotations = Vec::new();
     // Skip multi-Region keys while this Region may be rolled back: related keys share material.
-    let is_sure = |key: &Key| {
+    let is_safe_to_rotate = |key: &Key| {
         let shares = key.multi_region.is_some();
-        !shares
-            || (server.peer_tracker.peers_have_responded(view, key)
-                && !view.may_have_lost_relatives())
+        !shares || (server.peer_tracker.peers_have_responded(view, key) && !view.awaits_full_sync())
     };
-    let due = view.rotations_due(now).filter(|key| is_sure(key));
+    let due = view.rotations_due(now).filter(|key| is_safe_to_rotate(key));
     for key in due.take(ROTATE_BATCH) {
         let material = Some(server.next_material(view, key).await?);
         rotations.push(proto::DueRotation { key: Some(key.id.into()), material });

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use keystead_region::backups::{CopyDestination, CopyStatus, SAMPLES, Schedule};
+use keystead_region::backups::{CopyDestination, CopyStatus, SAMPLES_EXTENSION, Schedule};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
@@ -16,21 +16,21 @@ use super::rehearsal::samples;
 use crate::backup;
 use crate::backup_folder::{BackupAges, BackupFolder, ages};
 
-const DRAFT: &str = "part";
+const PARTIAL_EXTENSION: &str = "part";
 /// How often to check whether a backup is due.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The maximum delay before a failed backup is retried.
-const RETRY: Duration = Duration::from_secs(600);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(600);
 /// The timeout of the read barrier that precedes a backup.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Makes the scheduled backups forever, if a schedule is configured.
 pub async fn run_backups(server: Arc<RegionServer>) {
     let Some(schedule) = &server.backups else { return };
-    let (retry_delay, mut tried) = (RETRY.min(schedule.every), None::<Instant>);
+    let (retry_delay, mut tried) = (MAX_RETRY_DELAY.min(schedule.every), None::<Instant>);
     loop {
-        let made = ages(&server).await.unwrap_or_default().made;
-        let due = made.is_none_or(|age| age >= schedule.every);
+        let created = ages(&server).await.unwrap_or_default().created;
+        let due = created.is_none_or(|age| age >= schedule.every);
         if due && tried.is_none_or(|tried| tried.elapsed() >= retry_delay) {
             tried = Some(Instant::now());
             let failure = back_up(&server).await.err();
@@ -62,12 +62,12 @@ async fn back_up(server: &Arc<RegionServer>) -> io::Result<()> {
         }
         if let Err(error) = write_to(&path, &region, &view) {
             // Remove the partial files, so that they do not keep the disk full.
-            drop(fs::remove_file(path.with_extension(DRAFT)));
-            drop(fs::remove_file(path.with_extension(SAMPLES)));
+            drop(fs::remove_file(path.with_extension(PARTIAL_EXTENSION)));
+            drop(fs::remove_file(path.with_extension(SAMPLES_EXTENSION)));
             return Err(error);
         }
         tracing::info!(path = %path.display(), index = view.applied(), "scheduled backup created");
-        let passed = schedule.rehearse(&path);
+        let passed = schedule.run_test_restore(&path);
         // Prune even if the test failed; otherwise failing backups would fill the disk.
         folder.remove_old(&path)?;
         passed?;
@@ -79,8 +79,11 @@ async fn back_up(server: &Arc<RegionServer>) -> io::Result<()> {
 
 /// Writes a backup and its samples file.
 fn write_to(path: &Path, region: &RegionServer, view: &View) -> io::Result<()> {
-    fs::write(path.with_extension(SAMPLES), samples(region, view).map_err(io::Error::other)?)?;
-    let draft = path.with_extension(DRAFT);
+    fs::write(
+        path.with_extension(SAMPLES_EXTENSION),
+        samples(region, view).map_err(io::Error::other)?,
+    )?;
+    let draft = path.with_extension(PARTIAL_EXTENSION);
     let mut options = OpenOptions::new();
     let file = options.write(true).create(true).truncate(true).mode(0o600).open(&draft)?;
     backup::write(view, region.node().status().term, region.keyring(), &file)?;
@@ -97,11 +100,11 @@ async fn update_metrics(server: &RegionServer, schedule: &Schedule) {
                 .set(age.as_secs_f64());
         }
     }
-    let Ok(BackupAges { made, restored }) = ages(server).await else { return };
-    if let Some(age) = made {
+    let Ok(BackupAges { created, verified }) = ages(server).await else { return };
+    if let Some(age) = created {
         metrics::gauge!("keystead_backup_age_seconds").set(age.as_secs_f64());
     }
-    if let Some(age) = restored {
+    if let Some(age) = verified {
         metrics::gauge!("keystead_backup_restored_age_seconds").set(age.as_secs_f64());
     }
 }

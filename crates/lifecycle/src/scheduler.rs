@@ -31,7 +31,7 @@ pub async fn run_due_work(server: &RegionServer, audit: &AuditTrail) {
     let mut interval = tokio::time::interval(DUE_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut last_tick = Instant::now();
-    let mut search = RewrapScan::default();
+    let mut scan = RewrapScan::default();
     loop {
         interval.tick().await;
         if !server.view().is_initialised() || !server.node().leads() {
@@ -40,7 +40,7 @@ pub async fn run_due_work(server: &RegionServer, audit: &AuditTrail) {
         raise_version(server).await;
         advance_authority(server).await;
         let view = server.view();
-        let mut work = due_work(server, &view, &mut search).await;
+        let mut work = due_work(server, &view, &mut scan).await;
         if work.is_empty() && last_tick.elapsed() >= IDLE_TICK {
             work.push(command::Operation::Tick(proto::Tick {}));
         }
@@ -60,20 +60,20 @@ pub async fn run_due_work(server: &RegionServer, audit: &AuditTrail) {
 async fn due_work(
     server: &RegionServer,
     view: &View,
-    search: &mut RewrapScan,
+    scan: &mut RewrapScan,
 ) -> Vec<command::Operation> {
     // Use the Region's time, because this node's own clock may be wrong.
     let now = server.node().time();
     let mut work = Vec::new();
-    let keys = refs(view.keys_expired(now).take(EXPIRE_BATCH));
+    let keys = key_refs(view.keys_with_expired_material(now).take(EXPIRE_BATCH));
     if !keys.is_empty() {
         work.push(command::Operation::ExpireMaterials(proto::ExpireMaterials { keys }));
     }
-    let keys = refs(view.deletions_due(now).take(DELETE_BATCH));
+    let keys = key_refs(view.deletions_due(now).take(DELETE_BATCH));
     if !keys.is_empty() {
         work.push(command::Operation::DeleteDueKeys(proto::DeleteDueKeys { keys }));
     }
-    if view.uses_known_since().is_none() {
+    if view.usage_tracked_since().is_none() {
         // The node that initialised the Region stopped before it started usage recording.
         work.push(command::Operation::RecordKeyUses(proto::RecordKeyUses::default()));
     }
@@ -83,7 +83,7 @@ async fn due_work(
             tracing::warn!(%error, region = %server.name(), "cannot create a new domain key")
         }
     }
-    match rewrap::due_rewraps(server, view, search) {
+    match rewrap::due_rewraps(server, view, scan) {
         Ok(rewraps) => work.extend(rewraps),
         Err(error) => {
             tracing::error!(%error, region = %server.name(), "cannot rewrap the key material");
@@ -161,13 +161,13 @@ pub fn report_last_uses(server: &RegionServer) -> BoxFuture<'_, ()> {
 }
 
 /// Proposes one usage report. Returns `false` if there was nothing to report.
-async fn report_uses(server: &RegionServer, least_ms: u64) -> Result<bool, Error> {
+async fn report_uses(server: &RegionServer, min_lag_ms: u64) -> Result<bool, Error> {
     let view = server.view();
     if !view.is_initialised() {
         return Ok(false);
     }
-    let key_uses = server.uses.unreported(&view, least_ms);
-    let mut seen = server.identity_uses.unreported(&view, least_ms);
+    let key_uses = server.uses.unreported(&view, min_lag_ms);
+    let mut seen = server.identity_uses.unreported(&view, min_lag_ms);
     let identities = seen.iter().map(IdentityUse::record).collect();
     let uses = key_uses.iter().map(KeyUse::record).collect();
     let mut command = proto::RecordKeyUses { uses, ahead_ms: KEY_USES_AHEAD_MS, identities };
@@ -186,7 +186,7 @@ async fn report_uses(server: &RegionServer, least_ms: u64) -> Result<bool, Error
     Ok(true)
 }
 
-fn refs(keys: impl Iterator<Item = KeyId>) -> Vec<proto::KeyRef> {
+fn key_refs(keys: impl Iterator<Item = KeyId>) -> Vec<proto::KeyRef> {
     keys.map(proto::KeyRef::from).collect()
 }
 

@@ -28,7 +28,7 @@ impl Ticket {
         let token = Zeroizing::new(URL_SAFE_NO_PAD.decode(token).map_err(|_| WeakSecret)?);
         let (rest, authority) = token.split_last_chunk().ok_or(WeakSecret)?;
         let (about, secret) = rest.split_last_chunk().ok_or(WeakSecret)?;
-        let secret = Secret::of_token(about.to_vec(), secret);
+        let secret = Secret::from_token(about.to_vec(), secret);
         Ok(Self { secret, authority: Some(*authority) })
     }
 }

@@ -78,7 +78,7 @@ pub async fn read(
     let reading = collect(request.body_mut(), limit, &reservation);
     let read = tokio::time::timeout(timeout, reading).await.unwrap_or(Err(BodyError::TimedOut));
     reservation.set(head + read.as_ref().map_or(0, Vec::capacity), false);
-    read.map(|bytes| Bytes::from_owner(Reserved { bytes, _reservation: reservation }))
+    read.map(|bytes| Bytes::from_owner(ReservedBytes { bytes, _reservation: reservation }))
 }
 
 /// Collects a body. Frames are copied, because a frame keeps its connection's whole buffer alive.
@@ -127,24 +127,24 @@ async fn collect(
 }
 
 /// Bytes that keep a reservation alive.
-struct Reserved<B> {
+struct ReservedBytes<B> {
     bytes: B,
     _reservation: Arc<Reservation>,
 }
 
-impl<B: AsRef<[u8]>> AsRef<[u8]> for Reserved<B> {
+impl<B: AsRef<[u8]>> AsRef<[u8]> for ReservedBytes<B> {
     fn as_ref(&self) -> &[u8] {
         self.bytes.as_ref()
     }
 }
 
 /// A response body, whose memory counts as waiting for the client until the last byte is written.
-pub(crate) struct Outgoing {
+pub(crate) struct ResponseBody {
     body: Body,
     reservation: Arc<Reservation>,
 }
 
-impl Outgoing {
+impl ResponseBody {
     /// Resizes the request's reservation to fit the response. A stream's reservation is unchanged.
     pub(crate) fn charge(
         response: Response<Body>,
@@ -158,7 +158,7 @@ impl Outgoing {
     }
 }
 
-impl hyper::body::Body for Outgoing {
+impl hyper::body::Body for ResponseBody {
     type Data = Bytes;
     type Error = tonic::Status;
 
@@ -167,8 +167,9 @@ impl hyper::body::Body for Outgoing {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         let polled = Pin::new(&mut self.body).poll_frame(context);
-        let reserved =
-            |bytes| Bytes::from_owner(Reserved { bytes, _reservation: self.reservation.clone() });
+        let reserved = |bytes| {
+            Bytes::from_owner(ReservedBytes { bytes, _reservation: self.reservation.clone() })
+        };
         polled.map(|frame| frame.map(|frame| frame.map(|frame| frame.map_data(reserved))))
     }
 

@@ -23,7 +23,7 @@ pub static CLIENTS: Budget = Budget::new(128 << 20);
 pub(crate) static UNLIMITED: Budget = Budget::new(usize::MAX);
 
 /// The size above which a reservation is large. A 64 KiB body with ordinary headers is below it.
-const SMALL: usize = 80 << 10;
+const MAX_SMALL_BYTES: usize = 80 << 10;
 
 /// After this time, a large waiter can be evicted for a new large request.
 const STALE_AFTER: Duration = Duration::from_secs(2);
@@ -37,16 +37,16 @@ pub struct Budget {
 }
 
 struct Ledger {
-    /// The total reserved bytes. `large` and `waiting` are the subtotals of large ones and waiters.
+    /// The total reserved bytes. `bytes_if_large` and `waiting` are the subtotals of large ones and waiters.
     used: usize,
     large: usize,
     waiting: usize,
-    waiters: BTreeMap<Rank, Waiter>,
+    waiters: BTreeMap<EvictionRank, Waiter>,
     sequence: u64,
 }
 
 /// The eviction order of waiters: largest first (by log2 of the size), then oldest first.
-type Rank = (Reverse<u32>, u64);
+type EvictionRank = (Reverse<u32>, u64);
 
 struct Waiter {
     bytes: usize,
@@ -82,7 +82,7 @@ impl Budget {
 }
 
 impl Ledger {
-    fn evict(&mut self, rank: Rank) {
+    fn evict(&mut self, rank: EvictionRank) {
         if let Some(waiter) = self.waiters.remove(&rank) {
             self.waiting -= waiter.bytes;
             waiter.close.notify_one();
@@ -91,10 +91,12 @@ impl Ledger {
 
     /// Evicts stale large waiters to free `needed` bytes. If they hold less, evicts none and fails.
     fn evict_stale(&mut self, mut needed: usize) -> bool {
-        let candidates = self.waiters.iter().take_while(|((size, _), _)| size.0 >= SMALL.ilog2());
+        let candidates =
+            self.waiters.iter().take_while(|((size, _), _)| size.0 >= MAX_SMALL_BYTES.ilog2());
         let mut stale = Vec::new();
         for (rank, waiter) in candidates {
-            if needed > 0 && waiter.bytes > SMALL && waiter.since.elapsed() >= STALE_AFTER {
+            if needed > 0 && waiter.bytes > MAX_SMALL_BYTES && waiter.since.elapsed() >= STALE_AFTER
+            {
                 needed = needed.saturating_sub(waiter.bytes);
                 stale.push(*rank);
             }
@@ -110,14 +112,14 @@ impl Ledger {
 pub struct Reservation {
     budget: &'static Budget,
     close: Arc<Notify>,
-    held: Mutex<Held>,
+    held: Mutex<ReservationState>,
 }
 
 #[derive(Default)]
-struct Held {
+struct ReservationState {
     bytes: usize,
     /// The key in `Ledger::waiters`. It is set while the reservation waits for the client.
-    rank: Option<Rank>,
+    rank: Option<EvictionRank>,
 }
 
 /// Large requests have used up their part of the budget.
@@ -143,7 +145,7 @@ impl Reservation {
     pub(crate) fn grow_to(&self, bytes: usize, is_waiting: bool) -> Result<(), Exhausted> {
         let mut held = lock(&self.held);
         let mut ledger = lock(&self.budget.ledger);
-        let more = large(bytes).saturating_sub(large(held.bytes));
+        let more = bytes_if_large(bytes).saturating_sub(bytes_if_large(held.bytes));
         if more > 0 && ledger.large + more > self.budget.limit / 4 && !ledger.evict_stale(more) {
             metrics::counter!("keystead_throttled_total", "reason" => "memory", "class" => "none")
                 .increment(1);
@@ -153,13 +155,19 @@ impl Reservation {
         Ok(())
     }
 
-    fn update_ledger(&self, held: &mut Held, ledger: &mut Ledger, bytes: usize, is_waiting: bool) {
+    fn update_ledger(
+        &self,
+        held: &mut ReservationState,
+        ledger: &mut Ledger,
+        bytes: usize,
+        is_waiting: bool,
+    ) {
         // An evicted reservation has left `waiters`, but its memory counts until it is dropped.
         if let Some(waiter) = held.rank.take().and_then(|rank| ledger.waiters.remove(&rank)) {
             ledger.waiting -= waiter.bytes;
         }
         ledger.used = ledger.used - held.bytes + bytes;
-        ledger.large = ledger.large - large(held.bytes) + large(bytes);
+        ledger.large = ledger.large - bytes_if_large(held.bytes) + bytes_if_large(bytes);
         held.bytes = bytes;
         self.budget.is_full.store(ledger.used >= self.budget.limit, Ordering::Relaxed);
         if !is_waiting {
@@ -186,8 +194,8 @@ impl Drop for Reservation {
 }
 
 /// Returns how much a reservation of this size counts against the limit for large requests.
-fn large(bytes: usize) -> usize {
-    if bytes > SMALL { bytes } else { 0 }
+fn bytes_if_large(bytes: usize) -> usize {
+    if bytes > MAX_SMALL_BYTES { bytes } else { 0 }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -202,7 +210,7 @@ mod tests {
 
     const MIB: usize = 1 << 20;
 
-    fn holding(budget: &'static Budget, bytes: usize, is_waiting: bool) -> Reservation {
+    fn reserve(budget: &'static Budget, bytes: usize, is_waiting: bool) -> Reservation {
         let reservation = budget.reservation(Arc::default());
         reservation.set(bytes, is_waiting);
         reservation
@@ -215,10 +223,10 @@ mod tests {
     #[test]
     fn only_large_requests_are_rejected_when_their_share_is_full() {
         static BUDGET: Budget = Budget::new(4 * MIB);
-        let first = holding(&BUDGET, MIB, true);
-        let second = holding(&BUDGET, 0, false);
-        assert!(second.grow_to(SMALL + 1, false).is_err());
-        assert!(second.grow_to(SMALL, false).is_ok());
+        let first = reserve(&BUDGET, MIB, true);
+        let second = reserve(&BUDGET, 0, false);
+        assert!(second.grow_to(MAX_SMALL_BYTES + 1, false).is_err());
+        assert!(second.grow_to(MAX_SMALL_BYTES, false).is_ok());
         drop(first);
         assert!(second.grow_to(MIB, false).is_ok());
         drop(second);
@@ -228,22 +236,22 @@ mod tests {
     #[test]
     fn stale_large_waiter_is_evicted_for_a_new_request() {
         static BUDGET: Budget = Budget::new(4 * MIB);
-        let stale = holding(&BUDGET, MIB, true);
+        let stale = reserve(&BUDGET, MIB, true);
         lock(&BUDGET.ledger).waiters.values_mut().for_each(|waiter| waiter.since -= STALE_AFTER);
-        let new = holding(&BUDGET, 0, false);
+        let new = reserve(&BUDGET, 0, false);
         assert!(new.grow_to(MIB, true).is_ok());
         assert!(is_evicted(&stale) && !is_evicted(&new));
-        assert!(holding(&BUDGET, 0, false).grow_to(MIB, true).is_err());
+        assert!(reserve(&BUDGET, 0, false).grow_to(MIB, true).is_err());
     }
 
     #[test]
     fn the_largest_waiter_is_evicted_first_and_then_the_oldest() {
         static BUDGET: Budget = Budget::new(8000);
-        let working = holding(&BUDGET, 3000, false);
-        let [old, largest, new] = [1000, 2500, 1000].map(|bytes| holding(&BUDGET, bytes, true));
+        let working = reserve(&BUDGET, 3000, false);
+        let [old, largest, new] = [1000, 2500, 1000].map(|bytes| reserve(&BUDGET, bytes, true));
         assert_eq!([&old, &largest, &new].map(is_evicted), [false, true, false]);
         assert!(!BUDGET.is_full());
-        let more = [1000; 3].map(|bytes| holding(&BUDGET, bytes, true));
+        let more = [1000; 3].map(|bytes| reserve(&BUDGET, bytes, true));
         assert_eq!([&working, &old, &new].map(is_evicted), [false, true, false]);
         assert!(BUDGET.is_full(), "evicted memory counts until it is freed");
         drop((largest, old));

@@ -17,7 +17,7 @@ use rustls::pki_types::ServerName;
 use crate::cause::root_cause;
 
 /// The idle timeout of pooled connections, shorter than that of load balancers and firewalls.
-const IDLE: Duration = Duration::from_secs(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The reason why a request got no valid response.
 #[derive(Debug, thiserror::Error)]
@@ -44,7 +44,7 @@ impl PooledClient {
             connector = connector.with_server_name_resolver(FixedServerNameResolver::new(name));
         }
         let mut builder = Client::builder(TokioExecutor::new());
-        builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE);
+        builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE_TIMEOUT);
         Self(builder.build(connector.enable_http1().wrap_connector(tcp)))
     }
 

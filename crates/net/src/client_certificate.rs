@@ -99,8 +99,9 @@ pub fn read_roots(file: &Path) -> Result<RootCertStore, TlsError> {
     let bytes =
         std::fs::read(file).map_err(|cause| TlsError::Read { path: file.to_owned(), cause })?;
     let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(&crate::pem::tidy(&bytes)) {
-        let certificate = certificate.map_err(|error| refused(crate::pem::problem(&error)))?;
+    for certificate in CertificateDer::pem_slice_iter(&crate::pem::normalise(&bytes)) {
+        let certificate =
+            certificate.map_err(|error| refused(crate::pem::describe_error(&error)))?;
         roots.add(certificate).map_err(|error| refused(error.to_string()))?;
     }
     if roots.is_empty() { Err(refused("it holds no certificate".into())) } else { Ok(roots) }

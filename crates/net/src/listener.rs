@@ -21,11 +21,11 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 pub use tonic::body::Body;
 
-use crate::body::{self, Outgoing};
+use crate::body::{self, ResponseBody};
 use crate::budget::{self, Budget};
-use crate::metered::Metered;
+use crate::metered::MeteredStream;
 use crate::proxies::{Proxies, ProxyOptions};
-use crate::read_timeout::{Progress, ReadTimeout};
+use crate::read_timeout::{ReadTimeout, RequestCounts};
 use crate::tls::TlsIdentity;
 
 /// The maximum number of concurrent client connections.
@@ -34,7 +34,7 @@ const MAX_CONNECTIONS: usize = 10_000;
 /// and the headers of a request after their first byte.
 const PROXY_TIMEOUT: Duration = Duration::from_secs(5);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-const OPENING_TIMEOUT: Duration = Duration::from_secs(5);
+const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(5);
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The idle timeout of HTTP/1.1 connections. It is longer than that of load balancers, which would
 /// otherwise send requests on a connection that is being closed.
@@ -66,7 +66,7 @@ pub enum ListenerError {
 }
 
 /// The response to plain HTTP on a TLS port.
-const WITHOUT_TLS: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\n\
+const PLAIN_HTTP_RESPONSE: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\n\
     Content-Length: 47\r\nConnection: close\r\n\r\nThis port uses TLS: write https:// in the URL.\n";
 
 /// Handles the requests that a listener receives.
@@ -127,10 +127,10 @@ struct Limits {
 }
 
 /// The state that the layers of one connection share.
-struct Shared {
+struct ConnectionState {
     peer: IpAddr,
     limits: Limits,
-    progress: Arc<Progress>,
+    progress: Arc<RequestCounts>,
     /// Notified when the budget evicts the connection.
     close: Arc<Notify>,
 }
@@ -173,7 +173,7 @@ impl Listener {
 
     /// Sets the trusted proxies.
     #[must_use]
-    pub fn behind(self, proxies: ProxyOptions) -> Self {
+    pub fn with_proxies(self, proxies: ProxyOptions) -> Self {
         Self { proxies: Proxies::new(proxies), ..self }
     }
 
@@ -245,7 +245,7 @@ impl Listener {
                     };
                     let close = Arc::new(Notify::new());
                     let progress = Arc::default();
-                    let shared = Shared { peer, limits, progress, close: close.clone() };
+                    let shared = ConnectionState { peer, limits, progress, close: close.clone() };
                     tokio::select! {
                         biased;
                         () = close.notified() => {
@@ -303,14 +303,14 @@ async fn read_client_address(
 
 async fn connection(
     stream: TcpStream,
-    shared: Shared,
+    shared: ConnectionState,
     acceptor: Option<TlsAcceptor>,
     service: AnyService,
     watcher: Watcher,
 ) {
     let (peer, budget) = (shared.peer, shared.limits.budget);
     let buffer = budget.reservation(shared.close.clone());
-    let stream = Metered::new(stream, budget, buffer, shared.progress.clone());
+    let stream = MeteredStream::new(stream, budget, buffer, shared.progress.clone());
     let Some(acceptor) = acceptor else {
         return http(stream, shared, service(peer, None), watcher).await;
     };
@@ -327,23 +327,23 @@ async fn connection(
 
 /// Performs the TLS handshake. For plain HTTP, sends an explanatory error and returns `None`.
 async fn handshake(
-    mut stream: Metered,
+    mut stream: MeteredStream,
     acceptor: &TlsAcceptor,
-) -> io::Result<Option<TlsStream<Metered>>> {
+) -> io::Result<Option<TlsStream<MeteredStream>>> {
     let mut first = [0];
     if stream.socket().peek(&mut first).await? == 1 && first[0].is_ascii_uppercase() {
-        stream.write_all(WITHOUT_TLS).await?;
+        stream.write_all(PLAIN_HTTP_RESPONSE).await?;
         return Ok(None);
     }
     acceptor.accept(stream).await.map(Some)
 }
 
-async fn http<S>(stream: S, shared: Shared, handler: ConnectionHandler, watcher: Watcher)
+async fn http<S>(stream: S, shared: ConnectionState, handler: ConnectionHandler, watcher: Watcher)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let Shared { peer, limits, progress, close } = shared;
-    let stream = ReadTimeout::new(stream, OPENING_TIMEOUT, HEADER_TIMEOUT, progress.clone());
+    let ConnectionState { peer, limits, progress, close } = shared;
+    let stream = ReadTimeout::new(stream, FIRST_BYTES_TIMEOUT, HEADER_TIMEOUT, progress.clone());
     let closing = Arc::new(Notify::new());
     let closed = closing.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
@@ -357,7 +357,7 @@ where
             if response.extensions().get::<CloseConnection>().is_some() {
                 close_after(&mut response, version, &closing);
             }
-            Ok::<_, Infallible>(Outgoing::charge(response, reservation))
+            Ok::<_, Infallible>(ResponseBody::charge(response, reservation))
         }
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());

@@ -3,7 +3,7 @@
 use rustls::pki_types::pem::Error;
 
 /// Describes a PEM error. The parser's own message quotes a line, which could leak a whole key.
-pub fn problem(error: &Error) -> String {
+pub fn describe_error(error: &Error) -> String {
     match error {
         Error::IllegalSectionStart { .. } | Error::MissingSectionEnd { .. } => {
             "each section needs a BEGIN line and an END line of their own".to_owned()
@@ -13,20 +13,20 @@ pub fn problem(error: &Error) -> String {
 }
 
 /// Removes a byte order mark, and inserts missing line breaks between sections.
-pub fn tidy(text: &[u8]) -> Vec<u8> {
+pub fn normalise(text: &[u8]) -> Vec<u8> {
     const JOINED: &[u8] = b"----------BEGIN ";
     const END: usize = b"-----".len();
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
-    let mut tidy = Vec::with_capacity(text.len() + 8);
+    let mut normalise = Vec::with_capacity(text.len() + 8);
     let mut rest = text;
     while let Some(at) = rest.windows(JOINED.len()).position(|window| window == JOINED) {
         let (part, next) = rest.split_at(at + END);
-        tidy.extend_from_slice(part);
-        tidy.push(b'\n');
+        normalise.extend_from_slice(part);
+        normalise.push(b'\n');
         rest = next;
     }
-    tidy.extend_from_slice(rest);
-    tidy
+    normalise.extend_from_slice(rest);
+    normalise
 }
 
 #[cfg(test)]
@@ -37,7 +37,7 @@ mod tests {
     fn strips_the_bom_and_splits_joined_sections() {
         let joined = b"\xef\xbb\xbf-----BEGIN A-----\nx\n-----END A----------BEGIN B-----\ny\n";
         let apart = b"-----BEGIN A-----\nx\n-----END A-----\n-----BEGIN B-----\ny\n";
-        assert_eq!(tidy(joined), apart);
-        assert_eq!(tidy(apart), apart);
+        assert_eq!(normalise(joined), apart);
+        assert_eq!(normalise(apart), apart);
     }
 }

@@ -16,26 +16,26 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
 /// The length of the HTTP/2 preface. No HTTP/1.1 request for this server is shorter.
-const PREFACE: usize = 24;
+const PREFACE_LEN: usize = 24;
 
 /// The start of the HTTP/2 preface. No HTTP/1.1 request starts with these bytes.
-const HTTP2: &[u8] = b"PRI";
+const HTTP2_PREFIX: &[u8] = b"PRI";
 
 /// The maximum size of one read. hyper doubles a connection's buffer whenever a read fills it.
 const MAX_READ: usize = 8 * 1024;
 
 /// Counts the started and the completed requests of a connection.
 #[derive(Default)]
-pub(super) struct Progress {
+pub(super) struct RequestCounts {
     begun: AtomicU64,
     answered: AtomicU64,
     is_http2: AtomicBool,
 }
 
 /// A guard that counts a request as completed when it is dropped.
-pub(super) struct ActiveRequest(Arc<Progress>);
+pub(super) struct ActiveRequest(Arc<RequestCounts>);
 
-impl Progress {
+impl RequestCounts {
     /// Records that the headers of a request have arrived.
     pub(super) fn begin(self: Arc<Self>, version: Version) -> ActiveRequest {
         self.is_http2.store(version == Version::HTTP_2, Ordering::Relaxed);
@@ -51,7 +51,7 @@ impl Progress {
         self.begun.load(Ordering::Relaxed)
     }
 
-    pub(super) fn is_answering(&self) -> bool {
+    pub(super) fn has_active_request(&self) -> bool {
         self.begun() != self.answered.load(Ordering::Relaxed)
     }
 }
@@ -66,14 +66,14 @@ impl Drop for ActiveRequest {
 /// late.
 pub(super) struct ReadTimeout<S> {
     stream: S,
-    /// The first bytes of the connection, up to `PREFACE`.
+    /// The first bytes of the connection, up to `PREFACE_LEN`.
     opening: Vec<u8>,
     /// The deadline for the first bytes, and later for request headers.
     deadline: Option<Pin<Box<Sleep>>>,
     /// When the first byte of the current headers arrived, and the number of earlier requests.
     headers: Option<(Instant, u64)>,
     header_timeout: Duration,
-    progress: Arc<Progress>,
+    progress: Arc<RequestCounts>,
 }
 
 impl<S> ReadTimeout<S> {
@@ -81,7 +81,7 @@ impl<S> ReadTimeout<S> {
         stream: S,
         opening: Duration,
         header_timeout: Duration,
-        progress: Arc<Progress>,
+        progress: Arc<RequestCounts>,
     ) -> Self {
         let deadline = Some(Box::pin(tokio::time::sleep(opening)));
         Self { stream, opening: Vec::new(), deadline, headers: None, header_timeout, progress }
@@ -89,25 +89,26 @@ impl<S> ReadTimeout<S> {
 
     /// Updates the timeouts after a read.
     fn record_read(&mut self, bytes: &[u8]) {
-        let missing = PREFACE - self.opening.len();
+        let missing = PREFACE_LEN - self.opening.len();
         if missing > 0 {
             self.opening.extend(bytes.iter().take(missing));
-            if self.opening.len() == PREFACE {
+            if self.opening.len() == PREFACE_LEN {
                 self.deadline = None;
             }
         }
-        if self.headers.is_none() && !bytes.is_empty() && !self.progress.is_answering() {
+        if self.headers.is_none() && !bytes.is_empty() && !self.progress.has_active_request() {
             self.headers = Some((Instant::now(), self.progress.begun()));
         }
     }
 
     /// Returns `Ready` if the current deadline has passed.
     fn poll_deadline(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        if self.opening.len() == PREFACE {
+        if self.opening.len() == PREFACE_LEN {
             let (progress, header_timeout) = (&self.progress, self.header_timeout);
             let still = |(_, before): &(Instant, u64)| *before == progress.begun();
             self.headers = self.headers.filter(still);
-            let Some((since, _)) = self.headers.filter(|_| !self.opening.starts_with(HTTP2)) else {
+            let Some((since, _)) = self.headers.filter(|_| !self.opening.starts_with(HTTP2_PREFIX))
+            else {
                 self.deadline = None;
                 return Poll::Pending;
             };

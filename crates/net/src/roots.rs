@@ -7,27 +7,27 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 
-use crate::pem::tidy;
+use crate::pem::normalise;
 use crate::tls::provider;
 
 /// Returns the CAs of the operating system.
-pub fn of_system() -> RootCertStore {
+pub fn from_system() -> RootCertStore {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     roots
 }
 
 /// Returns the CAs in a PEM file, or `None` if the file is unreadable or contains none.
-pub fn of_file(path: &Path) -> Option<RootCertStore> {
+pub fn from_file(path: &Path) -> Option<RootCertStore> {
     let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(&tidy(&std::fs::read(path).ok()?)) {
+    for certificate in CertificateDer::pem_slice_iter(&normalise(&std::fs::read(path).ok()?)) {
         roots.add(certificate.ok()?).ok()?;
     }
     (!roots.is_empty()).then_some(roots)
 }
 
 /// Returns a TLS client configuration that trusts `roots` and has no client certificate.
-pub fn trusting(roots: RootCertStore) -> Result<ClientConfig, rustls::Error> {
+pub fn client_config(roots: RootCertStore) -> Result<ClientConfig, rustls::Error> {
     Ok(ClientConfig::builder_with_provider(Arc::new(provider()))
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)

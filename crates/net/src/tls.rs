@@ -20,7 +20,7 @@ use tokio::time::MissedTickBehavior;
 use zeroize::Zeroizing;
 
 use crate::client_certificate::{ClientAuthorities, ClientAuthority};
-use crate::pem::tidy;
+use crate::pem::normalise;
 use crate::tls_error::TlsError;
 
 /// How often the files are checked for changes.
@@ -33,8 +33,8 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 pub struct TlsIdentity {
     config: Arc<ServerConfig>,
     /// The files to watch; `None` for a fixed identity.
-    files: Option<Arc<Files>>,
-    loaded_from: Option<Stamp>,
+    files: Option<Arc<CertificateFiles>>,
+    loaded_from: Option<PairMetadata>,
 }
 
 impl TlsIdentity {
@@ -54,21 +54,21 @@ impl TlsIdentity {
             Arc::new(ClientAuthorities::load(client_authorities, &Arc::new(provider()))?)
         };
         let versions = [&version::TLS13, &version::TLS12];
-        Self::verifying((cert, key), verifier, &versions, &[b"h2", b"http/1.1"])
+        Self::load_with_verifier((cert, key), verifier, &versions, &[b"h2", b"http/1.1"])
     }
 
     /// Loads the certificate chain and the key, for these TLS versions and ALPN protocols.
     /// `verifier` checks client certificates.
-    pub fn verifying(
+    pub fn load_with_verifier(
         (cert, key): (&Path, &Path),
         verifier: Arc<dyn ClientCertVerifier>,
         versions: &[&'static SupportedProtocolVersion],
         protocols: &[&[u8]],
     ) -> Result<Self, TlsError> {
         let provider = Arc::new(provider());
-        let loaded_from = Stamp::of(cert, key);
+        let loaded_from = PairMetadata::of(cert, key);
         let current = ArcSwap::from_pointee(load_certified_key(cert, key, &provider)?);
-        let files = Arc::new(Files {
+        let files = Arc::new(CertificateFiles {
             cert: cert.to_owned(),
             key: key.to_owned(),
             provider: Arc::clone(&provider),
@@ -128,14 +128,14 @@ impl TlsIdentity {
 
 /// The certificate and key files, and the last valid pair loaded from them.
 #[derive(Debug)]
-struct Files {
+struct CertificateFiles {
     cert: PathBuf,
     key: PathBuf,
     provider: Arc<CryptoProvider>,
     current: ArcSwap<CertifiedKey>,
 }
 
-impl Files {
+impl CertificateFiles {
     /// Sets the expiry metric from the certificate in use, which differs from the file after a
     /// failed reload.
     fn report_expiry(&self) {
@@ -149,7 +149,7 @@ impl Files {
     }
 }
 
-impl ResolvesServerCert for Files {
+impl ResolvesServerCert for CertificateFiles {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         Some(self.current.load_full())
     }
@@ -157,25 +157,25 @@ impl ResolvesServerCert for Files {
 
 /// The metadata of both files, for detecting changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Stamp([FileStamp; 2]);
+struct PairMetadata([FileMetadata; 2]);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct FileStamp {
+struct FileMetadata {
     device: u64,
     inode: u64,
     size: u64,
     modified: (i64, i64),
 }
 
-impl Stamp {
+impl PairMetadata {
     /// Reads the metadata, following symbolic links. Returns `None` if a file is missing.
     fn of(cert: &Path, key: &Path) -> Option<Self> {
-        let stamp = |path: &Path| fs::metadata(path).ok().map(|found| FileStamp::from(&found));
+        let stamp = |path: &Path| fs::metadata(path).ok().map(|found| FileMetadata::from(&found));
         Some(Self([stamp(cert)?, stamp(key)?]))
     }
 }
 
-impl From<&Metadata> for FileStamp {
+impl From<&Metadata> for FileMetadata {
     fn from(found: &Metadata) -> Self {
         Self {
             device: found.dev(),
@@ -187,8 +187,8 @@ impl From<&Metadata> for FileStamp {
 }
 
 struct Watcher {
-    files: Arc<Files>,
-    seen: Option<Stamp>,
+    files: Arc<CertificateFiles>,
+    seen: Option<PairMetadata>,
     failure: Option<String>,
 }
 
@@ -198,7 +198,7 @@ impl Watcher {
     /// happens during the load.
     fn reload_if_changed(&mut self) {
         let files = &self.files;
-        let stamp = Stamp::of(&files.cert, &files.key);
+        let stamp = PairMetadata::of(&files.cert, &files.key);
         if stamp == self.seen && self.failure.is_none() {
             return;
         }
@@ -242,13 +242,13 @@ pub fn load_certified_key(
     key: &Path,
     provider: &CryptoProvider,
 ) -> Result<CertifiedKey, TlsError> {
-    let chain = CertificateDer::pem_slice_iter(&tidy(&read(cert)?))
+    let chain = CertificateDer::pem_slice_iter(&normalise(&read(cert)?))
         .collect::<Result<Vec<_>, _>>()
         .map_err(|cause| TlsError::Certificate { path: cert.to_owned(), cause })?;
     if chain.is_empty() {
         return Err(TlsError::NoCertificate { path: cert.to_owned() });
     }
-    let private_key = PrivateKeyDer::from_pem_slice(&key_text(key)?)
+    let private_key = PrivateKeyDer::from_pem_slice(&read_key_pem(key)?)
         .map_err(|cause| TlsError::Key { path: key.to_owned(), cause })?;
     CertifiedKey::from_der(chain, private_key, provider).map_err(|cause| TlsError::Mismatch {
         cert: cert.to_owned(),
@@ -257,9 +257,9 @@ pub fn load_certified_key(
     })
 }
 
-fn key_text(path: &Path) -> Result<Zeroizing<Vec<u8>>, TlsError> {
+fn read_key_pem(path: &Path) -> Result<Zeroizing<Vec<u8>>, TlsError> {
     let text = Zeroizing::new(read(path)?);
-    Ok(Zeroizing::new(tidy(&text)))
+    Ok(Zeroizing::new(normalise(&text)))
 }
 
 /// Returns the reasons why clients may reject a readable certificate file: the certificate is
@@ -268,7 +268,7 @@ fn key_text(path: &Path) -> Result<Zeroizing<Vec<u8>>, TlsError> {
 /// # Errors
 /// The file cannot be read.
 pub fn certificate_warnings(cert: &Path) -> Result<Vec<String>, TlsError> {
-    let text = tidy(&read(cert)?);
+    let text = normalise(&read(cert)?);
     let chain: Vec<_> = CertificateDer::pem_slice_iter(&text).filter_map(Result::ok).collect();
     let chain: Vec<_> =
         chain.iter().filter_map(|one| x509_parser::parse_x509_certificate(one).ok()).collect();
@@ -420,7 +420,7 @@ mod tests {
         fs::write(folder.cert(), &new.cert_pem).unwrap();
         tokio::time::sleep(WATCH_INTERVAL * 3).await;
 
-        let before = Stamp::of(&folder.cert(), &folder.key());
+        let before = PairMetadata::of(&folder.cert(), &folder.key());
         let modified = fs::metadata(folder.key()).unwrap().modified().unwrap();
         fs::write(folder.key(), &new.key_pem).unwrap();
         fs::File::options()
@@ -429,7 +429,7 @@ mod tests {
             .unwrap()
             .set_modified(modified)
             .unwrap();
-        assert_eq!(Stamp::of(&folder.cert(), &folder.key()), before);
+        assert_eq!(PairMetadata::of(&folder.cert(), &folder.key()), before);
         tokio::time::sleep(WATCH_INTERVAL * 3).await;
         connect(&identity, &new, &[&version::TLS13]).await.expect("the new pair is in use");
         watching.abort();

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use rustls::pki_types::pem;
 use thiserror::Error;
 
-use crate::pem::problem;
+use crate::pem::describe_error;
 
 /// The reason why a certificate, key or CA cannot be used.
 #[derive(Debug, Error)]
@@ -14,13 +14,13 @@ pub enum TlsError {
     #[error("cannot read {path}: {cause}")]
     Read { path: PathBuf, cause: io::Error },
     /// The certificate file is not PEM.
-    #[error("{path} holds no readable PEM certificates: {}", problem(cause))]
+    #[error("{path} holds no readable PEM certificates: {}", describe_error(cause))]
     Certificate { path: PathBuf, cause: pem::Error },
     /// The certificate file contains no certificate.
     #[error("{path} holds no certificate: expected the server's first, then its issuers'")]
     NoCertificate { path: PathBuf },
     /// The key file is not PEM, or contains no private key.
-    #[error("{path} holds no readable PEM private key: {}", problem(cause))]
+    #[error("{path} holds no readable PEM private key: {}", describe_error(cause))]
     Key { path: PathBuf, cause: pem::Error },
     /// The key has an unsupported type, or does not match the certificate.
     #[error("the key in {key} cannot be used with the certificate in {cert}: {cause}")]

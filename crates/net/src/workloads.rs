@@ -87,7 +87,7 @@ impl Workload {
         &self.role
     }
 
-    fn has(&self, id: &SpiffeId) -> bool {
+    fn matches_id(&self, id: &SpiffeId) -> bool {
         match id.0.strip_prefix(&self.id.0) {
             Some("") => !self.is_wildcard,
             Some(rest) => self.is_wildcard && rest.starts_with('/'),
@@ -101,7 +101,7 @@ pub fn role_of<'w>(
     workloads: impl IntoIterator<Item = &'w Workload>,
     id: &SpiffeId,
 ) -> Option<&'w IamArn> {
-    let having = workloads.into_iter().filter(|workload| workload.has(id));
+    let having = workloads.into_iter().filter(|workload| workload.matches_id(id));
     having.max_by_key(|workload| (!workload.is_wildcard, workload.id.0.len())).map(Workload::role)
 }
 

@@ -7,14 +7,14 @@ use minicbor::decode::Error;
 use minicbor::{Decoder, Encoder};
 
 /// The optional tag of COSE_Sign1.
-const SIGN1: u64 = 18;
+const COSE_SIGN1_TAG: u64 = 18;
 /// The protected header `{1: -35}`.
-const ES384: &[u8] = &[0xA1, 0x01, 0x38, 0x22];
+const ES384_HEADER: &[u8] = &[0xA1, 0x01, 0x38, 0x22];
 /// AWS's limit on the size of the payload.
-const MAX_PAYLOAD: usize = 16_384;
+const MAX_PAYLOAD_BYTES: usize = 16_384;
 /// AWS sends four certificates. The limit bounds the search for a certificate path.
 const MAX_CERTIFICATES: usize = 7;
-const PCRS: u8 = 32;
+const PCR_COUNT: u8 = 32;
 
 /// A document that is not verified yet.
 #[derive(Default)]
@@ -35,17 +35,19 @@ pub(crate) struct Document<'a> {
 impl<'a> Document<'a> {
     pub(crate) fn parse(bytes: &'a [u8]) -> Result<Self, Error> {
         let mut cbor = Decoder::new(bytes);
-        let is_sign1 = cbor.datatype()? != Type::Tag || cbor.tag()?.as_u64() == SIGN1;
+        let is_sign1 = cbor.datatype()? != Type::Tag || cbor.tag()?.as_u64() == COSE_SIGN1_TAG;
         ensure(is_sign1 && matches!(cbor.array(), Ok(Some(4))), "expected COSE_Sign1")?;
-        ensure(cbor.bytes()? == ES384, "the algorithm must be ES384")?;
+        ensure(cbor.bytes()? == ES384_HEADER, "the algorithm must be ES384")?;
         ensure(cbor.map()? == Some(0), "the unprotected header must be empty")?;
         let (payload, signature) = (cbor.bytes()?, cbor.bytes()?);
         ensure(cbor.position() == bytes.len(), "bytes follow the signature")?;
-        ensure(payload.len() <= MAX_PAYLOAD, "the payload has more than 16384 bytes")?;
+        ensure(payload.len() <= MAX_PAYLOAD_BYTES, "the payload has more than 16384 bytes")?;
         let mut signed = Encoder::new(Vec::new());
         signed
             .array(4)
-            .and_then(|array| array.str("Signature1")?.bytes(ES384)?.bytes(&[])?.bytes(payload))
+            .and_then(|array| {
+                array.str("Signature1")?.bytes(ES384_HEADER)?.bytes(&[])?.bytes(payload)
+            })
             .map_err(Error::message)?;
         let mut document = Self { signed: signed.into_writer(), signature, ..Self::default() };
         document.read_payload(payload)?;
@@ -81,7 +83,7 @@ impl<'a> Document<'a> {
                 self.is_tpm = name != "pcrs";
                 read_items(cbor.map()?, cbor, |cbor| {
                     let (index, value) = (cbor.u8()?, cbor.bytes()?);
-                    ensure(index < PCRS, "a PCR has an index above 31")?;
+                    ensure(index < PCR_COUNT, "a PCR has an index above 31")?;
                     ensure(matches!(value.len(), 32 | 48 | 64), "a PCR is no digest")?;
                     ensure(self.pcrs.insert(index, value.to_vec()).is_none(), "a PCR comes twice")
                 })?;

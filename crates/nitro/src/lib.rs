@@ -43,7 +43,7 @@ pub enum Rejection {
 }
 
 /// The content of a verified attestation document.
-pub struct Attested {
+pub struct Attestation {
     /// The id of the module that issued the document.
     pub module_id: String,
     /// Whether the module is a NitroTPM rather than an enclave.
@@ -61,10 +61,10 @@ impl Roots {
     ///
     /// # Errors
     /// The first check that failed.
-    pub fn verify(&self, bytes: &[u8], now: UnixMillis) -> Result<Attested, Rejection> {
+    pub fn verify(&self, bytes: &[u8], now: UnixMillis) -> Result<Attestation, Rejection> {
         let document =
             Document::parse(bytes).map_err(|error| Rejection::Malformed(error.to_string()))?;
-        let signer = self.signer(&document, now).map_err(|error| match error {
+        let signer = self.verify_certificate(&document, now).map_err(|error| match error {
             webpki::Error::CertExpired { .. } | webpki::Error::CertNotValidYet { .. } => {
                 Rejection::Expired
             }
@@ -72,13 +72,13 @@ impl Roots {
         })?;
         let signed =
             |key: JwsKey| key.verifies(JwsAlgorithm::Es384, &document.signed, document.signature);
-        if !p384(&signer).is_some_and(signed) {
+        if !parse_p384_key(&signer).is_some_and(signed) {
             return Err(Rejection::Signature);
         }
         if document.timestamp.abs_diff(now.0) > MAX_TIMESTAMP_SKEW_MS {
             return Err(Rejection::Stale);
         }
-        Ok(Attested {
+        Ok(Attestation {
             key: RecipientKey::parse(document.public_key).ok_or(Rejection::PublicKey)?,
             conditions: conditions(&document),
             module_id: document.module_id.to_owned(),
@@ -88,7 +88,11 @@ impl Roots {
     }
 
     /// Verifies the document's certificate and returns its public key.
-    fn signer(&self, document: &Document<'_>, now: UnixMillis) -> Result<Vec<u8>, webpki::Error> {
+    fn verify_certificate(
+        &self,
+        document: &Document<'_>,
+        now: UnixMillis,
+    ) -> Result<Vec<u8>, webpki::Error> {
         let certificate = CertificateDer::from(document.certificate);
         let certificate = EndEntityCert::try_from(&certificate)?;
         let bundle: Vec<_> = document.cabundle.iter().copied().map(CertificateDer::from).collect();
@@ -110,7 +114,7 @@ impl Roots {
     }
 }
 
-fn p384(der: &[u8]) -> Option<JwsKey> {
+fn parse_p384_key(der: &[u8]) -> Option<JwsKey> {
     PublicKey::parse(KeySpec::EccNistP384, der).ok()?;
     let (x, y) = der.last_chunk::<{ 2 * COORDINATE_LEN }>()?.split_at(COORDINATE_LEN);
     JwsKey::ec("P-384", x, y)

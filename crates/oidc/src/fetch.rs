@@ -17,7 +17,7 @@ use tokio_rustls::TlsConnector;
 use super::json::Json;
 
 /// The maximum size of a document, in bytes.
-pub(super) const MAX_DOCUMENT: usize = 512 * 1024;
+pub(super) const MAX_DOCUMENT_BYTES: usize = 512 * 1024;
 /// The timeout for fetching one document.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The accepted media types. Kubernetes serves its keys only as the second (RFC 7517, 8.5).
@@ -77,12 +77,12 @@ pub(super) async fn discover(
     if text("issuer") != Some(url.as_str()) {
         return Err(FetchError::Discovery);
     }
-    discovered(&at, text("jwks_uri").ok_or(FetchError::Discovery)?)
+    validate_jwks_uri(&at, text("jwks_uri").ok_or(FetchError::Discovery)?)
 }
 
 /// Validates the key URL in a discovery document. An HTTPS issuer may not name an HTTP URL, which
 /// would direct this node to services on its own loopback address.
-fn discovered(issuer: &Uri, keys: &str) -> Result<Uri, FetchError> {
+fn validate_jwks_uri(issuer: &Uri, keys: &str) -> Result<Uri, FetchError> {
     let url = key_url(keys)?;
     let insecure = issuer.scheme_str() == Some("https") && url.scheme_str() != Some("https");
     if insecure { Err(FetchError::Url(keys.to_owned())) } else { Ok(url) }
@@ -145,7 +145,7 @@ where
         if response.status() != StatusCode::OK {
             return Err(FetchError::Status(response.status()));
         }
-        let body = Limited::new(response.into_body(), MAX_DOCUMENT).collect().await;
+        let body = Limited::new(response.into_body(), MAX_DOCUMENT_BYTES).collect().await;
         body.map(|body| body.to_bytes()).map_err(|_| FetchError::Body)
     };
     tokio::pin!(answer);
@@ -163,7 +163,7 @@ mod tests {
     #[test]
     fn https_issuer_cannot_name_an_http_jwks_uri() {
         let (secure, local) = ("https://idp.example.com/", "http://127.0.0.1:1/");
-        let names = |issuer: &str, keys| discovered(&issuer.parse().unwrap(), keys).is_ok();
+        let names = |issuer: &str, keys| validate_jwks_uri(&issuer.parse().unwrap(), keys).is_ok();
         assert!(names(secure, secure) && names(local, secure) && names(local, local));
         assert!(!names(secure, local));
     }

@@ -18,19 +18,19 @@ use rustls::ClientConfig;
 use tokio::sync::{Notify, watch};
 use zeroize::Zeroizing;
 
-use super::fetch::{self, MAX_DOCUMENT};
+use super::fetch::{self, MAX_DOCUMENT_BYTES};
 use super::jwks::KeySet;
 use super::jwks_store::JwksStore;
 use super::jwt::Token;
 
 /// How often keys are refreshed.
-const INTERVAL: Duration = Duration::from_secs(300);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
 /// How often to retry an issuer whose keys were never fetched, unless a request needs them.
-const RETRY: Duration = Duration::from_secs(60);
+const RETRY_DELAY: Duration = Duration::from_secs(60);
 /// The minimum time between fetches that a missing key triggers.
 const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(3);
 /// The maximum number of unknown key ids per issuer that may trigger a fetch between refreshes.
-const MAX_MISSED: usize = 100;
+const MAX_UNKNOWN_KEY_IDS: usize = 100;
 /// How long a request waits for a missing key.
 const KEY_WAIT_TIMEOUT: Duration = Duration::from_secs(8);
 /// How often to check for due fetches and changed files.
@@ -129,7 +129,7 @@ enum KeyLocation {
 struct IssuerState {
     keys: Option<Arc<KeySet>>,
     /// When the last fetch began.
-    tried: Option<Instant>,
+    last_attempt: Option<Instant>,
     /// Whether a request is waiting for a missing key.
     wanted: bool,
     /// Key ids that a fetch failed to find since the last periodic refresh.
@@ -160,15 +160,15 @@ impl Issuers {
     /// # Errors
     /// See [`IssuerConfigError`].
     pub fn new(configured: &[IssuerConfig]) -> Result<Self, IssuerConfigError> {
-        let system = Arc::new(roots::trusting(roots::of_system())?);
+        let system = Arc::new(roots::client_config(roots::from_system())?);
         let fetch_config = |config: &IssuerConfig| {
             let tls = match &config.ca_file {
                 None => system.clone(),
                 Some(path) => {
-                    let roots = roots::of_file(path);
+                    let roots = roots::from_file(path);
                     let failed =
                         || IssuerConfigError::Authorities(config.issuer.clone(), path.clone());
-                    Arc::new(roots::trusting(roots.ok_or_else(failed)?)?)
+                    Arc::new(roots::client_config(roots.ok_or_else(failed)?)?)
                 }
             };
             let location = match &config.keys {
@@ -220,11 +220,11 @@ impl Issuers {
         let mut known = self.lock();
         let Some(known) = known.get_mut(issuer) else { return false };
         let key = key.unwrap_or_default();
-        if known.missed.contains(key) || known.missed.len() >= MAX_MISSED {
+        if known.missed.contains(key) || known.missed.len() >= MAX_UNKNOWN_KEY_IDS {
             return false;
         }
         if !known.in_flight {
-            if known.tried.is_some_and(|tried| tried >= since) {
+            if known.last_attempt.is_some_and(|last_attempt| last_attempt >= since) {
                 known.missed.insert(key.to_owned());
                 return false;
             }
@@ -243,7 +243,12 @@ impl Issuers {
 
     /// Returns up to `most` issuers that are due for a fetch, and marks them as in flight. Forgets
     /// issuers that are neither configured nor registered any more.
-    fn due(&self, view: &View, most: usize, store: &dyn JwksStore) -> Vec<(Issuer, FetchConfig)> {
+    fn start_due_fetches(
+        &self,
+        view: &View,
+        most: usize,
+        store: &dyn JwksStore,
+    ) -> Vec<(Issuer, FetchConfig)> {
         let registered = view.oidc_providers().map(|provider| provider.issuer.clone());
         let all: BTreeSet<Issuer> = registered.chain(self.configured.keys().cloned()).collect();
         let mut known = self.lock();
@@ -258,22 +263,22 @@ impl Issuers {
         for issuer in all {
             let entry = known.entry(issuer.clone()).or_default();
             let fetch_config = self.configured.get(&issuer).cloned().or_else(|| {
-                let system = || roots::trusting(roots::of_system()).ok().map(Arc::new);
+                let system = || roots::client_config(roots::from_system()).ok().map(Arc::new);
                 let tls = self.system.get_or_init(system).clone()?;
                 Some(FetchConfig { location: KeyLocation::Discovery, tls, token: None })
             });
             if let Some(fetch_config) =
                 fetch_config.filter(|fetch_config| entry.is_due(fetch_config))
             {
-                due.push((entry.tried, issuer, fetch_config));
+                due.push((entry.last_attempt, issuer, fetch_config));
             }
         }
         // Fetch the longest-waiting issuers first, so that unresponsive ones cannot starve them.
-        due.sort_by_key(|(tried, ..)| *tried);
+        due.sort_by_key(|(last_attempt, ..)| *last_attempt);
         due.truncate(most);
         for (_, issuer, _) in &due {
             let entry = known.entry(issuer.clone()).or_default();
-            entry.tried = Some(Instant::now());
+            entry.last_attempt = Some(Instant::now());
             if !entry.wanted {
                 entry.missed.clear();
             }
@@ -323,13 +328,13 @@ impl Issuers {
 
 impl IssuerState {
     fn is_due(&self, fetch_config: &FetchConfig) -> bool {
-        let since = self.tried.map(|tried| tried.elapsed());
+        let since = self.last_attempt.map(|last_attempt| last_attempt.elapsed());
         let pause = match (&fetch_config.location, &self.keys) {
             // Checking whether a file has changed is cheap.
             (KeyLocation::File(_), _) => TICK / 2,
             _ if self.wanted => MIN_FETCH_INTERVAL,
-            (_, None) => RETRY,
-            (_, Some(_)) => INTERVAL,
+            (_, None) => RETRY_DELAY,
+            (_, Some(_)) => REFRESH_INTERVAL,
         };
         !self.in_flight && since.is_none_or(|since| since >= pause)
     }
@@ -359,7 +364,7 @@ impl Issuers {
                 Some(()) = in_flight.next() => {}
             }
             let room = MAX_CONCURRENT_FETCHES.saturating_sub(in_flight.len());
-            for (issuer, fetch_config) in self.due(&view(), room, store) {
+            for (issuer, fetch_config) in self.start_due_fetches(&view(), room, store) {
                 in_flight.push(async move {
                     self.load_stored_keys(&issuer, &fetch_config, store);
                     let result = self.get(&issuer, &fetch_config, store).await;
@@ -398,17 +403,17 @@ impl Issuers {
                 (
                     fetch::get(url, &fetch_config.tls, token.as_ref().map(|token| token.as_str()))
                         .await
-                        .map_err(chain)?,
+                        .map_err(error_with_source)?,
                     None,
                 )
             }
             KeyLocation::Discovery => {
                 let token = fetch_config.token().await?;
                 let (tls, token) = (&fetch_config.tls, token.as_ref().map(|token| token.as_str()));
-                let url = fetch::discover(issuer, tls, token).await.map_err(chain)?;
+                let url = fetch::discover(issuer, tls, token).await.map_err(error_with_source)?;
                 // Send the bearer token only to the issuer's origin, not to any other key server.
                 let token = token.filter(|_| fetch::is_same_origin(&url, issuer));
-                (fetch::get(&url, tls, token).await.map_err(chain)?, None)
+                (fetch::get(&url, tls, token).await.map_err(error_with_source)?, None)
             }
         };
         let keys = KeySet::read(&document);
@@ -431,7 +436,7 @@ impl Issuers {
         if Some(stamp) == self.stamp(issuer) {
             return Ok(None);
         }
-        if metadata.len() > MAX_DOCUMENT as u64 {
+        if metadata.len() > MAX_DOCUMENT_BYTES as u64 {
             return Err(format!("{} is too large", path.display()));
         }
         let document = tokio::fs::read(path).await.map_err(failed)?;
@@ -440,7 +445,7 @@ impl Issuers {
 }
 
 /// Formats an error with its source.
-fn chain(error: fetch::FetchError) -> String {
+fn error_with_source(error: fetch::FetchError) -> String {
     match std::error::Error::source(&error) {
         Some(source) => format!("{error}: {source}"),
         None => error.to_string(),

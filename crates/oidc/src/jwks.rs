@@ -56,7 +56,7 @@ impl KeySet {
         let may_be = move |entry: &&Entry| {
             id.is_none_or(|id| entry.id.as_deref() == Some(id))
                 && entry.algorithm.is_none_or(|own| own == algorithm)
-                && entry.key.fits(algorithm)
+                && entry.key.supports(algorithm)
         };
         self.0.iter().filter(may_be).map(|entry| &entry.key)
     }

@@ -13,15 +13,15 @@ use super::json::{Json, Members};
 use super::jwks::KeySet;
 
 /// The maximum length of a token.
-const MAX_TOKEN: usize = 20_000;
+const MAX_TOKEN_LEN: usize = 20_000;
 /// How far an issuer's clock may be ahead, in seconds.
 const LEEWAY: f64 = 60.0;
 /// The maximum length of `sub`, in bytes (OpenID Connect Core, section 2).
-const MAX_SUBJECT: usize = 255;
+const MAX_SUBJECT_LEN: usize = 255;
 /// How long a session of a role may last, in seconds.
 const SESSION_SECONDS: std::ops::RangeInclusive<i32> = 900..=43_200;
 /// The maximum number of keys that are tried for a token without a key id.
-const MAX_TRIED: usize = 4;
+const MAX_KEYS_TRIED: usize = 4;
 
 /// Why a token is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -81,7 +81,7 @@ impl<'a> Token<'a> {
     /// # Errors
     /// The token is malformed.
     pub fn read(text: &'a str) -> Result<Self, TokenError> {
-        if text.len() > MAX_TOKEN {
+        if text.len() > MAX_TOKEN_LEN {
             return Err(TokenError::Malformed);
         }
         let (signed, signature) = text.rsplit_once('.').ok_or(TokenError::Malformed)?;
@@ -126,7 +126,7 @@ impl<'a> Token<'a> {
         latest: UnixMillis,
     ) -> Result<Claims, TokenError> {
         let id = self.key_id.as_deref();
-        let mut tried = keys.candidates(self.algorithm, id).take(MAX_TRIED);
+        let mut tried = keys.candidates(self.algorithm, id).take(MAX_KEYS_TRIED);
         let mut known = id.is_some_and(|id| keys.has(id));
         let genuine = tried.any(|key| {
             known = true;
@@ -146,7 +146,7 @@ impl<'a> Token<'a> {
         let audiences = audiences.texts().ok_or(TokenError::Malformed)?;
         let audiences: Vec<String> = audiences.into_iter().map(str::to_owned).collect();
         let authorised_party = text("azp")?.map(str::to_owned);
-        if !(1..=MAX_SUBJECT).contains(&subject.len()) || audiences.is_empty() {
+        if !(1..=MAX_SUBJECT_LEN).contains(&subject.len()) || audiences.is_empty() {
             return Err(TokenError::Malformed);
         }
         Ok(Claims { issuer, subject, audiences, authorised_party, all })

@@ -38,12 +38,12 @@ impl Signer {
         let signed = format!("{}.{}", part(header), part(claims));
         let (algorithm, raw) = (SigningAlgorithm::EcdsaSha256, MessageType::Raw);
         let der = self.material.sign(algorithm, raw, signed.as_bytes()).unwrap();
-        format!("{signed}.{}", URL_SAFE_NO_PAD.encode(fixed(&der)))
+        format!("{signed}.{}", URL_SAFE_NO_PAD.encode(der_to_raw_signature(&der)))
     }
 }
 
 /// Converts a DER signature to `r ‖ s`.
-fn fixed(der: &[u8]) -> Vec<u8> {
+fn der_to_raw_signature(der: &[u8]) -> Vec<u8> {
     let r_len = usize::from(der[3]);
     let number = |bytes: &[u8]| {
         let kept = &bytes[bytes.len().saturating_sub(32)..];
@@ -66,7 +66,7 @@ fn claims() -> Value {
     })
 }
 
-fn set(keys: &[Value]) -> KeySet {
+fn key_set(keys: &[Value]) -> KeySet {
     KeySet::read(json!({ "keys": keys }).to_string().as_bytes()).unwrap()
 }
 
@@ -74,7 +74,7 @@ fn verify_token(token: &str, keys: &KeySet) -> Result<Claims, TokenError> {
     Token::read(token)?.verify(keys, NOW, NOW)
 }
 
-fn with(mut value: Value, name: &str, member: Value) -> Value {
+fn with_member(mut value: Value, name: &str, member: Value) -> Value {
     value[name] = member;
     value
 }
@@ -82,7 +82,7 @@ fn with(mut value: Value, name: &str, member: Value) -> Value {
 #[test]
 fn valid_token_verifies_and_any_modification_is_rejected() {
     let signer = Signer::new("a");
-    let keys = set(&[signer.jwk()]);
+    let keys = key_set(&[signer.jwk()]);
     let token = signer.token(&header(&signer), &claims());
     let taken = verify_token(&token, &keys).unwrap();
     assert_eq!((taken.subject.as_str(), &taken.audiences[..]), ("alice", &["us".to_owned()][..]));
@@ -105,7 +105,7 @@ fn valid_token_verifies_and_any_modification_is_rejected() {
 #[test]
 fn header_algorithm_and_key_id_must_match_the_signing_key() {
     let (signer, other) = (Signer::new("a"), Signer::new("b"));
-    let keys = set(&[signer.jwk(), other.jwk()]);
+    let keys = key_set(&[signer.jwk(), other.jwk()]);
     for (name, refused) in [
         (json!("none"), TokenError::Algorithm),
         (json!("None"), TokenError::Algorithm),
@@ -115,22 +115,22 @@ fn header_algorithm_and_key_id_must_match_the_signing_key() {
         (json!("RS256"), TokenError::Signature),
         (json!("ES384"), TokenError::Signature),
     ] {
-        let token = signer.token(&with(header(&signer), "alg", name), &claims());
+        let token = signer.token(&with_member(header(&signer), "alg", name), &claims());
         assert_eq!(verify_token(&token, &keys).unwrap_err(), refused);
     }
     let swapped = signer.token(&header(&other), &claims());
     assert_eq!(verify_token(&swapped, &keys).unwrap_err(), TokenError::Signature);
-    let unknown = signer.token(&with(header(&signer), "kid", json!("c")), &claims());
+    let unknown = signer.token(&with_member(header(&signer), "kid", json!("c")), &claims());
     assert_eq!(verify_token(&unknown, &keys).unwrap_err(), TokenError::UnknownKey);
     let unnamed = signer.token(&json!({"alg": "ES256"}), &claims());
     assert!(verify_token(&unnamed, &keys).is_ok());
-    let critical = with(header(&signer), "crit", json!(["exp"]));
+    let critical = with_member(header(&signer), "crit", json!(["exp"]));
     let token = signer.token(&critical, &claims());
     assert_eq!(verify_token(&token, &keys).unwrap_err(), TokenError::Critical);
     // A key embedded in the token is ignored.
-    let brought = with(json!({"alg": "ES256"}), "jwk", signer.jwk());
+    let brought = with_member(json!({"alg": "ES256"}), "jwk", signer.jwk());
     let token = signer.token(&brought, &claims());
-    assert_eq!(verify_token(&token, &set(&[other.jwk()])).unwrap_err(), TokenError::Signature);
+    assert_eq!(verify_token(&token, &key_set(&[other.jwk()])).unwrap_err(), TokenError::Signature);
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn unusable_jwks_are_skipped_and_invalid_key_sets_are_rejected() {
     let signer = Signer::new("a");
     let token = signer.token(&header(&signer), &claims());
     let judged_by = |name: &str, member: Value| {
-        verify_token(&token, &set(&[with(signer.jwk(), name, member)])).err()
+        verify_token(&token, &key_set(&[with_member(signer.jwk(), name, member)])).err()
     };
     assert_eq!(judged_by("use", json!("sig")), None);
     assert_eq!(judged_by("alg", json!("ES256")), None);
@@ -166,9 +166,10 @@ fn unusable_jwks_are_skipped_and_invalid_key_sets_are_rejected() {
 #[test]
 fn missing_mistyped_and_out_of_range_claims_are_rejected() {
     let signer = Signer::new("a");
-    let keys = set(&[signer.jwk()]);
+    let keys = key_set(&[signer.jwk()]);
     let judged_with = |name: &str, member: Value| {
-        verify_token(&signer.token(&header(&signer), &with(claims(), name, member)), &keys).err()
+        verify_token(&signer.token(&header(&signer), &with_member(claims(), name, member)), &keys)
+            .err()
     };
     for name in ["exp", "sub", "aud", "iss"] {
         let mut claims = claims();
@@ -203,14 +204,15 @@ fn missing_mistyped_and_out_of_range_claims_are_rejected() {
     let later = UnixMillis(NOW.0 + 60_000);
     let refused = Token::read(&token).unwrap().verify(&keys, NOW, later).unwrap_err();
     assert_eq!(refused, TokenError::Expired);
-    let long = signer.token(&header(&signer), &with(claims(), "x", json!("x".repeat(20_000))));
+    let long =
+        signer.token(&header(&signer), &with_member(claims(), "x", json!("x".repeat(20_000))));
     assert_eq!(verify_token(&long, &keys).unwrap_err(), TokenError::Malformed);
 }
 
 #[test]
 fn claims_with_colliding_names_do_not_become_condition_keys() {
     let signer = Signer::new("a");
-    let keys = set(&[signer.jwk()]);
+    let keys = key_set(&[signer.jwk()]);
     let conditions = |claims: &Value| {
         let claims = verify_token(&signer.token(&header(&signer), claims), &keys).unwrap();
         claims.conditions("us")

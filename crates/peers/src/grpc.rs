@@ -17,7 +17,7 @@ use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Response, Status};
 
-use super::listener::MAX_MESSAGE;
+use super::listener::MAX_MESSAGE_BYTES;
 use super::wire::Signed;
 use super::wire::region_peers_client::RegionPeersClient;
 use super::{ExchangeError, RegionTransport};
@@ -35,7 +35,7 @@ pub struct GrpcRegionTransport {
 struct Link {
     peer: RegionPeer,
     /// The index of the current endpoint. It is incremented after each failure.
-    at: usize,
+    endpoint_index: usize,
     client: RegionPeersClient<Channel>,
 }
 
@@ -61,16 +61,18 @@ impl GrpcRegionTransport {
     fn switch_endpoint(&self, peer: &RegionPeer) {
         let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(old) = links.remove(&peer.region) else { return };
-        if let Ok(link) = self.link(peer, old.at.wrapping_add(1)) {
+        if let Ok(link) = self.link(peer, old.endpoint_index.wrapping_add(1)) {
             links.insert(peer.region.clone(), link);
         }
     }
 
-    fn link(&self, peer: &RegionPeer, at: usize) -> Result<Link, ExchangeError> {
+    fn link(&self, peer: &RegionPeer, endpoint_index: usize) -> Result<Link, ExchangeError> {
         let failed = |error: &dyn std::fmt::Display| ExchangeError::Peer(error.to_string());
         let none = || failed(&"it has no endpoints");
         let count = peer.endpoints.len();
-        let address = at.checked_rem(count).and_then(|at| peer.endpoints.get(at));
+        let address = endpoint_index
+            .checked_rem(count)
+            .and_then(|endpoint_index| peer.endpoints.get(endpoint_index));
         let address = address.ok_or_else(none)?.clone();
         let endpoint = Endpoint::from_shared(format!("http://{address}"));
         // The scheme is `http` because the connector adds TLS itself.
@@ -92,9 +94,9 @@ impl GrpcRegionTransport {
             async move { connect(&connector, name, &address).await.map(TokioIo::new) }
         }));
         let client = RegionPeersClient::new(channel)
-            .max_decoding_message_size(MAX_MESSAGE)
-            .max_encoding_message_size(MAX_MESSAGE);
-        Ok(Link { peer: peer.clone(), at, client })
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES);
+        Ok(Link { peer: peer.clone(), endpoint_index, client })
     }
 
     fn handle_response(

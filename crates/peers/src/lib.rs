@@ -13,7 +13,7 @@ mod receive;
 mod sealed_message;
 mod send;
 mod session;
-mod statement;
+mod signed_message;
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests;
@@ -59,13 +59,13 @@ pub enum ExchangeError {
     UnknownPeer,
     /// A signed message has a wrong signature, sender or recipient, or does not match the request.
     #[error("a statement of the peer does not hold")]
-    Statement,
+    InvalidMessage,
     /// The session is unknown, used or expired.
     #[error("there is no such session")]
     Session,
     /// An encrypted payload cannot be decrypted or decoded.
     #[error("a letter of the peer cannot be read")]
-    Letter,
+    InvalidPayload,
     /// The cryptographic library or the random generator failed.
     #[error("the cryptography failed")]
     Crypto,

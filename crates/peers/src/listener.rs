@@ -31,9 +31,9 @@ use super::{Exchange, ExchangeError};
 const MAX_CONNECTIONS: usize = 256;
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long calls in progress may continue when the node stops.
-const GRACE: Duration = Duration::from_secs(2);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// The size limit of a gRPC message, which holds an encrypted payload and its envelope.
-pub(super) const MAX_MESSAGE: usize = 4 << 20;
+pub(super) const MAX_MESSAGE_BYTES: usize = 4 << 20;
 
 /// A bound listener for other Regions.
 pub struct RegionListener {
@@ -83,10 +83,10 @@ impl RegionListener {
         Box::pin(async move {
             let calls = RpcHandlers { exchange: Arc::clone(&self.exchange) };
             let calls = RegionPeersServer::new(calls)
-                .max_decoding_message_size(MAX_MESSAGE)
-                .max_encoding_message_size(MAX_MESSAGE);
+                .max_decoding_message_size(MAX_MESSAGE_BYTES)
+                .max_encoding_message_size(MAX_MESSAGE_BYTES);
             let nodes = PeerService { region: Arc::clone(self.exchange.region()), calls };
-            self.listener.serve(Arc::new(nodes), stop, GRACE).await;
+            self.listener.serve(Arc::new(nodes), stop, SHUTDOWN_GRACE).await;
         })
     }
 }
@@ -203,9 +203,9 @@ impl RpcHandlers {
 fn to_status(error: &ExchangeError) -> Status {
     let text = error.to_string();
     match error {
-        ExchangeError::UnknownPeer | ExchangeError::Statement | ExchangeError::Letter => {
-            Status::permission_denied(text)
-        }
+        ExchangeError::UnknownPeer
+        | ExchangeError::InvalidMessage
+        | ExchangeError::InvalidPayload => Status::permission_denied(text),
         ExchangeError::Session => Status::aborted(text),
         ExchangeError::Rejected(_) => Status::failed_precondition(text),
         _ => Status::unavailable(text),
@@ -219,7 +219,7 @@ impl RegionPeers for RpcHandlers {
         request: tonic::Request<Signed>,
     ) -> Result<tonic::Response<Signed>, Status> {
         self.check_sender(&request)?;
-        let welcome = self.exchange.welcome(request.get_ref()).await;
+        let welcome = self.exchange.answer_greeting(request.get_ref()).await;
         welcome.map(tonic::Response::new).map_err(|error| to_status(&error))
     }
 

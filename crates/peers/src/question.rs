@@ -53,24 +53,24 @@ impl Exchange {
         key: KeyId,
     ) -> Result<ReplicaDetails, ExchangeError> {
         let transport = self.transport()?;
-        let (welcome, bound) = self.greet(transport, view, peer).await?;
+        let (welcome, aad) = self.greet(transport, view, peer).await?;
         let receiver = Receiver::generate().map_err(|_| ExchangeError::Crypto)?;
         let inquiry =
             Inquiry { key_id: key.bytes().to_vec(), receiver: receiver.public().to_vec() };
-        let letter = seal_message(&welcome.receiver, &bound, &inquiry.encode_to_vec())
+        let letter = seal_message(&welcome.receiver, &aad, &inquiry.encode_to_vec())
             .map_err(|_| ExchangeError::Crypto)?;
-        let between = Some(self.between(view, peer)?);
+        let between = Some(self.addressing(view, peer)?);
         let question = Question { between, session: welcome.session, letter };
         let question = self.sign(view, &question)?;
         let answer = transport.ask(peer, question.clone()).await?;
-        let answer: Answer = self.read_from(view, peer, &answer)?;
+        let answer: Answer = self.verify_message_from(view, peer, &answer)?;
         let letter = receiver.open(&question.statement, &answer.letter);
-        let letter = letter.map_err(|_| ExchangeError::Letter)?;
+        let letter = letter.map_err(|_| ExchangeError::InvalidPayload)?;
         let standing =
-            wire::ReplicaStanding::decode(&**letter).map_err(|_| ExchangeError::Letter)?;
+            wire::ReplicaStanding::decode(&**letter).map_err(|_| ExchangeError::InvalidPayload)?;
         let state = u16::try_from(standing.state).ok().and_then(KeyState::from_code);
         Ok(ReplicaDetails {
-            state: state.ok_or(ExchangeError::Letter)?,
+            state: state.ok_or(ExchangeError::InvalidPayload)?,
             policy: standing.policy,
             tags: standing.tags.into_iter().collect(),
             aliases: standing.aliases,
@@ -83,13 +83,13 @@ impl Exchange {
     /// See [`ExchangeError`].
     pub async fn answer_question(&self, signed: &Signed) -> Result<Signed, ExchangeError> {
         let view = self.region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
-        let (peer, question) = self.read_statement::<Question>(&view, signed)?;
+        let (peer, question) = self.verify_message::<Question>(&view, signed)?;
         let session = self.sessions.take(&question.session, &peer.region);
         let session = session.ok_or(ExchangeError::Session)?;
-        let letter = session.receiver.open(&session.bound, &question.letter);
-        let letter = letter.map_err(|_| ExchangeError::Letter)?;
-        let inquiry = Inquiry::decode(&**letter).map_err(|_| ExchangeError::Letter)?;
-        let id = inquiry.key_id.as_slice().try_into().map_err(|_| ExchangeError::Letter)?;
+        let letter = session.receiver.open(&session.aad, &question.letter);
+        let letter = letter.map_err(|_| ExchangeError::InvalidPayload)?;
+        let inquiry = Inquiry::decode(&**letter).map_err(|_| ExchangeError::InvalidPayload)?;
+        let id = inquiry.key_id.as_slice().try_into().map_err(|_| ExchangeError::InvalidPayload)?;
         let id = KeyId::new(id, true);
         let key = view.key(&id).filter(|key| {
             key.multi_region.as_deref().is_some_and(|own| own.is_related(&peer.region))
@@ -102,8 +102,8 @@ impl Exchange {
             aliases: view.aliases_to(id).map(AliasName::to_string).collect(),
         };
         let letter = seal_message(&inquiry.receiver, &signed.statement, &standing.encode_to_vec());
-        let letter = letter.map_err(|_| ExchangeError::Letter)?;
-        self.sign(&view, &Answer { between: Some(self.between(&view, &peer)?), letter })
+        let letter = letter.map_err(|_| ExchangeError::InvalidPayload)?;
+        self.sign(&view, &Answer { between: Some(self.addressing(&view, &peer)?), letter })
     }
 }
 

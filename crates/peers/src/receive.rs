@@ -23,13 +23,13 @@ impl Exchange {
     ///
     /// # Errors
     /// See [`ExchangeError`].
-    pub async fn welcome(&self, signed: &Signed) -> Result<Signed, ExchangeError> {
+    pub async fn answer_greeting(&self, signed: &Signed) -> Result<Signed, ExchangeError> {
         let view = self.region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
-        let (peer, greeting) = self.read_statement::<Greeting>(&view, signed)?;
+        let (peer, greeting) = self.verify_message::<Greeting>(&view, signed)?;
         let receiver = Receiver::generate().map_err(|_| ExchangeError::Crypto)?;
         let session = random::bytes::<16>().map_err(|_| ExchangeError::Crypto)?;
         let welcome = Welcome {
-            between: Some(self.between(&view, &peer)?),
+            between: Some(self.addressing(&view, &peer)?),
             nonce: greeting.nonce,
             session: session.to_vec(),
             receiver: receiver.public().to_vec(),
@@ -47,12 +47,12 @@ impl Exchange {
     /// See [`ExchangeError`].
     pub async fn receive_delivery(&self, signed: &Signed) -> Result<Signed, ExchangeError> {
         let view = self.region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
-        let (peer, delivery) = self.read_statement::<Delivery>(&view, signed)?;
+        let (peer, delivery) = self.verify_message::<Delivery>(&view, signed)?;
         let session = self.sessions.take(&delivery.session, &peer.region);
         let session = session.ok_or(ExchangeError::Session)?;
-        let letter = session.receiver.open(&session.bound, &delivery.letter);
-        let letter = letter.map_err(|_| ExchangeError::Letter)?;
-        let telling = Telling::decode(&**letter).map_err(|_| ExchangeError::Letter)?;
+        let letter = session.receiver.open(&session.aad, &delivery.letter);
+        let letter = letter.map_err(|_| ExchangeError::InvalidPayload)?;
+        let telling = Telling::decode(&**letter).map_err(|_| ExchangeError::InvalidPayload)?;
         let messages = telling.messages.into_iter();
         let messages = messages.map(|message| self.wrap_message(&view, message));
         let receive = proto::ReceiveMessages {
@@ -72,9 +72,9 @@ impl Exchange {
             Some(outcome::Result::Rejected(rejected)) => {
                 return Err(ExchangeError::Rejected(rejected.reason()));
             }
-            _ => return Err(ExchangeError::Statement),
+            _ => return Err(ExchangeError::InvalidMessage),
         };
-        let between = Some(self.between(&view, &peer)?);
+        let between = Some(self.addressing(&view, &peer)?);
         self.sign(&view, &Receipt { between, session: delivery.session, through })
     }
 }
@@ -91,8 +91,8 @@ impl Exchange {
         ] {
             let ids = keys.iter().filter_map(proto::KeyRef::key_id);
             for key in ids.filter_map(|id| view.key(&id)) {
-                let event = KeyEvent::by_related_key(self.region.name(), key, operation);
-                write(audit, key, event);
+                let event = KeyEvent::related_key_change(self.region.name(), key, operation);
+                write_audit_event(audit, key, event);
             }
         }
         for key in received.given_up.iter().filter_map(proto::KeyRef::key_id) {
@@ -107,13 +107,17 @@ impl Exchange {
             let offers = key.multi_region.iter().flat_map(|own| own.refused.last());
             for offer in offers {
                 let error = messages::replica_refused(&offer.region, offer.reason);
-                write(audit, key, KeyEvent::refused_replica(self.region.name(), key, &error));
+                write_audit_event(
+                    audit,
+                    key,
+                    KeyEvent::refused_replica(self.region.name(), key, &error),
+                );
             }
         }
     }
 }
 
-fn write(audit: &AuditTrail, key: &Key, event: Result<KeyEvent, String>) {
+fn write_audit_event(audit: &AuditTrail, key: &Key, event: Result<KeyEvent, String>) {
     let written = event.and_then(|event| audit.append(&event).map_err(|error| error.to_string()));
     if let Err(error) = written {
         tracing::error!(error, key = %key.id, "an event is not in the audit trail");

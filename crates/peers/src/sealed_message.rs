@@ -11,14 +11,14 @@ use crate::Exchange;
 
 impl Exchange {
     /// Prepares an outbox message for sending: unwraps its key material.
-    pub(super) fn open_message(
+    pub(super) fn unwrap_message(
         &self,
         view: &View,
         message: &RegionMessage,
     ) -> Result<RegionMessage, ExchangeError> {
         let mut message = view.message_to_send(message);
         let key = key_of(view, &message);
-        if let (Some(shared), Some(key)) = (shared(&mut message), key) {
+        if let (Some(shared), Some(key)) = (shared_record(&mut message), key) {
             for record in &mut shared.materials {
                 if record.wrapped.is_empty() {
                     continue;
@@ -40,22 +40,22 @@ impl Exchange {
     ) -> Result<RegionMessage, ExchangeError> {
         // If this Region does not have the key, the material is dropped from the message.
         let key = key_of(view, &message).cloned();
-        let Some(shared) = shared(&mut message) else { return Ok(message) };
-        let of = key.as_deref().and_then(|key| Some((key, kind(shared)?)));
+        let Some(shared) = shared_record(&mut message) else { return Ok(message) };
+        let of = key.as_deref().and_then(|key| Some((key, key_attributes(shared)?)));
         for record in &mut shared.materials {
             let plain = std::mem::take(&mut record.wrapped);
             let Some((key, (spec, usage, origin))) = of else { continue };
             if plain.is_empty() {
                 continue;
             }
-            let id = record.id.as_slice().try_into().map_err(|_| ExchangeError::Letter)?;
+            let id = record.id.as_slice().try_into().map_err(|_| ExchangeError::InvalidPayload)?;
             let id = MaterialId::new(id);
             let own = key.materials.iter().find(|one| one.id == id && one.is_present());
             record.wrapped = match own {
                 Some(own) => own.wrapped.to_vec(),
                 None => {
-                    let material =
-                        KeyMaterial::decode(spec, &plain).map_err(|_| ExchangeError::Letter)?;
+                    let material = KeyMaterial::decode(spec, &plain)
+                        .map_err(|_| ExchangeError::InvalidPayload)?;
                     let binding = MaterialBinding {
                         account: key.account,
                         key_id: key.id,
@@ -73,7 +73,7 @@ impl Exchange {
 }
 
 /// Returns the shared key record in a message, if it has one.
-fn shared(message: &mut RegionMessage) -> Option<&mut SharedKeyRecord> {
+fn shared_record(message: &mut RegionMessage) -> Option<&mut SharedKeyRecord> {
     match message.kind.as_mut()? {
         Kind::Offer(offer) => offer.shared.as_mut(),
         Kind::Change(change) => change.shared.as_mut(),
@@ -87,7 +87,7 @@ fn key_of<'v>(view: &'v View, message: &RegionMessage) -> Option<&'v std::sync::
     view.key(&KeyId::new(id, true))
 }
 
-fn kind(shared: &SharedKeyRecord) -> Option<(KeySpec, KeyUsage, Origin)> {
+fn key_attributes(shared: &SharedKeyRecord) -> Option<(KeySpec, KeyUsage, Origin)> {
     Some((
         KeySpec::from_code(u16::try_from(shared.spec).ok()?)?,
         KeyUsage::from_code(u16::try_from(shared.usage).ok()?)?,

@@ -102,8 +102,8 @@ impl Exchange {
     /// Greets a peer, checks whether either Region was rolled back, and delivers the next batch.
     pub(super) async fn exchange(&self, peer: &RegionPeer) -> Result<(), ExchangeError> {
         let (transport, view) = (self.transport()?, self.region.view());
-        let (welcome, bound) = self.greet(transport, &view, peer).await?;
-        let cursors = welcome.cursors.as_ref().ok_or(ExchangeError::Statement)?;
+        let (welcome, aad) = self.greet(transport, &view, peer).await?;
+        let cursors = welcome.cursors.as_ref().ok_or(ExchangeError::InvalidMessage)?;
         let view = self.region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
         let out_of_step = self.resynchronise(&view, &peer.region, cursors).await?;
         if let Some(since) =
@@ -117,14 +117,14 @@ impl Exchange {
         }
         let Some(telling) = self.next_batch(&view, &peer.region)? else { return Ok(()) };
         let (stream, count) = (telling.stream.clone(), telling.messages.len());
-        let letter = seal_message(&welcome.receiver, &bound, &telling.encode_to_vec())
+        let letter = seal_message(&welcome.receiver, &aad, &telling.encode_to_vec())
             .map_err(|_| ExchangeError::Crypto)?;
-        let between = Some(self.between(&view, peer)?);
+        let between = Some(self.addressing(&view, peer)?);
         let delivery = Delivery { between, session: welcome.session.clone(), letter };
         let answer = transport.deliver(peer, self.sign(&view, &delivery)?).await?;
-        let receipt: Receipt = self.read_from(&view, peer, &answer)?;
+        let receipt: Receipt = self.verify_message_from(&view, peer, &answer)?;
         if receipt.session != welcome.session {
-            return Err(ExchangeError::Statement);
+            return Err(ExchangeError::InvalidMessage);
         }
         metrics::region_messages(&peer.region, count);
         let (region, through) = (peer.region.to_string(), receipt.through);
@@ -147,24 +147,25 @@ impl Exchange {
         peer: &RegionPeer,
     ) -> Result<(Welcome, Vec<u8>), ExchangeError> {
         let nonce = random::bytes::<32>().map_err(|_| ExchangeError::Crypto)?.to_vec();
-        let greeting = Greeting { between: Some(self.between(view, peer)?), nonce: nonce.clone() };
+        let greeting =
+            Greeting { between: Some(self.addressing(view, peer)?), nonce: nonce.clone() };
         let answer = transport.greet(peer, self.sign(view, &greeting)?).await?;
-        let welcome: Welcome = self.read_from(view, peer, &answer)?;
+        let welcome: Welcome = self.verify_message_from(view, peer, &answer)?;
         if welcome.nonce != nonce {
-            return Err(ExchangeError::Statement);
+            return Err(ExchangeError::InvalidMessage);
         }
         Ok((welcome, answer.statement))
     }
 
     /// Verifies and decodes a signed message, which must come from `peer`.
-    pub(super) fn read_from<S: super::statement::Statement>(
+    pub(super) fn verify_message_from<S: super::signed_message::SignedMessage>(
         &self,
         view: &View,
         peer: &RegionPeer,
         signed: &Signed,
     ) -> Result<S, ExchangeError> {
-        let (from, statement) = self.read_statement::<S>(view, signed)?;
-        if from.region == peer.region { Ok(statement) } else { Err(ExchangeError::Statement) }
+        let (from, statement) = self.verify_message::<S>(view, signed)?;
+        if from.region == peer.region { Ok(statement) } else { Err(ExchangeError::InvalidMessage) }
     }
 
     /// Resynchronises with a peer if this Region was rolled back, or if a rolled-back peer requests
@@ -202,7 +203,7 @@ impl Exchange {
         let Some(stream) = view.region_stream(peer) else { return Ok(None) };
         let (mut messages, mut first, mut bytes) = (Vec::new(), 0, 0);
         for (sequence, message) in view.outbox(peer).take(MAX_BATCH_MESSAGES) {
-            let message = self.open_message(view, message)?;
+            let message = self.unwrap_message(view, message)?;
             bytes += message.encoded_len();
             if messages.is_empty() {
                 first = sequence;

@@ -17,13 +17,13 @@ pub(super) struct Session {
     pub(super) peer: Region,
     pub(super) receiver: Receiver,
     /// The associated data (AAD) of the encrypted payload.
-    pub(super) bound: Vec<u8>,
-    since: Instant,
+    pub(super) aad: Vec<u8>,
+    opened_at: Instant,
 }
 
 impl Session {
-    pub(super) fn new(peer: Region, receiver: Receiver, bound: Vec<u8>) -> Self {
-        Self { peer, receiver, bound, since: Instant::now() }
+    pub(super) fn new(peer: Region, receiver: Receiver, aad: Vec<u8>) -> Self {
+        Self { peer, receiver, aad, opened_at: Instant::now() }
     }
 }
 
@@ -33,9 +33,9 @@ pub(super) struct Sessions(Mutex<BTreeMap<[u8; 16], Session>>);
 impl Sessions {
     pub(super) fn add(&self, id: [u8; 16], session: Session) {
         let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        sessions.retain(|_, session| session.since.elapsed() < SESSION_LIFETIME);
+        sessions.retain(|_, session| session.opened_at.elapsed() < SESSION_LIFETIME);
         if sessions.len() >= MAX_SESSIONS {
-            let oldest = sessions.iter().min_by_key(|(_, session)| session.since);
+            let oldest = sessions.iter().min_by_key(|(_, session)| session.opened_at);
             if let Some(oldest) = oldest.map(|(id, _)| *id) {
                 sessions.remove(&oldest);
             }
@@ -50,6 +50,6 @@ impl Sessions {
         if sessions.get(&id).is_none_or(|session| session.peer != *peer) {
             return None;
         }
-        sessions.remove(&id).filter(|session| session.since.elapsed() < SESSION_LIFETIME)
+        sessions.remove(&id).filter(|session| session.opened_at.elapsed() < SESSION_LIFETIME)
     }
 }

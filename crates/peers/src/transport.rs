@@ -76,7 +76,7 @@ impl LocalRegionTransport {
 #[async_trait::async_trait]
 impl RegionTransport for LocalRegionTransport {
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError> {
-        self.find(peer)?.welcome(&greeting).await
+        self.find(peer)?.answer_greeting(&greeting).await
     }
 
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError> {

@@ -8,13 +8,13 @@ mod support;
 use std::io::{self, BufRead, Write};
 
 use serde_json::Value;
-use support::{given, naive};
+use support::{json_cases, naive};
 
 fn main() -> io::Result<()> {
     let mut answers = io::stdout().lock();
     for line in io::stdin().lock().lines() {
         let file: Value = serde_json::from_str(&line?)?;
-        let case = given::case(&file, &file["decision"]);
+        let case = json_cases::case(&file, &file["decision"]);
         writeln!(answers, "{}", naive::answer(&case).name())?;
         answers.flush()?;
     }

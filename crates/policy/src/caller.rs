@@ -143,14 +143,14 @@ pub(crate) enum PrincipalMatch {
     /// Matches through `*`, or through the caller's role.
     Directly,
     /// Matches this exact user or session. Boundaries and session policies do not limit the allow.
-    Itself,
+    Exact,
 }
 
 /// One principal that a policy names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NamedPrincipal {
     /// The wildcard `*`.
-    Everybody,
+    Wildcard,
     /// An account, by its number or the ARN of its root.
     Account(AccountId),
     /// A user, role, role session or federated user, by ARN.
@@ -172,7 +172,7 @@ impl NamedPrincipal {
     /// The text has none of these forms.
     pub fn parse_aws(text: &str) -> Result<Self, Reason> {
         if text == "*" {
-            return Ok(Self::Everybody);
+            return Ok(Self::Wildcard);
         }
         if let Ok(account) = text.parse() {
             return Ok(Self::Account(account));
@@ -203,11 +203,11 @@ impl NamedPrincipal {
     }
 
     /// Returns how specifically this principal matches a caller, or `None` if it does not match.
-    pub(crate) fn names(&self, caller: &Caller) -> Option<PrincipalMatch> {
+    pub(crate) fn match_caller(&self, caller: &Caller) -> Option<PrincipalMatch> {
         match self {
             // `*` alone does not allow a caller without an account: a service must be named.
-            Self::Everybody if caller.account.is_none() => Some(PrincipalMatch::ByAccount),
-            Self::Everybody => Some(PrincipalMatch::Directly),
+            Self::Wildcard if caller.account.is_none() => Some(PrincipalMatch::ByAccount),
+            Self::Wildcard => Some(PrincipalMatch::Directly),
             Self::Account(account) => {
                 let whole = caller.is_root();
                 let named =
@@ -216,12 +216,12 @@ impl NamedPrincipal {
             }
             Self::Arn(arn) if *arn == caller.name => Some(match caller.kind {
                 Kind::Role => PrincipalMatch::Directly,
-                _ => PrincipalMatch::Itself,
+                _ => PrincipalMatch::Exact,
             }),
             Self::Arn(arn) => (caller.role_arn() == Some(arn)).then_some(PrincipalMatch::Directly),
             Self::UniqueId(id) => {
                 let named = if caller.kind == Kind::User {
-                    PrincipalMatch::Itself
+                    PrincipalMatch::Exact
                 } else {
                     PrincipalMatch::Directly
                 };
@@ -277,32 +277,32 @@ impl Principals {
     ) -> Result<Self, PolicyError> {
         if let Json::Text(text) = json {
             if text == "*" {
-                return Ok(Self { negated, named: vec![NamedPrincipal::Everybody] });
+                return Ok(Self { negated, named: vec![NamedPrincipal::Wildcard] });
             }
-            return at.refuse(Reason::text("a principal", text));
+            return at.reject(Reason::text("a principal", text));
         }
         let mut named = Vec::new();
         for (kind, values) in json.object(at)? {
             let at = at.field(kind);
             named.extend(values.one_or_many(&at, |value, at| {
                 let text = value.text(at)?;
-                of_kind(kind, text).map_err(|reason| at.error(reason))
+                parse_principal(kind, text).map_err(|reason| at.error(reason))
             })?);
         }
         if named.is_empty() {
-            return at.refuse(Reason::Empty);
+            return at.reject(Reason::Empty);
         }
         Ok(Self { negated, named })
     }
 
     /// Whether the element is a `Principal` that contains `*`.
     pub(crate) fn is_wildcard(&self) -> bool {
-        !self.negated && self.named.contains(&NamedPrincipal::Everybody)
+        !self.negated && self.named.contains(&NamedPrincipal::Wildcard)
     }
 
     /// Returns how specifically the element matches a caller, or `None` if it does not match.
-    pub(crate) fn names(&self, caller: &Caller) -> Option<PrincipalMatch> {
-        let listed = self.named.iter().filter_map(|named| named.names(caller)).max();
+    pub(crate) fn match_caller(&self, caller: &Caller) -> Option<PrincipalMatch> {
+        let listed = self.named.iter().filter_map(|named| named.match_caller(caller)).max();
         if !self.negated {
             return listed;
         }
@@ -323,18 +323,18 @@ impl Principals {
         };
         let itself = || {
             let exact = match caller.kind {
-                Kind::Session { .. } | Kind::User | Kind::FederatedUser => PrincipalMatch::Itself,
+                Kind::Session { .. } | Kind::User | Kind::FederatedUser => PrincipalMatch::Exact,
                 _ => PrincipalMatch::Directly,
             };
             listed >= Some(exact)
         };
         let exempt =
-            any(&|named| *named == NamedPrincipal::Everybody) || (account() && role() && itself());
+            any(&|named| *named == NamedPrincipal::Wildcard) || (account() && role() && itself());
         (!exempt).then_some(PrincipalMatch::Directly)
     }
 }
 
-fn of_kind(kind: &str, text: &str) -> Result<NamedPrincipal, Reason> {
+fn parse_principal(kind: &str, text: &str) -> Result<NamedPrincipal, Reason> {
     let bad = || Reason::text("a principal", text);
     let plain = |extra: &[u8]| {
         let allowed =

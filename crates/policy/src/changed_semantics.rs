@@ -5,7 +5,7 @@ use keystead_types::AccountId;
 use crate::caller::NamedPrincipal;
 use crate::context::Context;
 use crate::document::{Document, Effect, Statement};
-use crate::rules::{OWN_ACCOUNT_ONLY, Rules};
+use crate::rules::{OWNER_ONLY_ACTIONS, Rules};
 
 /// A statement's zero-based index and its `Sid`.
 pub type StatementId<'a> = (usize, Option<&'a str>);
@@ -50,7 +50,7 @@ impl Statement {
     fn has_owner_only_action(&self) -> bool {
         let context = Context::new();
         self.actions.as_ref().is_some_and(|actions| {
-            OWN_ACCOUNT_ONLY
+            OWNER_ONLY_ACTIONS
                 .iter()
                 .any(|action| actions.applies_to(action, &context, Rules::Current))
         })

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use keystead_types::Network;
 
 use crate::context::Context;
-use crate::cost::{Cost, LOOKUP};
+use crate::cost::{Cost, LOOKUP_STEPS};
 use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
 use crate::keys;
@@ -18,7 +18,7 @@ pub(crate) struct Condition {
     /// The operator as written, for explanations.
     pub(crate) operator: String,
     pub(crate) key: String,
-    lookup: String,
+    lowercase_key: String,
     quantifier: Quantifier,
     if_exists: bool,
     test: Test,
@@ -69,7 +69,7 @@ struct ArnPattern(Vec<Pattern>);
 
 /// The comparison that an operator performs, without its prefix and suffix.
 #[derive(Debug, Clone, Copy)]
-enum Family {
+enum Comparison {
     Text { like: bool, ignore_case: bool },
     Number(Order),
     Date(Order),
@@ -79,11 +79,11 @@ enum Family {
     Arn,
 }
 
-fn family(name: &str) -> Option<(Family, bool)> {
+fn parse_operator(name: &str) -> Option<(Comparison, bool)> {
     use Order::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual};
-    const EXACT: Family = Family::Text { like: false, ignore_case: false };
-    const FOLDED: Family = Family::Text { like: false, ignore_case: true };
-    const LIKE: Family = Family::Text { like: true, ignore_case: false };
+    const EXACT: Comparison = Comparison::Text { like: false, ignore_case: false };
+    const FOLDED: Comparison = Comparison::Text { like: false, ignore_case: true };
+    const LIKE: Comparison = Comparison::Text { like: true, ignore_case: false };
     let (family, negated) = match name {
         "StringEquals" => (EXACT, false),
         "StringNotEquals" => (EXACT, true),
@@ -91,24 +91,24 @@ fn family(name: &str) -> Option<(Family, bool)> {
         "StringNotEqualsIgnoreCase" => (FOLDED, true),
         "StringLike" => (LIKE, false),
         "StringNotLike" => (LIKE, true),
-        "NumericEquals" => (Family::Number(Equal), false),
-        "NumericNotEquals" => (Family::Number(Equal), true),
-        "NumericLessThan" => (Family::Number(Less), false),
-        "NumericLessThanEquals" => (Family::Number(LessOrEqual), false),
-        "NumericGreaterThan" => (Family::Number(Greater), false),
-        "NumericGreaterThanEquals" => (Family::Number(GreaterOrEqual), false),
-        "DateEquals" => (Family::Date(Equal), false),
-        "DateNotEquals" => (Family::Date(Equal), true),
-        "DateLessThan" => (Family::Date(Less), false),
-        "DateLessThanEquals" => (Family::Date(LessOrEqual), false),
-        "DateGreaterThan" => (Family::Date(Greater), false),
-        "DateGreaterThanEquals" => (Family::Date(GreaterOrEqual), false),
-        "Bool" => (Family::Bool, false),
-        "BinaryEquals" => (Family::Binary, false),
-        "IpAddress" => (Family::Ip, false),
-        "NotIpAddress" => (Family::Ip, true),
-        "ArnEquals" | "ArnLike" => (Family::Arn, false),
-        "ArnNotEquals" | "ArnNotLike" => (Family::Arn, true),
+        "NumericEquals" => (Comparison::Number(Equal), false),
+        "NumericNotEquals" => (Comparison::Number(Equal), true),
+        "NumericLessThan" => (Comparison::Number(Less), false),
+        "NumericLessThanEquals" => (Comparison::Number(LessOrEqual), false),
+        "NumericGreaterThan" => (Comparison::Number(Greater), false),
+        "NumericGreaterThanEquals" => (Comparison::Number(GreaterOrEqual), false),
+        "DateEquals" => (Comparison::Date(Equal), false),
+        "DateNotEquals" => (Comparison::Date(Equal), true),
+        "DateLessThan" => (Comparison::Date(Less), false),
+        "DateLessThanEquals" => (Comparison::Date(LessOrEqual), false),
+        "DateGreaterThan" => (Comparison::Date(Greater), false),
+        "DateGreaterThanEquals" => (Comparison::Date(GreaterOrEqual), false),
+        "Bool" => (Comparison::Bool, false),
+        "BinaryEquals" => (Comparison::Binary, false),
+        "IpAddress" => (Comparison::Ip, false),
+        "NotIpAddress" => (Comparison::Ip, true),
+        "ArnEquals" | "ArnLike" => (Comparison::Arn, false),
+        "ArnNotEquals" | "ArnNotLike" => (Comparison::Arn, true),
         _ => return None,
     };
     Some((family, negated))
@@ -151,24 +151,24 @@ impl Condition {
             Some(name) => (name, true),
             None => (rest, false),
         };
-        if quantifier == Quantifier::ForAll && keys::refuses_for_all(key) {
-            return at.refuse(Reason::OverlyPermissive);
+        if quantifier == Quantifier::ForAll && keys::rejects_for_all_values(key) {
+            return at.reject(Reason::OverlyPermissive);
         }
         let test = if operator == "Null" {
             Test::Null(values.one_or_many(at, boolean)?)
         } else {
-            let (family, negated) = family(name).ok_or_else(unknown)?;
+            let (family, negated) = parse_operator(name).ok_or_else(unknown)?;
             Test::Match { negated, values: Values::parse(family, values, at, language)? }
         };
-        let lookup = key.to_lowercase();
+        let lowercase_key = key.to_lowercase();
         let (operator, key) = (operator.to_owned(), key.to_owned());
-        Ok(Self { operator, key, lookup, quantifier, if_exists, test })
+        Ok(Self { operator, key, lowercase_key, quantifier, if_exists, test })
     }
 
     /// Evaluates the condition. A value with an unresolved variable matches nothing, so a negated
     /// operator holds for it.
     pub(crate) fn holds(&self, context: &Context, rules: Rules) -> bool {
-        let entry = context.entry(&self.lookup);
+        let entry = context.entry(&self.lowercase_key);
         let (negated, values) = match &self.test {
             Test::Null(wanted) => {
                 let absent = entry
@@ -195,12 +195,13 @@ impl Condition {
 
     /// Returns an upper bound for the steps of [`Self::holds`].
     pub(crate) fn steps(&self, context: &Context) -> u64 {
-        let (Test::Match { values, .. }, Some(entry)) = (&self.test, context.entry(&self.lookup))
+        let (Test::Match { values, .. }, Some(entry)) =
+            (&self.test, context.entry(&self.lowercase_key))
         else {
-            return LOOKUP;
+            return LOOKUP_STEPS;
         };
         let bytes = entry.values.iter().map(String::len).sum();
-        values.cost(context).of(entry.values.len(), bytes).saturating_add(LOOKUP)
+        values.cost(context).of(entry.values.len(), bytes).saturating_add(LOOKUP_STEPS)
     }
 
     /// Returns the context keys that the condition uses, in lower case.
@@ -215,13 +216,13 @@ impl Condition {
             _ => Vec::new(),
         };
         let variables = patterns.into_iter().flat_map(Pattern::variables).map(str::to_owned);
-        variables.chain([self.lookup.clone()]).collect()
+        variables.chain([self.lowercase_key.clone()]).collect()
     }
 
     /// Whether the condition restricts the caller to the principals listed for `aws:PrincipalArn`.
-    pub(crate) fn names_principals(&self) -> bool {
+    pub(crate) fn restricts_principal_arn(&self) -> bool {
         let by_name = matches!(&self.test, Test::Match { negated: false, .. });
-        self.lookup == "aws:principalarn" && by_name && !self.if_exists
+        self.lowercase_key == "aws:principalarn" && by_name && !self.if_exists
     }
 
     /// Whether the condition may hold in this context, but never does under [`Rules::Version8`].
@@ -248,7 +249,7 @@ impl Condition {
 
 impl Values {
     fn parse(
-        family: Family,
+        family: Comparison,
         json: &Json,
         at: &JsonPath<'_>,
         language: Language,
@@ -256,31 +257,35 @@ impl Values {
         let syntax = |wildcards| Syntax { wildcards, variables: language.variables };
         let pattern = |syntax| move |text: &str| Pattern::parse(text, syntax);
         Ok(match family {
-            Family::Text { like, ignore_case: false } => {
-                Self::Text(each(json, at, pattern(syntax(like)))?)
+            Comparison::Text { like, ignore_case: false } => {
+                Self::Text(parse_values(json, at, pattern(syntax(like)))?)
             }
-            Family::Text { ignore_case: true, .. } => {
-                Self::TextIgnoringCase(each(json, at, pattern(syntax(false)))?)
+            Comparison::Text { ignore_case: true, .. } => {
+                Self::TextIgnoringCase(parse_values(json, at, pattern(syntax(false)))?)
             }
-            Family::Number(order) => {
-                Self::Number(order, each(json, at, typed("a number", value::decimal))?)
+            Comparison::Number(order) => {
+                Self::Number(order, parse_values(json, at, typed("a number", value::decimal))?)
             }
-            Family::Date(order) => {
+            Comparison::Date(order) => {
                 let instant = match language.rules {
                     Rules::Current => value::instant,
                     Rules::Version8 => value::zoned_instant,
                 };
-                Self::Date(order, each(json, at, typed("a date", instant))?)
+                Self::Date(order, parse_values(json, at, typed("a date", instant))?)
             }
-            Family::Bool => Self::Bool(json.one_or_many(at, boolean)?),
-            Family::Binary => {
+            Comparison::Bool => Self::Bool(json.one_or_many(at, boolean)?),
+            Comparison::Binary => {
                 let read = |text: &str| value::is_base64(text).then(|| text.to_owned());
-                Self::Binary(each(json, at, typed("base64", read))?)
+                Self::Binary(parse_values(json, at, typed("base64", read))?)
             }
-            Family::Ip => {
-                Self::Ip(each(json, at, typed("an address range", |text| text.parse().ok()))?)
+            Comparison::Ip => Self::Ip(parse_values(
+                json,
+                at,
+                typed("an address range", |text| text.parse().ok()),
+            )?),
+            Comparison::Arn => {
+                Self::Arn(parse_values(json, at, |text| ArnPattern::parse(text, syntax(true)))?)
             }
-            Family::Arn => Self::Arn(each(json, at, |text| ArnPattern::parse(text, syntax(true)))?),
         })
     }
 
@@ -304,7 +309,7 @@ impl Values {
     /// Returns the cost of [`Self::any_matches`].
     fn cost(&self, context: &Context) -> Cost {
         let cost = |pattern: &Pattern| pattern.cost(context);
-        let parsed = |count: usize| Cost { per_text: LOOKUP + count as u64, per_byte: 1 };
+        let parsed = |count: usize| Cost { per_text: LOOKUP_STEPS + count as u64, per_byte: 1 };
         match self {
             Self::Text(all) => all.iter().map(cost).sum(),
             Self::TextIgnoringCase(all) => all.iter().map(|one| cost(one) + Cost::SCAN).sum(),
@@ -340,7 +345,7 @@ impl Values {
     }
 }
 
-fn each<T>(
+fn parse_values<T>(
     json: &Json,
     at: &JsonPath<'_>,
     read: impl Fn(&str) -> Result<T, Reason>,
@@ -350,7 +355,7 @@ fn each<T>(
             Json::Text(text) | Json::Number(text) => text.as_str(),
             Json::Bool(true) => "true",
             Json::Bool(false) => "false",
-            _ => return at.refuse(Reason::Type("a string, number or Boolean")),
+            _ => return at.reject(Reason::Type("a string, number or Boolean")),
         };
         read(text).map_err(|reason| at.error(reason))
     })
@@ -369,7 +374,7 @@ fn boolean(json: &Json, at: &JsonPath<'_>) -> Result<bool, PolicyError> {
         Json::Text(text) => {
             value::boolean(text).ok_or_else(|| at.error(Reason::text("true or false", text)))
         }
-        _ => at.refuse(Reason::Type("true or false")),
+        _ => at.reject(Reason::Type("true or false")),
     }
 }
 

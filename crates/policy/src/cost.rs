@@ -4,7 +4,7 @@ use std::iter::Sum;
 use std::ops::Add;
 
 /// The cost in steps of visiting a statement or looking up a condition key.
-pub(crate) const LOOKUP: u64 = 16;
+pub(crate) const LOOKUP_STEPS: u64 = 16;
 
 /// The cost of a comparison with a string: a fixed number of steps, plus steps for each byte.
 #[derive(Debug, Clone, Copy, Default)]

@@ -49,7 +49,7 @@ impl<'a> Matches<'a> {
         let slot = match named {
             PrincipalMatch::ByAccount => &mut self.by_account,
             PrincipalMatch::Directly => &mut self.directly,
-            PrincipalMatch::Itself => &mut self.itself,
+            PrincipalMatch::Exact => &mut self.itself,
         };
         slot.get_or_insert(by);
     }
@@ -59,7 +59,7 @@ impl<'a> Matches<'a> {
 struct Evaluation<'q, 'w, W> {
     query: &'q Query<'q>,
     action: String,
-    watch: &'w mut W,
+    on_step: &'w mut W,
 }
 
 /// Returns the permissions boundary or session policy that blocks the request, if any.
@@ -76,9 +76,9 @@ pub(crate) fn blocking_limit(query: &Query<'_>, policies: &Policies<'_>) -> Opti
 fn evaluate<'a>(
     query: &Query<'_>,
     policies: &Policies<'a>,
-    mut watch: impl FnMut(Step<'a>),
+    mut on_step: impl FnMut(Step<'a>),
 ) -> Verdict<'a> {
-    let mut run = Evaluation::new(query, &mut watch);
+    let mut run = Evaluation::new(query, &mut on_step);
     let identity = run.scan(Source::Identity, policies.identity);
     let boundary = run.scan(Source::Boundary, policies.boundary.as_slice());
     let session = run.scan(Source::Session, policies.session);
@@ -188,9 +188,9 @@ fn first_allowed<'a>(
 }
 
 impl<'q, 'w, W> Evaluation<'q, 'w, W> {
-    fn new(query: &'q Query<'q>, watch: &'w mut W) -> Self {
+    fn new(query: &'q Query<'q>, on_step: &'w mut W) -> Self {
         let action = query.action.to_ascii_lowercase();
-        Self { query, action, watch }
+        Self { query, action, on_step }
     }
 }
 
@@ -207,7 +207,7 @@ impl<W> Evaluation<'_, '_, W> {
                 let by = By::Statement(place);
                 let applies = self.applies(statement);
                 let (effect, miss) = (statement.effect, applies.err());
-                (self.watch)(Step { by, effect, miss });
+                (self.on_step)(Step { by, effect, miss });
                 match (applies, effect) {
                     (Ok(_), Effect::Deny) => {
                         found.deny.get_or_insert(place);
@@ -228,7 +228,7 @@ impl<W> Evaluation<'_, '_, W> {
         for grant in grants {
             let by = By::Grant(grant.id);
             let covers = grant.covers(self.query);
-            (self.watch)(Step { by, effect: Effect::Allow, miss: covers.err() });
+            (self.on_step)(Step { by, effect: Effect::Allow, miss: covers.err() });
             if let Ok(named) = covers {
                 found.allow(named, by);
             }
@@ -251,7 +251,9 @@ impl<W> Evaluation<'_, '_, W> {
         // An identity policy applies to the caller to which it is attached.
         let named = match &statement.principals {
             None => PrincipalMatch::Directly,
-            Some(principals) => principals.names(self.query.caller).ok_or(Mismatch::Principal)?,
+            Some(principals) => {
+                principals.match_caller(self.query.caller).ok_or(Mismatch::Principal)?
+            }
         };
         let (resources, resource) = (statement.resources.as_ref(), self.query.resource);
         if !resources.is_none_or(|resources| resources.applies_to(resource, context, rules)) {
@@ -271,13 +273,13 @@ impl Statement {
     /// `aws:PrincipalArn` selects the caller.
     fn effective_match(&self, named: PrincipalMatch, rules: Rules) -> PrincipalMatch {
         let everybody = self.principals.as_ref().is_some_and(Principals::is_wildcard);
-        let by_condition = || self.conditions.iter().any(Condition::names_principals);
+        let by_condition = || self.conditions.iter().any(Condition::restricts_principal_arn);
         if rules == Rules::Current
             && named == PrincipalMatch::Directly
             && everybody
             && by_condition()
         {
-            PrincipalMatch::Itself
+            PrincipalMatch::Exact
         } else {
             named
         }

@@ -2,7 +2,7 @@
 
 use crate::caller::{NamedPrincipal, Principals};
 use crate::condition::Condition;
-use crate::elements::{Patterns, action, choose, resource};
+use crate::elements::{Patterns, action, choose_element, resource};
 use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
 use crate::kind::Kind;
@@ -56,13 +56,13 @@ impl Document {
     /// The error gives the reason and the position. Users see a malformed policy document, except
     /// that [`Reason::TooLarge`] for a key or trust policy is reported as an exceeded limit.
     pub fn parse(kind: Kind, text: &str) -> Result<Self, PolicyError> {
-        Self::parse_by(Rules::Current, kind, text)
+        Self::parse_with_rules(Rules::Current, kind, text)
     }
 
     /// Whether a text is a valid policy that members of a version 8 cluster would reject.
     pub fn is_unknown_to_version8(kind: Kind, text: &str) -> bool {
         let Ok(document) = Self::parse(kind, text) else { return false };
-        Self::parse_by(Rules::Version8, kind, text).is_err()
+        Self::parse_with_rules(Rules::Version8, kind, text).is_err()
             || document.principals().any(NamedPrincipal::is_federated_user)
     }
 
@@ -70,7 +70,7 @@ impl Document {
     ///
     /// # Errors
     /// The same as for [`Document::parse`].
-    pub fn parse_by(rules: Rules, kind: Kind, text: &str) -> Result<Self, PolicyError> {
+    pub fn parse_with_rules(rules: Rules, kind: Kind, text: &str) -> Result<Self, PolicyError> {
         check_text(kind, text).map_err(|reason| JsonPath::Top.error(reason))?;
         let json = Json::parse(text)?;
         let top = JsonPath::Top;
@@ -83,7 +83,7 @@ impl Document {
                     value.text(&at)?;
                 }
                 "Statement" => statements = Some(value),
-                _ => return at.refuse(Reason::Unknown),
+                _ => return at.reject(Reason::Unknown),
             }
         }
         let variables = match version {
@@ -92,7 +92,7 @@ impl Document {
             Some("2008-10-17") | None => false,
             Some(other) => {
                 let reason = Reason::text("a version of the policy language", other);
-                return top.field("Version").refuse(reason);
+                return top.field("Version").reject(reason);
             }
         };
         let at = top.field("Statement");
@@ -112,7 +112,7 @@ impl Document {
         let mut seen = std::collections::HashSet::new();
         for (index, statement) in self.statements.iter().enumerate() {
             if statement.sid.as_ref().is_some_and(|sid| !seen.insert(sid)) {
-                return at.item(index).field("Sid").refuse(Reason::Duplicate);
+                return at.item(index).field("Sid").reject(Reason::Duplicate);
             }
         }
         Ok(())
@@ -125,7 +125,7 @@ impl Document {
 
     /// Returns a policy that denies everything. It replaces a stored policy that this release can
     /// no longer parse.
-    pub fn denying(kind: Kind) -> Self {
+    pub fn deny_all(kind: Kind) -> Self {
         let statement = Statement {
             sid: None,
             effect: Effect::Deny,
@@ -222,7 +222,7 @@ impl<'a> Elements<'a> {
                 "Resource" => &mut elements.resource[0],
                 "NotResource" => &mut elements.resource[1],
                 "Condition" => &mut elements.condition,
-                _ => return at.field(name).refuse(Reason::Unknown),
+                _ => return at.field(name).reject(Reason::Unknown),
             };
             *element = Some(value);
         }
@@ -238,11 +238,11 @@ impl Statement {
         let effect = match elements.effect.ok_or_else(|| effect.error(Reason::Missing))? {
             Json::Text(text) if text == "Allow" => Effect::Allow,
             Json::Text(text) if text == "Deny" => Effect::Deny,
-            _ => return effect.refuse(Reason::Type("Allow or Deny")),
+            _ => return effect.reject(Reason::Type("Allow or Deny")),
         };
         let principals = principals(kind, effect, elements.principal, at)?;
         let needed = kind != Kind::Key;
-        let actions = choose(elements.action, at, ["Action", "NotAction"], needed)?;
+        let actions = choose_element(elements.action, at, ["Action", "NotAction"], needed)?;
         let conditions = match elements.condition {
             Some(json) => Condition::parse_all(json, &at.field("Condition"), language)?,
             None => Vec::new(),
@@ -253,7 +253,8 @@ impl Statement {
             (Patterns::parse(actions, at, read)?, Some(Patterns::any()))
         } else {
             let needed = kind == Kind::Identity;
-            let resources = choose(elements.resource, at, ["Resource", "NotResource"], needed)?;
+            let resources =
+                choose_element(elements.resource, at, ["Resource", "NotResource"], needed)?;
             let resources = Patterns::parse(resources, at, |text| resource(text, variables))?;
             (Patterns::parse(actions, at, action)?, resources)
         };
@@ -267,7 +268,7 @@ fn sid(kind: Kind, json: Option<&Json>, at: &JsonPath<'_>) -> Result<Option<Stri
     let Some(json) = json else { return Ok(None) };
     let text = json.text(&at)?;
     if kind != Kind::Key && !text.bytes().all(|b| b.is_ascii_alphanumeric()) {
-        return at.refuse(Reason::text("a statement id of letters and digits", text));
+        return at.reject(Reason::text("a statement id of letters and digits", text));
     }
     // An empty `Sid` counts as none.
     Ok((!text.is_empty()).then(|| text.to_owned()))
@@ -279,14 +280,14 @@ fn principals(
     pair: [Option<&Json>; 2],
     at: &JsonPath<'_>,
 ) -> Result<Option<Principals>, PolicyError> {
-    let chosen = choose(pair, at, ["Principal", "NotPrincipal"], kind != Kind::Identity)?;
+    let chosen = choose_element(pair, at, ["Principal", "NotPrincipal"], kind != Kind::Identity)?;
     let Some((json, name, negated)) = chosen else { return Ok(None) };
     let at = at.field(name);
     if kind == Kind::Identity {
-        return at.refuse(Reason::Forbidden("an identity policy names no principals"));
+        return at.reject(Reason::Forbidden("an identity policy names no principals"));
     }
     if negated && effect == Effect::Allow {
-        return at.refuse(Reason::Forbidden("NotPrincipal is for Deny only"));
+        return at.reject(Reason::Forbidden("NotPrincipal is for Deny only"));
     }
     Principals::parse(json, &at, negated).map(Some)
 }

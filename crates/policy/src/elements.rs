@@ -14,19 +14,19 @@ pub(crate) struct Patterns {
 }
 
 /// The element used from a pair such as `Action`/`NotAction`: its value, name and negation flag.
-pub(crate) type Chosen<'a> = Option<(&'a Json, &'static str, bool)>;
+pub(crate) type ChosenElement<'a> = Option<(&'a Json, &'static str, bool)>;
 
-pub(crate) fn choose<'a>(
+pub(crate) fn choose_element<'a>(
     pair: [Option<&'a Json>; 2],
     at: &JsonPath<'_>,
     [plain, negated]: [&'static str; 2],
     needed: bool,
-) -> Result<Chosen<'a>, PolicyError> {
+) -> Result<ChosenElement<'a>, PolicyError> {
     match pair {
-        [Some(_), Some(_)] => at.field(negated).refuse(Reason::Forbidden("its opposite is given")),
+        [Some(_), Some(_)] => at.field(negated).reject(Reason::Forbidden("its opposite is given")),
         [Some(json), None] => Ok(Some((json, plain, false))),
         [None, Some(json)] => Ok(Some((json, negated, true))),
-        [None, None] if needed => at.field(plain).refuse(Reason::Missing),
+        [None, None] if needed => at.field(plain).reject(Reason::Missing),
         [None, None] => Ok(None),
     }
 }
@@ -38,7 +38,7 @@ impl Patterns {
     }
 
     pub(crate) fn parse(
-        chosen: Chosen<'_>,
+        chosen: ChosenElement<'_>,
         at: &JsonPath<'_>,
         read: impl Fn(&str) -> Result<Pattern, Reason>,
     ) -> Result<Option<Self>, PolicyError> {
@@ -99,5 +99,5 @@ pub(crate) fn resource(text: &str, variables: bool) -> Result<Pattern, Reason> {
     if !well_formed {
         return Err(Reason::text("a resource ARN or *", text));
     }
-    Ok(pattern.complete(6 - sections.len()))
+    Ok(pattern.pad_sections(6 - sections.len()))
 }

@@ -85,7 +85,7 @@ impl<'a> JsonPath<'a> {
         PolicyError { at: self.to_string(), reason }
     }
 
-    pub(crate) fn refuse<T>(&self, reason: Reason) -> Result<T, PolicyError> {
+    pub(crate) fn reject<T>(&self, reason: Reason) -> Result<T, PolicyError> {
         Err(self.error(reason))
     }
 }
@@ -94,10 +94,10 @@ impl fmt::Display for JsonPath<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Top => f.write_str("policy"),
-            Self::Field(Self::Top, name) => short(name, f),
+            Self::Field(Self::Top, name) => write_truncated(name, f),
             Self::Field(outer, name) => {
                 write!(f, "{outer}.")?;
-                short(name, f)
+                write_truncated(name, f)
             }
             Self::Item(outer, index) => write!(f, "{outer}[{index}]"),
         }
@@ -105,6 +105,6 @@ impl fmt::Display for JsonPath<'_> {
 }
 
 /// Writes a truncated name, because names come from the document and may have any length.
-fn short(name: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+fn write_truncated(name: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     name.chars().take(128).try_for_each(|c| fmt::Write::write_char(f, c))
 }

@@ -5,17 +5,17 @@ use crate::document::Effect;
 use crate::query::{By, Grant, Mismatch, Query, Step};
 
 /// Operations that have no encryption context of their own.
-const CONTEXT_FREE: [&str; 2] = ["DescribeKey", "RetireGrant"];
+const WITHOUT_ENCRYPTION_CONTEXT: [&str; 2] = ["DescribeKey", "RetireGrant"];
 
 impl<'a> Grant<'a> {
     pub(crate) fn covers(&self, query: &Query<'_>) -> Result<PrincipalMatch, Mismatch<'a>> {
-        let named = self.grantee.names(query.caller).ok_or(Mismatch::Principal)?;
+        let named = self.grantee.match_caller(query.caller).ok_or(Mismatch::Principal)?;
         let (service, operation) = query.action.split_once(':').unwrap_or(("", query.action));
         let granted = self.operations.contains(&operation);
         if service != "kms" || !granted {
             return Err(Mismatch::Action);
         }
-        let context_free = CONTEXT_FREE.contains(&operation);
+        let context_free = WITHOUT_ENCRYPTION_CONTEXT.contains(&operation);
         if !context_free && !self.context_fits(query.encryption_context) {
             return Err(Mismatch::EncryptionContext);
         }

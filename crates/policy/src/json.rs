@@ -27,19 +27,19 @@ impl Json {
     pub(crate) fn text(&self, at: &JsonPath<'_>) -> Result<&str, PolicyError> {
         match self {
             Self::Text(text) => Ok(text),
-            _ => at.refuse(Reason::Type("a string")),
+            _ => at.reject(Reason::Type("a string")),
         }
     }
 
     /// Returns an object's elements, and rejects duplicates.
     pub(crate) fn object(&self, at: &JsonPath<'_>) -> Result<&[(String, Self)], PolicyError> {
         let Self::Object(fields) = self else {
-            return at.refuse(Reason::Type("an object"));
+            return at.reject(Reason::Type("an object"));
         };
         let mut names: Vec<_> = fields.iter().map(|(name, _)| name.as_str()).collect();
         names.sort_unstable();
         match names.windows(2).find(|pair| pair[0] == pair[1]) {
-            Some(pair) => at.field(pair[0]).refuse(Reason::Duplicate),
+            Some(pair) => at.field(pair[0]).reject(Reason::Duplicate),
             None => Ok(fields),
         }
     }
@@ -51,7 +51,7 @@ impl Json {
         read: impl Fn(&Self, &JsonPath<'_>) -> Result<T, PolicyError>,
     ) -> Result<Vec<T>, PolicyError> {
         match self {
-            Self::List(items) if items.is_empty() => at.refuse(Reason::Empty),
+            Self::List(items) if items.is_empty() => at.reject(Reason::Empty),
             Self::List(items) => {
                 let read = |(index, item)| read(item, &at.item(index));
                 items.iter().enumerate().map(read).collect()
@@ -63,13 +63,13 @@ impl Json {
 
 impl<'de> Deserialize<'de> for Json {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(AsWritten)
+        deserializer.deserialize_any(JsonVisitor)
     }
 }
 
-struct AsWritten;
+struct JsonVisitor;
 
-impl<'de> Visitor<'de> for AsWritten {
+impl<'de> Visitor<'de> for JsonVisitor {
     type Value = Json;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -4,7 +4,7 @@
 //! it does not begin a new ARN section.
 
 use crate::context::Context;
-use crate::cost::{Cost, LOOKUP};
+use crate::cost::{Cost, LOOKUP_STEPS};
 use crate::error::Reason;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -161,7 +161,7 @@ impl Pattern {
     }
 
     /// Appends `:*` `missing` times: a partial resource ARN matches every ARN that begins with it.
-    pub(crate) fn complete(mut self, missing: usize) -> Self {
+    pub(crate) fn pad_sections(mut self, missing: usize) -> Self {
         for _ in 0..missing {
             self.push_text(":");
             self.0.push(Atom::Any);
@@ -196,7 +196,7 @@ impl Atom {
     /// Returns the cost of matching this atom once. One step compares eight bytes.
     fn steps(&self, context: &Context) -> u64 {
         let lookup = match self {
-            Self::Variable(key, _) => LOOKUP + key.len() as u64,
+            Self::Variable(key, _) => LOOKUP_STEPS + key.len() as u64,
             _ => 1,
         };
         lookup + self.literal(context).map_or(0, str::len) as u64 / 8

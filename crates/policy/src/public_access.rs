@@ -59,7 +59,8 @@ impl Document {
 
 impl Statement {
     fn allows_outsider(&self, stranger: &Caller, resource: &str, context: &Context) -> bool {
-        let named = self.principals.as_ref().and_then(|principals| principals.names(stranger));
+        let named =
+            self.principals.as_ref().and_then(|principals| principals.match_caller(stranger));
         let about = self
             .resources
             .as_ref()

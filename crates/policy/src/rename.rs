@@ -3,7 +3,7 @@
 /// Replaces the principals under `AWS` with the names that `rename` returns. White space, order and
 /// all other strings are preserved. Text that is not a policy is returned unchanged.
 pub fn rename_principals(text: &str, rename: impl Fn(&str) -> Option<String>) -> String {
-    let mut scan = Scan { rest: text, out: String::with_capacity(text.len()), rename };
+    let mut scan = Rewriter { rest: text, out: String::with_capacity(text.len()), rename };
     match scan.value(JsonPosition::Top) {
         Some(()) => scan.out + scan.rest,
         None => text.to_owned(),
@@ -39,13 +39,13 @@ impl JsonPosition {
 }
 
 /// A JSON reader that copies what it reads. Its methods return `None` for invalid JSON.
-struct Scan<'a, R> {
+struct Rewriter<'a, R> {
     rest: &'a str,
     out: String,
     rename: R,
 }
 
-impl<'a, R: Fn(&str) -> Option<String>> Scan<'a, R> {
+impl<'a, R: Fn(&str) -> Option<String>> Rewriter<'a, R> {
     fn value(&mut self, place: JsonPosition) -> Option<()> {
         match self.peek()? {
             '{' => self.members('}', |scan| {

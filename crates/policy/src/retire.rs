@@ -27,7 +27,7 @@ pub fn may_retire<'a>(
     }
     let grantee = grant.operations.contains(&"RetireGrant").then_some(grant.grantee);
     let named = [retiring, grantee].into_iter().flatten();
-    let named = named.filter_map(|principal| principal.names(query.caller)).max();
+    let named = named.filter_map(|principal| principal.match_caller(query.caller)).max();
     let through_account = named.is_some() || home == Some(issuer);
     let directly = named > Some(PrincipalMatch::ByAccount);
     let limit = if directly { blocking_limit(query, policies) } else { None };

@@ -30,7 +30,7 @@ pub(crate) struct Language {
 
 /// The operations on keys that the AWS KMS API reference marks "Cross-account use: No". Only the
 /// account that owns the key can be allowed to call them.
-pub(crate) const OWN_ACCOUNT_ONLY: [&str; 25] = [
+pub(crate) const OWNER_ONLY_ACTIONS: [&str; 25] = [
     "kms:cancelkeydeletion",
     "kms:createalias",
     "kms:deletealias",
@@ -60,5 +60,5 @@ pub(crate) const OWN_ACCOUNT_ONLY: [&str; 25] = [
 
 /// Whether an action, given in lower case, is reserved for the account that owns the resource.
 pub(crate) fn is_for_owner_only(action: &str) -> bool {
-    OWN_ACCOUNT_ONLY.contains(&action)
+    OWNER_ONLY_ACTIONS.contains(&action)
 }

@@ -4,7 +4,7 @@
 //! policies and the request. A step is about one comparison of a character or a word.
 
 use crate::context::Context;
-use crate::cost::{Cost, LOOKUP};
+use crate::cost::{Cost, LOOKUP_STEPS};
 use crate::document::Statement;
 use crate::elements::Patterns;
 use crate::query::{Grant, Policies, Query};
@@ -14,7 +14,7 @@ pub const MAX_DECISION_STEPS: u64 = 100_000_000;
 
 /// Returns a bound for the steps of a decision, or `None` if it exceeds [`MAX_DECISION_STEPS`].
 pub fn decision_steps(query: &Query<'_>, policies: &Policies<'_>) -> Option<u64> {
-    let mut meter = Meter(0);
+    let mut meter = StepCounter(0);
     let action = query.action.to_ascii_lowercase();
     let attached = policies.identity.iter().chain(&policies.boundary).chain(policies.session);
     for document in attached.map(|attached| attached.document).chain(policies.key) {
@@ -29,9 +29,9 @@ pub fn decision_steps(query: &Query<'_>, policies: &Policies<'_>) -> Option<u64>
 }
 
 /// A step counter. It stops at the limit, so that the work of counting is bounded too.
-struct Meter(u64);
+struct StepCounter(u64);
 
-impl Meter {
+impl StepCounter {
     fn count(&mut self, steps: u64) -> Option<()> {
         self.0 = self.0.saturating_add(steps);
         (self.0 <= MAX_DECISION_STEPS).then_some(())
@@ -44,7 +44,7 @@ impl Meter {
 
     /// Counts a statement's steps. If its actions do not match, only their comparison is counted.
     fn statement(&mut self, statement: &Statement, action: &str, query: &Query<'_>) -> Option<()> {
-        self.count(LOOKUP)?;
+        self.count(LOOKUP_STEPS)?;
         let (Some(actions), Some(resources)) = (&statement.actions, &statement.resources) else {
             return Some(());
         };

@@ -8,7 +8,7 @@
 //!   or provider.
 //! - An explicit deny anywhere wins.
 
-use crate::elements::{self, Chosen};
+use crate::elements::{self, ChosenElement};
 use crate::error::{JsonPath, PolicyError, Reason};
 use crate::json::Json;
 use crate::pattern::Pattern;
@@ -30,17 +30,17 @@ const KNOWN_TO_VERSION8: usize = 4;
 
 /// Rejects the elements that only other kinds of policies may have.
 pub(crate) fn check(
-    actions: Chosen<'_>,
+    actions: ChosenElement<'_>,
     resources: [Option<&Json>; 2],
     at: &JsonPath<'_>,
 ) -> Result<(), PolicyError> {
     if let Some((_, name, true)) = actions {
-        return at.field(name).refuse(Reason::Forbidden("a trust policy lists its actions"));
+        return at.field(name).reject(Reason::Forbidden("a trust policy lists its actions"));
     }
     for (resource, name) in resources.iter().zip(["Resource", "NotResource"]) {
         if resource.is_some() {
             let reason = Reason::Forbidden("a trust policy is about the role that has it");
-            return at.field(name).refuse(reason);
+            return at.field(name).reject(reason);
         }
     }
     Ok(())

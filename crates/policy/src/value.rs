@@ -100,13 +100,13 @@ fn number(text: &str, digits: usize) -> Option<i64> {
     well_formed.then(|| text.parse().ok()).flatten()
 }
 
-fn leap(year: i64) -> bool {
+fn is_leap_year(year: i64) -> bool {
     year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
 }
 
 fn days_in_month(year: i64, month: i64) -> i64 {
     match month {
-        2 => 28 + i64::from(leap(year)),
+        2 => 28 + i64::from(is_leap_year(year)),
         4 | 6 | 9 | 11 => 30,
         _ => 31,
     }

@@ -7,14 +7,14 @@ use std::collections::HashMap;
 
 use support::{Answer, Compiled, cases, naive};
 
-fn setting(name: &str, default: u64) -> u64 {
+fn env_number(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
 }
 
 #[test]
 fn evaluator_agrees_with_the_reference_on_random_cases() {
-    let count = setting("KEYSTEAD_POLICY_CASES", 50_000);
-    let first = setting("KEYSTEAD_POLICY_SEED", 0);
+    let count = env_number("KEYSTEAD_POLICY_CASES", 50_000);
+    let first = env_number("KEYSTEAD_POLICY_SEED", 0);
     let mut answers: HashMap<Answer, u64> = HashMap::new();
     for seed in first..first + count {
         let case = cases::case(seed);

@@ -4,7 +4,7 @@ mod support;
 
 use keystead_policy::Rules;
 use serde_json::Value;
-use support::given::{case, list, text};
+use support::json_cases::{case, list, text};
 use support::{Compiled, naive};
 
 /// Cases with their verdicts under `Rules::Version8` and `Rules::Current`. The stored state of
@@ -43,7 +43,8 @@ fn recorded_verdicts_are_unchanged_under_both_rule_versions() {
         let file: Value = serde_json::from_str(file).unwrap();
         let case = case(&file, &file["decision"]);
         let compiled = Compiled::new(&case);
-        let got = [Rules::Version8, Rules::Current].map(|rules| compiled.by(&case, rules).name());
+        let got = [Rules::Version8, Rules::Current]
+            .map(|rules| compiled.answer_with_rules(&case, rules).name());
         assert_eq!(got, [of_version_8, current], "{file}");
     }
 }

@@ -10,8 +10,8 @@ use keystead_policy::{
 };
 use keystead_types::AccountId;
 
-const HOME: &str = "111122223333";
-const AWAY: &str = "444455556666";
+const OWN_ACCOUNT: &str = "111122223333";
+const OTHER_ACCOUNT: &str = "444455556666";
 const KEY: &str = "arn:aws:kms:us-east-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
 const DEPTH: usize = 5;
 const QUERIES: usize = 20;
@@ -61,7 +61,7 @@ impl TestGrant {
             }
         }
         for pairs in [&mut child.equals, &mut child.subset].into_iter().flatten() {
-            one_value_each(pairs);
+            dedup_keys(pairs);
         }
         child
     }
@@ -81,11 +81,11 @@ impl TestGrant {
 /// Returns a random encryption context with unique keys.
 fn pairs(rng: &mut Rng) -> Pairs {
     let mut pairs = (0..rng.usize(..4)).map(|_| PAIRS[rng.usize(..PAIRS.len())]).collect();
-    one_value_each(&mut pairs);
+    dedup_keys(&mut pairs);
     pairs
 }
 
-fn one_value_each(pairs: &mut Pairs) {
+fn dedup_keys(pairs: &mut Pairs) {
     pairs.sort_unstable();
     pairs.dedup_by_key(|(key, _)| *key);
 }
@@ -94,26 +94,26 @@ fn account(text: &str) -> AccountId {
     text.parse().unwrap()
 }
 
-fn setting(name: &str, default: u64) -> u64 {
+fn env_number(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
 }
 
 /// The grantees of a chain of grants, and a key policy that names none of them.
-struct World {
+struct ChainFixture {
     callers: Vec<Caller>,
     names: Vec<NamedPrincipal>,
     key: Document,
 }
 
-impl World {
+impl ChainFixture {
     fn new() -> Self {
         let names = 0..=DEPTH;
-        let arn = |index| format!("arn:aws:iam::{HOME}:user/{index}");
-        let policy = keystead_policy::default_key_policy(account(AWAY));
+        let arn = |index| format!("arn:aws:iam::{OWN_ACCOUNT}:user/{index}");
+        let policy = keystead_policy::default_key_policy(account(OTHER_ACCOUNT));
         Self {
             callers: names
                 .clone()
-                .map(|index| Caller::user(account(HOME), &index.to_string()))
+                .map(|index| Caller::user(account(OWN_ACCOUNT), &index.to_string()))
                 .collect(),
             names: names.map(|index| NamedPrincipal::parse_aws(&arn(index)).unwrap()).collect(),
             key: Document::parse(Kind::Key, &policy).unwrap(),
@@ -127,7 +127,7 @@ impl World {
             caller: &self.callers[place],
             action: &action,
             resource: KEY,
-            owner: account(HOME),
+            owner: account(OWN_ACCOUNT),
             context: &asked.context,
             encryption_context: &asked.pairs,
             rules: Rules::Current,
@@ -165,9 +165,9 @@ impl TestRequest {
 
 #[test]
 fn child_grants_allow_no_more_than_their_ancestors() {
-    let count = setting("KEYSTEAD_GRANT_TREES", 100_000);
-    let first = setting("KEYSTEAD_POLICY_SEED", 0);
-    let world = World::new();
+    let count = env_number("KEYSTEAD_GRANT_TREES", 100_000);
+    let first = env_number("KEYSTEAD_POLICY_SEED", 0);
+    let world = ChainFixture::new();
     let (mut made, mut refused, mut deepest, mut allowed) = (0, 0, 0, 0_u64);
     for seed in first..first + count {
         let rng = &mut Rng::with_seed(seed);
@@ -205,7 +205,7 @@ fn child_grants_allow_no_more_than_their_ancestors() {
 }
 
 /// One test case: the caller, the grant and policies, and the expected result.
-struct Row {
+struct RetireCase {
     who: Caller,
     retiring: Option<String>,
     operations: &'static [&'static str],
@@ -223,13 +223,13 @@ fn user(account: &str, name: &str) -> String {
 
 #[test]
 fn only_authorised_principals_may_retire_a_grant() {
-    let alice = || Caller::user(account(HOME), "alice");
+    let alice = || Caller::user(account(OWN_ACCOUNT), "alice");
     let root = |of| Caller::root(account(of));
     let nobody = None;
     let (plain, retires) = (&["Decrypt"][..], &["Decrypt", "RetireGrant"][..]);
     let (allow, deny) = (Some("Allow"), Some("Deny"));
     let no = |missing| Err(Some(missing));
-    let row = |who, retiring, operations, issuer, policy, expected| Row {
+    let row = |who, retiring, operations, issuer, policy, expected| RetireCase {
         who,
         retiring,
         operations,
@@ -239,54 +239,84 @@ fn only_authorised_principals_may_retire_a_grant() {
         session: None,
         expected,
     };
-    let bounded = |row, action| Row { boundary: Some(action), ..row };
-    let in_session = |row, action| Row { session: Some(action), ..row };
-    let named = || Some(user(HOME, "alice"));
-    let by_account = || Some(HOME.to_owned());
+    let bounded = |row, action| RetireCase { boundary: Some(action), ..row };
+    let in_session = |row, action| RetireCase { session: Some(action), ..row };
+    let named = || Some(user(OWN_ACCOUNT, "alice"));
+    let by_account = || Some(OWN_ACCOUNT.to_owned());
     let rows = [
         // The retiring principal needs no other permission, but an explicit deny wins.
-        row(alice(), named(), plain, AWAY, None, Ok(())),
-        row(alice(), named(), plain, AWAY, deny, Err(None)),
-        row(Caller::user(account(HOME), "bob"), named(), plain, AWAY, allow, no(Missing::Key)),
-        row(Caller::user(account(AWAY), "alice"), named(), plain, HOME, allow, no(Missing::Key)),
-        // If the retiring principal is an account, its root and its permitted users may retire.
-        row(root(HOME), by_account(), plain, AWAY, None, Ok(())),
-        row(alice(), by_account(), plain, AWAY, None, no(Missing::Identity)),
-        row(alice(), by_account(), plain, AWAY, allow, Ok(())),
-        row(alice(), by_account(), plain, AWAY, deny, Err(None)),
-        // The grantee may retire only if the grant includes `RetireGrant`.
-        row(Caller::user(account(HOME), "grantee"), nobody.clone(), retires, AWAY, None, Ok(())),
+        row(alice(), named(), plain, OTHER_ACCOUNT, None, Ok(())),
+        row(alice(), named(), plain, OTHER_ACCOUNT, deny, Err(None)),
         row(
-            Caller::user(account(HOME), "grantee"),
+            Caller::user(account(OWN_ACCOUNT), "bob"),
+            named(),
+            plain,
+            OTHER_ACCOUNT,
+            allow,
+            no(Missing::Key),
+        ),
+        row(
+            Caller::user(account(OTHER_ACCOUNT), "alice"),
+            named(),
+            plain,
+            OWN_ACCOUNT,
+            allow,
+            no(Missing::Key),
+        ),
+        // If the retiring principal is an account, its root and its permitted users may retire.
+        row(root(OWN_ACCOUNT), by_account(), plain, OTHER_ACCOUNT, None, Ok(())),
+        row(alice(), by_account(), plain, OTHER_ACCOUNT, None, no(Missing::Identity)),
+        row(alice(), by_account(), plain, OTHER_ACCOUNT, allow, Ok(())),
+        row(alice(), by_account(), plain, OTHER_ACCOUNT, deny, Err(None)),
+        // The grantee may retire only if the grant includes `RetireGrant`.
+        row(
+            Caller::user(account(OWN_ACCOUNT), "grantee"),
+            nobody.clone(),
+            retires,
+            OTHER_ACCOUNT,
+            None,
+            Ok(()),
+        ),
+        row(
+            Caller::user(account(OWN_ACCOUNT), "grantee"),
             nobody.clone(),
             plain,
-            AWAY,
+            OTHER_ACCOUNT,
             allow,
             no(Missing::Key),
         ),
         // The issuing account's root may retire, and so may users whose policies allow it.
-        row(root(HOME), nobody.clone(), plain, HOME, None, Ok(())),
-        row(alice(), nobody.clone(), plain, HOME, None, no(Missing::Identity)),
-        row(alice(), nobody.clone(), plain, HOME, allow, Ok(())),
-        row(alice(), nobody.clone(), plain, HOME, deny, Err(None)),
+        row(root(OWN_ACCOUNT), nobody.clone(), plain, OWN_ACCOUNT, None, Ok(())),
+        row(alice(), nobody.clone(), plain, OWN_ACCOUNT, None, no(Missing::Identity)),
+        row(alice(), nobody.clone(), plain, OWN_ACCOUNT, allow, Ok(())),
+        row(alice(), nobody.clone(), plain, OWN_ACCOUNT, deny, Err(None)),
         // No other caller may retire, not even the account that owns the key.
-        row(root(HOME), nobody.clone(), plain, AWAY, None, no(Missing::Key)),
-        row(root(AWAY), nobody.clone(), retires, HOME, None, no(Missing::Key)),
+        row(root(OWN_ACCOUNT), nobody.clone(), plain, OTHER_ACCOUNT, None, no(Missing::Key)),
+        row(root(OTHER_ACCOUNT), nobody.clone(), retires, OWN_ACCOUNT, None, no(Missing::Key)),
         // Boundaries and session policies apply here too.
-        bounded(row(alice(), named(), plain, AWAY, None, Ok(())), "kms:RetireGrant"),
-        bounded(row(alice(), named(), plain, AWAY, None, no(Missing::Boundary)), "kms:Decrypt"),
-        in_session(row(alice(), named(), plain, AWAY, None, Ok(())), "kms:RetireGrant"),
-        in_session(row(alice(), named(), plain, AWAY, None, no(Missing::Session)), "kms:Decrypt"),
-        in_session(row(alice(), nobody, plain, HOME, allow, no(Missing::Identity)), "kms:Decrypt"),
+        bounded(row(alice(), named(), plain, OTHER_ACCOUNT, None, Ok(())), "kms:RetireGrant"),
+        bounded(
+            row(alice(), named(), plain, OTHER_ACCOUNT, None, no(Missing::Boundary)),
+            "kms:Decrypt",
+        ),
+        in_session(row(alice(), named(), plain, OTHER_ACCOUNT, None, Ok(())), "kms:RetireGrant"),
+        in_session(
+            row(alice(), named(), plain, OTHER_ACCOUNT, None, no(Missing::Session)),
+            "kms:Decrypt",
+        ),
+        in_session(
+            row(alice(), nobody, plain, OWN_ACCOUNT, allow, no(Missing::Identity)),
+            "kms:Decrypt",
+        ),
     ];
     for (index, row) in rows.iter().enumerate() {
         assert_eq!(retire(row), row.expected, "row {index}");
     }
 }
 
-/// Decides whether the row's caller may retire a grant to the user `grantee` on a key of `HOME`.
-fn retire(row: &Row) -> Result<(), Option<Missing>> {
-    let grantee = NamedPrincipal::parse_aws(&user(HOME, "grantee")).unwrap();
+/// Decides whether the row's caller may retire a grant to the user `grantee` on a key of `OWN_ACCOUNT`.
+fn retire(row: &RetireCase) -> Result<(), Option<Missing>> {
+    let grantee = NamedPrincipal::parse_aws(&user(OWN_ACCOUNT, "grantee")).unwrap();
     let retiring = row.retiring.as_ref().map(|name| NamedPrincipal::parse_aws(name).unwrap());
     let given = TestGrant { operations: row.operations.to_vec(), ..TestGrant::default() };
     let document = |effect: &str, action: &str| {
@@ -302,7 +332,7 @@ fn retire(row: &Row) -> Result<(), Option<Missing>> {
     let session = row.session.map(|action| document("Allow", action));
     let session: Vec<_> = session.iter().map(attached).collect();
     // The key policy allows the owner's account, but must have no effect.
-    let key = keystead_policy::default_key_policy(account(HOME));
+    let key = keystead_policy::default_key_policy(account(OWN_ACCOUNT));
     let key = Document::parse(Kind::Key, &key).unwrap();
     let policies = Policies {
         key: Some(&key),
@@ -315,7 +345,7 @@ fn retire(row: &Row) -> Result<(), Option<Missing>> {
         caller: &row.who,
         action: "kms:RetireGrant",
         resource: KEY,
-        owner: account(HOME),
+        owner: account(OWN_ACCOUNT),
         context: &Context::new(),
         encryption_context: &[],
         rules: Rules::Current,

@@ -76,7 +76,7 @@ pub(crate) struct RollbackGuard {
     /// The node votes only in terms after this one.
     term: AtomicU64,
     /// The last entry of the longest reported log, and when that log's election priority expires.
-    longest: Mutex<Option<(LogId, Instant)>>,
+    longest_log: Mutex<Option<(LogId, Instant)>>,
 }
 
 impl RollbackGuard {
@@ -100,13 +100,13 @@ impl RollbackGuard {
 
     /// Whether a member whose log goes beyond `last` still has priority in elections.
     pub(crate) fn awaits_longer_log(&self, last: Option<LogId>, now: Instant) -> bool {
-        let longest = *self.longest.lock().unwrap_or_else(PoisonError::into_inner);
-        longest.is_some_and(|(longest, until)| now < until && last < Some(longest))
+        let longest_log = *self.longest_log.lock().unwrap_or_else(PoisonError::into_inner);
+        longest_log.is_some_and(|(longest_log, until)| now < until && last < Some(longest_log))
     }
 
-    pub(crate) fn clear(&self, term: u64, longest: Option<(LogId, Instant)>) {
+    pub(crate) fn clear(&self, term: u64, longest_log: Option<(LogId, Instant)>) {
         self.term.store(term, Ordering::Release);
-        *self.longest.lock().unwrap_or_else(PoisonError::into_inner) = longest;
+        *self.longest_log.lock().unwrap_or_else(PoisonError::into_inner) = longest_log;
         self.cleared.store(true, Ordering::Release);
     }
 }

@@ -26,14 +26,19 @@ const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) fn spawn(core: &Arc<Core>, timings: &Timings) -> Vec<JoinHandle<()>> {
     let clock = || Arc::clone(&core.clock);
-    let views = ConfirmView::new(Arc::clone(core));
-    let views = Rounds::new(Arc::clone(&core.views), views, clock(), LEADER_WAIT);
+    let view_rounds = ConfirmView::new(Arc::clone(core));
+    let view_rounds = Rounds::new(Arc::clone(&core.view_rounds), view_rounds, clock(), LEADER_WAIT);
     // These rounds do not wait for a leader, because the requesting node does that.
-    let indexes = ConfirmLeader::new(Arc::clone(core));
-    let indexes = Rounds::new(Arc::clone(&core.indexes), indexes, clock(), Duration::ZERO);
+    let read_index_rounds = ConfirmLeader::new(Arc::clone(core));
+    let read_index_rounds = Rounds::new(
+        Arc::clone(&core.read_index_rounds),
+        read_index_rounds,
+        clock(),
+        Duration::ZERO,
+    );
     vec![
-        tokio::spawn(views.run()),
-        tokio::spawn(indexes.run()),
+        tokio::spawn(view_rounds.run()),
+        tokio::spawn(read_index_rounds.run()),
         tokio::spawn(compare_clocks(Arc::clone(core))),
         tokio::spawn(avoid_leading_if_unfit(Arc::clone(core))),
         tokio::spawn(log_leader_changes(Arc::clone(core))),
@@ -67,10 +72,10 @@ async fn avoid_leading_if_unfit(core: Arc<Core>) {
     loop {
         tokio::time::sleep(DISK_CHECK_INTERVAL).await;
         let unfit = core.disk.is_full(core.clock.monotonic()) || core.divergence.has_diverged();
-        let may_lead = !unfit || core.leads() || core.has_missed_leader(UNFIT_ELECTION_DELAY).await;
+        let may_lead = !unfit || core.leads() || core.leader_silent_for(UNFIT_ELECTION_DELAY).await;
         core.raft.runtime_config().elect(may_lead && core.rollback_guard.is_cleared());
         if unfit {
-            core.hand_over_to_fit_member().await;
+            core.hand_over_to_healthier_member().await;
         }
     }
 }
@@ -80,15 +85,15 @@ async fn compare_states(core: Arc<Core>) {
 }
 
 async fn log_leader_changes(core: Arc<Core>) {
-    let (mut servers, mut last) = (core.servers.clone(), None);
+    let (mut server_metrics, mut last) = (core.server_metrics.clone(), None);
     loop {
-        let term = servers.borrow_and_update().vote.leader_id.term;
+        let term = server_metrics.borrow_and_update().vote.leader_id.term;
         let leader = core.leader().map(|(id, member)| (term, id, member));
         if let Some((term, node, member)) = leader.filter(|leader| Some(leader) != last.as_ref()) {
             tracing::info!(%node, name = member.name, term, "the cluster has a new leader");
             last = Some((term, node, member));
         }
-        if servers.changed().await.is_err() {
+        if server_metrics.changed().await.is_err() {
             return;
         }
     }

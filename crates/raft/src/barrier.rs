@@ -29,17 +29,17 @@ use crate::rounds::Confirm;
 use crate::seams::Link;
 use crate::types::{LogId, StoredMembership, TypeConfig, Vote};
 
-type Servers = WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
+type ServerMetricsWatch = WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
 
 /// The barrier round of any node: gets a read index, and waits until the View includes it.
 pub(crate) struct ConfirmView {
     core: Arc<Core>,
-    servers: Servers,
+    server_metrics: ServerMetricsWatch,
 }
 
 impl ConfirmView {
     pub(crate) fn new(core: Arc<Core>) -> Self {
-        Self { servers: core.raft.server_metrics(), core }
+        Self { server_metrics: core.raft.server_metrics(), core }
     }
 
     async fn read_index(&self, attempt: Instant) -> Result<u64, Unavailable> {
@@ -82,14 +82,14 @@ impl Confirm for ConfirmView {
     }
 
     async fn leader_changed(&mut self) -> Option<bool> {
-        leader_changed(&mut self.servers).await
+        leader_changed(&mut self.server_metrics).await
     }
 }
 
 /// The barrier round of the leader: confirms its leadership, and returns the read index.
 pub(crate) struct ConfirmLeader {
     core: Arc<Core>,
-    servers: Servers,
+    server_metrics: ServerMetricsWatch,
 }
 
 /// A consistent copy of the leader's Raft state.
@@ -101,7 +101,7 @@ struct LeaderState {
 
 impl ConfirmLeader {
     pub(crate) fn new(core: Arc<Core>) -> Self {
-        Self { servers: core.raft.server_metrics(), core }
+        Self { server_metrics: core.raft.server_metrics(), core }
     }
 
     async fn leader_state(&self) -> Result<LeaderState, Unavailable> {
@@ -131,7 +131,7 @@ impl Confirm for ConfirmLeader {
     }
 
     async fn leader_changed(&mut self) -> Option<bool> {
-        leader_changed(&mut self.servers).await
+        leader_changed(&mut self.server_metrics).await
     }
 }
 
@@ -175,7 +175,7 @@ async fn majority_follows(
     true
 }
 
-async fn leader_changed(servers: &mut Servers) -> Option<bool> {
-    servers.changed().await.ok()?;
-    Some(servers.borrow_and_update().current_leader.is_some())
+async fn leader_changed(server_metrics: &mut ServerMetricsWatch) -> Option<bool> {
+    server_metrics.changed().await.ok()?;
+    Some(server_metrics.borrow_and_update().current_leader.is_some())
 }

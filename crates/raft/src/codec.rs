@@ -63,16 +63,16 @@ impl Codec {
     ///
     /// # Errors
     /// [`CodecError::RootRotated`]: this node lacks that key and cannot read later data.
-    pub(crate) fn follow(&self, sealed: &[SealedRoot]) -> Result<(), CodecError> {
-        self.keyring.follow(sealed, self.cluster_id).map_err(|_| CodecError::RootRotated)
+    pub(crate) fn switch_root(&self, sealed: &[SealedRoot]) -> Result<(), CodecError> {
+        self.keyring.switch_root(sealed, self.cluster_id).map_err(|_| CodecError::RootRotated)
     }
 
     pub(crate) fn seal_command(&self, id: &[u8; 16], plain: &[u8]) -> Result<Vec<u8>, CodecError> {
-        self.seal(Purpose::LogPayload, &self.bound_to_cluster(id), plain, "log payload")
+        self.seal(Purpose::LogPayload, &self.associated_data(id), plain, "log payload")
     }
 
     pub(crate) fn open_command(&self, id: &[u8; 16], sealed: &[u8]) -> Result<Vec<u8>, CodecError> {
-        self.open(Purpose::LogPayload, &self.bound_to_cluster(id), sealed, "log payload")
+        self.open(Purpose::LogPayload, &self.associated_data(id), sealed, "log payload")
     }
 
     pub(crate) fn seal_row(&self, key: &[u8], plain: &[u8]) -> Result<Vec<u8>, CodecError> {
@@ -84,14 +84,14 @@ impl Codec {
     }
 
     pub(crate) fn seal_record(&self, key: &[u8], plain: &[u8]) -> Result<Vec<u8>, CodecError> {
-        self.seal(Purpose::Snapshot, &self.bound_to_cluster(key), plain, "snapshot record")
+        self.seal(Purpose::Snapshot, &self.associated_data(key), plain, "snapshot record")
     }
 
     pub(crate) fn open_record(&self, key: &[u8], sealed: &[u8]) -> Result<Vec<u8>, CodecError> {
-        self.open(Purpose::Snapshot, &self.bound_to_cluster(key), sealed, "snapshot record")
+        self.open(Purpose::Snapshot, &self.associated_data(key), sealed, "snapshot record")
     }
 
-    fn bound_to_cluster(&self, place: &[u8]) -> Vec<u8> {
+    fn associated_data(&self, place: &[u8]) -> Vec<u8> {
         [self.cluster_id.bytes(), place].concat()
     }
 

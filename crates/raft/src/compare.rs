@@ -62,7 +62,7 @@ impl Core {
         let has_changed = last.is_none_or(|last| {
             last.verdict() != verdict || !last.differing().eq(comparison.differing())
         });
-        let (index, members) = (comparison.index, self.names(comparison.differing()));
+        let (index, members) = (comparison.index, self.member_names(comparison.differing()));
         match verdict {
             Verdict::Diverged if !self.divergence.has_diverged() => {
                 self.stop_serving(DivergenceMark { index, digest: comparison.own }).await;
@@ -108,7 +108,7 @@ impl Core {
     async fn stop_serving(&self, mark: DivergenceMark) {
         log_divergence(mark.index);
         self.set_mark(Some(mark)).await;
-        self.hand_over_to_fit_member().await;
+        self.hand_over_to_healthier_member().await;
         // The next entries may overwrite the records that differ.
         if let Err(error) = self.archive_state().await {
             tracing::warn!(%error, "cannot keep a copy of the diverged state");
@@ -129,7 +129,7 @@ impl Core {
             return Err(io::Error::other("the disk of this node is full"));
         }
         let (view, term) =
-            (self.published.view(), self.servers.borrow_watched().vote.leader_id.term);
+            (self.published.view(), self.server_metrics.borrow_watched().vote.leader_id.term);
         let present = DivergenceMark { index: view.applied(), digest: view.digest() };
         let DivergenceMark { index, digest } = self.divergence.mark().unwrap_or(present);
         let name = format!("{index}-{:.8}", digest.to_string());
@@ -137,7 +137,7 @@ impl Core {
     }
 
     /// Returns the names of these members, separated by commas.
-    pub(crate) fn names(&self, ids: impl Iterator<Item = NodeId>) -> String {
+    pub(crate) fn member_names(&self, ids: impl Iterator<Item = NodeId>) -> String {
         let membership = self.membership();
         let name = |id: NodeId| match membership.membership().get_node(&id.0) {
             Some(member) if !member.name.is_empty() => member.name.clone(),

@@ -17,7 +17,7 @@ const RESERVE: &str = "reserve";
 /// The maximum size of the reserve file.
 const MAX_RESERVE: u64 = 64 << 20;
 /// How long a measurement of the free space is cached.
-const RECHECK: Duration = Duration::from_millis(500);
+const CACHE_TTL: Duration = Duration::from_millis(500);
 
 /// The space of a file system, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,13 +64,13 @@ impl DiskGuard {
     }
 
     /// Monitors nothing. Used by nodes that do not write to a disk.
-    pub fn off() -> Self {
+    pub fn disabled() -> Self {
         let min_free = MinFree::default();
         Self { probe: None, min_free, reserve: None, last: Mutex::new(None) }
     }
 
     /// Releases the reserve if the disk is too full for the node to start.
-    pub fn make_room(&self) {
+    pub fn release_reserve_if_full(&self) {
         self.is_full(Instant::now());
     }
 
@@ -79,13 +79,13 @@ impl DiskGuard {
         let Some(probe) = &self.probe else { return false };
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((at, full)) = *last
-            && now.saturating_duration_since(at) < RECHECK
+            && now.saturating_duration_since(at) < CACHE_TTL
         {
             return full;
         }
         let full = match probe() {
             Ok(space) => {
-                self.keep_reserve(space);
+                self.update_reserve(space);
                 space.free < self.min_free.bytes(space.total)
             }
             Err(error) => {
@@ -105,7 +105,7 @@ impl DiskGuard {
     }
 
     /// Releases the reserve when little other space is left, and restores it when there is enough.
-    fn keep_reserve(&self, space: Space) {
+    fn update_reserve(&self, space: Space) {
         let Some(path) = &self.reserve else { return };
         let min_free = self.min_free.bytes(space.total);
         let bytes = MAX_RESERVE.min(min_free / 4);
@@ -185,8 +185,8 @@ mod tests {
         let start = Instant::now();
         assert!(guard.is_full(start));
         free.store(50, Ordering::SeqCst);
-        assert!(guard.is_full(start + RECHECK / 2), "a look counts for a while");
-        assert!(!guard.is_full(start + RECHECK));
+        assert!(guard.is_full(start + CACHE_TTL / 2), "a look counts for a while");
+        assert!(!guard.is_full(start + CACHE_TTL));
     }
 
     #[test]
@@ -201,7 +201,7 @@ mod tests {
         let start = Instant::now();
         let full = |free_mib: u64, looks: u32| {
             free.store(free_mib << 20, Ordering::SeqCst);
-            guard.is_full(start + RECHECK * looks)
+            guard.is_full(start + CACHE_TTL * looks)
         };
         assert!(!full(1000, 0));
         assert_eq!(fs::metadata(&file).unwrap().len(), 10 << 20);

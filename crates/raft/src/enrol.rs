@@ -34,7 +34,7 @@ impl Node {
     ) -> BoxFuture<'a, Result<Standing, ChangeError>> {
         Box::pin(async move {
             let (id, member) = (self.core.node_id, self.core.member.clone());
-            let returning = self.core.was_member(id).await;
+            let returning = self.core.is_committed_member(id).await;
             self.change_through(seeds, Change::Enrol { id, member, learner, returning }).await
         })
     }
@@ -44,7 +44,7 @@ impl Node {
     pub fn was_removed<'a>(&'a self, seeds: &'a [String]) -> BoxFuture<'a, bool> {
         Box::pin(async move {
             let id = self.core.node_id;
-            if !self.core.was_member(id).await {
+            if !self.core.is_committed_member(id).await {
                 return self.core.removed_members.contains(id);
             }
             let answer = self.change_through(seeds, Change::Stay(id)).await;

@@ -53,7 +53,7 @@ impl Inbox {
     }
 
     /// Whether a node was removed from the cluster.
-    pub fn has_left(&self, id: NodeId) -> bool {
+    pub fn is_removed(&self, id: NodeId) -> bool {
         self.0.removed_members.contains(id)
     }
 
@@ -214,8 +214,8 @@ impl Inbox {
     ///
     /// # Errors
     /// The message is not encrypted for the most recently generated keys.
-    pub fn expect_root(&self, next: NextRoot) -> Answer<Vec<SealedRoot>> {
-        self.0.expect_root(next)
+    pub fn add_pending_root(&self, next: NextRoot) -> Answer<Vec<SealedRoot>> {
+        self.0.add_pending_root(next)
     }
 
     /// On the leader, proposes a command that another member forwarded.
@@ -232,8 +232,8 @@ impl Inbox {
     ///
     /// # Errors
     /// See [`ChangeError`].
-    pub async fn change(&self, change: Change, passed_on: bool) -> Result<Standing, ChangeError> {
-        if passed_on { self.0.change_here(change).await } else { self.0.change(change).await }
+    pub async fn change(&self, change: Change, forwarded: bool) -> Result<Standing, ChangeError> {
+        if forwarded { self.0.change_as_leader(change).await } else { self.0.change(change).await }
     }
 }
 

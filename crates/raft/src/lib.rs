@@ -75,7 +75,7 @@ pub use requests::{
     Unavailable,
 };
 #[cfg(feature = "testkit")]
-pub use runtime::{Seedable, seed_elections};
+pub use runtime::{SeedableRuntime, seed_elections};
 pub use snapshot_data::{IncomingSnapshot, SnapshotData};
 pub use status::{MemberStatus, Role, Status};
 #[cfg(feature = "testkit")]

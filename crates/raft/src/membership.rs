@@ -27,13 +27,13 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a member may take to report whether it can lead.
 const MEMBER_INFO_TIMEOUT: Duration = Duration::from_secs(1);
-const POLL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Core {
     /// Makes a change through the current leader.
     pub(crate) async fn change(&self, change: Change) -> Result<Standing, ChangeError> {
         match self.leader() {
-            Some((id, _)) if id == self.node_id => self.change_here(change).await,
+            Some((id, _)) if id == self.node_id => self.change_as_leader(change).await,
             Some((id, member)) => {
                 let peer = self.peers.get(id, &member, Link::Request);
                 peer.change(change, CHANGE_TIMEOUT).await.unwrap_or_else(|error| {
@@ -46,7 +46,7 @@ impl Core {
     }
 
     /// Makes a change on this node, which must lead.
-    pub(crate) async fn change_here(&self, change: Change) -> Result<Standing, ChangeError> {
+    pub(crate) async fn change_as_leader(&self, change: Change) -> Result<Standing, ChangeError> {
         if !self.leads() {
             let leader = self.leader().map(|(id, _)| id);
             return Err(ChangeError::NoLeader { leader });
@@ -56,7 +56,7 @@ impl Core {
                 // Do not rely on `returning` alone: a removed node may still have a certificate.
                 let was_here = returning || self.removed_members.contains(id);
                 if was_here && self.standing(id) == Standing::Absent {
-                    return was_removed(id);
+                    return removed_error(id);
                 }
                 self.enrol(id, member, learner).await
             }
@@ -66,7 +66,7 @@ impl Core {
                 confirmed.map_err(|_| ChangeError::NoLeader { leader: None })?;
                 match self.standing(id) {
                     // An uncommitted removal may still be lost, so it does not count.
-                    Standing::Absent if !self.was_member(id).await => was_removed(id),
+                    Standing::Absent if !self.is_committed_member(id).await => removed_error(id),
                     standing => Ok(standing),
                 }
             }
@@ -90,7 +90,7 @@ impl Core {
 
     /// Whether a node is in the last membership that this node knows to be committed. If so, every
     /// later leader knows whether the node is still a member.
-    pub(crate) async fn was_member(&self, id: NodeId) -> bool {
+    pub(crate) async fn is_committed_member(&self, id: NodeId) -> bool {
         let known = self.raft.with_raft_state(move |state| {
             state.membership_state.committed().membership().get_node(&id.0).is_some()
         });
@@ -108,7 +108,7 @@ impl Core {
         let known = membership.membership().get_node(&id.0);
         match (self.standing(id), known) {
             (Standing::Absent, _) => {
-                self.replaceable(id, &member.name)?;
+                self.members_to_replace(id, &member.name)?;
                 tracing::info!(node = %id, %member, "added a learner");
                 let nodes = [(id.0, member)].into_iter().collect();
                 self.apply_change(ChangeMembers::AddNodes(nodes)).await?;
@@ -123,7 +123,7 @@ impl Core {
             }
             // The node's promotion was interrupted, and nothing else would complete it.
             (Standing::Voter, _)
-                if is_changing(&membership) && next_voters(&membership).contains(&id.0) =>
+                if is_joint(&membership) && next_voters(&membership).contains(&id.0) =>
             {
                 return self.promote(id).await;
             }
@@ -136,9 +136,9 @@ impl Core {
     async fn promote(&self, id: NodeId) -> Result<Standing, ChangeError> {
         let membership = self.membership();
         match self.standing(id) {
-            Standing::Voter if !is_changing(&membership) => return Ok(Standing::Voter),
+            Standing::Voter if !is_joint(&membership) => return Ok(Standing::Voter),
             Standing::Voter => {}
-            Standing::Absent => return Err(no_member(id)),
+            Standing::Absent => return Err(not_a_member(id)),
             Standing::Learner if !self.has_caught_up(id) => {
                 return refused(format!("node {id} has not caught up with the log yet"));
             }
@@ -148,7 +148,7 @@ impl Core {
             Standing::Learner => {}
         }
         let name = membership.membership().get_node(&id.0).map(|member| member.name.clone());
-        let replaced = self.replaceable(id, &name.unwrap_or_default())?;
+        let replaced = self.members_to_replace(id, &name.unwrap_or_default())?;
         // Send only the difference. A complete voter set would remove any node that another request
         // has promoted since `membership` was read.
         let change = ChangeMembers::Batch(vec![
@@ -170,7 +170,7 @@ impl Core {
     async fn remove(&self, id: NodeId) -> Result<Standing, ChangeError> {
         let one = BTreeSet::from([id.0]);
         match self.standing(id) {
-            Standing::Absent => return Err(no_member(id)),
+            Standing::Absent => return Err(not_a_member(id)),
             Standing::Learner => self.apply_change(ChangeMembers::RemoveNodes(one)).await?,
             Standing::Voter if self.membership().voter_ids().count() == 1 => {
                 return refused("the only voter cannot be removed".into());
@@ -187,7 +187,7 @@ impl Core {
     }
 
     /// Returns the other members with this name. Fails if one of them is alive.
-    fn replaceable(&self, id: NodeId, name: &str) -> Result<Vec<u64>, ChangeError> {
+    fn members_to_replace(&self, id: NodeId, name: &str) -> Result<Vec<u64>, ChangeError> {
         let membership = self.membership();
         let same = membership
             .membership()
@@ -222,11 +222,11 @@ impl Core {
     /// Whether a member lags by at most `MAX_PROMOTION_LAG` entries.
     fn has_caught_up(&self, id: NodeId) -> bool {
         let last = self.raft.metrics().borrow_watched().last_log_index.unwrap_or_default();
-        self.matched(id).is_some_and(|matched| matched + MAX_PROMOTION_LAG >= last)
+        self.matched_index(id).is_some_and(|matched| matched + MAX_PROMOTION_LAG >= last)
     }
 
     /// On the leader, returns the highest log index that is replicated to a member.
-    pub(crate) fn matched(&self, id: NodeId) -> Option<u64> {
+    pub(crate) fn matched_index(&self, id: NodeId) -> Option<u64> {
         let watch = self.raft.metrics();
         let metrics = watch.borrow_watched();
         if id == self.node_id {
@@ -251,14 +251,14 @@ impl Core {
             Some(id) => return refused(format!("node {id} has no vote and cannot lead")),
             None => others()
                 .filter(|id| self.is_alive(id.0))
-                .max_by_key(|id| (!self.divergence.is_outvoted(*id), self.matched(*id)))
+                .max_by_key(|id| (!self.divergence.is_outvoted(*id), self.matched_index(*id)))
                 .ok_or_else(|| ChangeError::Refused("no other voter is alive".into()))?,
         };
         let stopped = |_| ChangeError::NoLeader { leader: None };
         self.raft.trigger().transfer_leader(to.0).await.map_err(stopped)?;
         let moved = async {
             while self.leader().is_none_or(|(leader, _)| leader == self.node_id) {
-                sleep(POLL).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         match timeout(TRANSFER_TIMEOUT, moved).await {
@@ -280,7 +280,7 @@ impl Core {
 
     /// Transfers the leadership to a healthier member, if there is one. A member with a full disk
     /// counts as healthier than a diverged one, because it still serves reads.
-    pub(crate) async fn hand_over_to_fit_member(&self) {
+    pub(crate) async fn hand_over_to_healthier_member(&self) {
         if !self.leads() || self.leads_as_sole_voter() {
             return;
         }
@@ -297,7 +297,8 @@ impl Core {
         let fitter = info
             .filter_map(|(id, info)| Some((id, info.ok()?)))
             .filter(|(_, info)| !info.has_diverged && (has_diverged || !info.is_short_of_space));
-        let best = fitter.max_by_key(|(id, info)| (!info.is_short_of_space, self.matched(*id)));
+        let best =
+            fitter.max_by_key(|(id, info)| (!info.is_short_of_space, self.matched_index(*id)));
         let Some((to, _)) = best else { return };
         match self.transfer(Some(to)).await {
             Ok(_) if has_diverged => tracing::info!(node = %to, "transferred leadership"),
@@ -315,7 +316,7 @@ impl Core {
         // This node was elected while it was being removed. Openraft lets it lead briefly, but not
         // append another membership. So complete the removal, and leave `change` to the next
         // leader.
-        if is_changing(&membership) {
+        if is_joint(&membership) {
             self.propose_change(ChangeMembers::ReplaceAllVoters(voters)).await?;
         }
         Err(ChangeError::NoLeader { leader: None })
@@ -332,7 +333,7 @@ impl Core {
 }
 
 /// Whether the membership is joint: a change of voters is in progress or was interrupted.
-fn is_changing(membership: &StoredMembership) -> bool {
+fn is_joint(membership: &StoredMembership) -> bool {
     membership.membership().get_joint_config().len() > 1
 }
 
@@ -342,11 +343,11 @@ fn next_voters(membership: &StoredMembership) -> BTreeSet<u64> {
     membership.membership().get_joint_config().last().cloned().unwrap_or_default()
 }
 
-fn no_member(id: NodeId) -> ChangeError {
+fn not_a_member(id: NodeId) -> ChangeError {
     ChangeError::Refused(format!("node {id} is no member of this cluster"))
 }
 
-fn was_removed<T>(id: NodeId) -> Result<T, ChangeError> {
+fn removed_error<T>(id: NodeId) -> Result<T, ChangeError> {
     refused(format!("node {id} was removed from its cluster; empty its data directory to join"))
 }
 

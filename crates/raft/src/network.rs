@@ -55,7 +55,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 }
 
 /// The delay between two requests to a peer that does not respond.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Openraft's client for one peer.
 pub(crate) struct Client {
@@ -64,7 +64,7 @@ pub(crate) struct Client {
 }
 
 /// The result of openraft's `stream_append`.
-type Answers<'s> =
+type StreamAppendOutput<'s> =
     Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>, RpcError>;
 
 /// Forwards every method to the peer. Openraft's default `pre_vote` would grant without asking.
@@ -79,7 +79,11 @@ impl RaftNetworkV2<TypeConfig> for Client {
         self.peer.append(stale_commit::remove(request), option.hard_ttl()).await
     }
 
-    fn stream_append<'s, S>(&'s mut self, input: S, option: RPCOption) -> BoxFuture<'s, Answers<'s>>
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, StreamAppendOutput<'s>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
@@ -125,7 +129,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     /// Retries an unresponsive peer quickly. Openraft's default waits one second before each
     /// request, even when the peer is back.
     fn backoff(&self) -> Option<Backoff> {
-        Some(Backoff::new(std::iter::repeat(PAUSE)))
+        Some(Backoff::new(std::iter::repeat(RETRY_DELAY)))
     }
 
     async fn transfer_leader(

@@ -40,7 +40,7 @@ use crate::time::ReplicatedTime;
 use crate::types::TypeConfig;
 
 /// The timeout of a reachability check.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const REACHABILITY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a node that is its cluster's only voter may take to apply its log at start.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long the first election may take.
@@ -92,7 +92,7 @@ pub struct Node {
     pub(crate) transport: Arc<dyn Transport>,
     reads: Reads,
     tasks: Vec<JoinHandle<()>>,
-    machine_ended: Mutex<Option<StopSignal>>,
+    machine_stopped: Mutex<Option<StopSignal>>,
 }
 
 impl Node {
@@ -122,7 +122,7 @@ impl Node {
             let (published, removed_members) = (machine.published(), machine.removed_members());
             check_cluster(&published.view(), format.cluster_id)?;
             let log = open_log(&store, &health, &clock).await?;
-            snapshots.forget_before(log.purged().unwrap_or_default())?;
+            snapshots.discard_if_before(log.purged().unwrap_or_default())?;
 
             let replacer = machine.replacer();
             let divergence = Arc::new(Divergence::load(Arc::clone(&store))?);
@@ -140,7 +140,7 @@ impl Node {
                 member: options.member,
                 max_cluster_version: options.max_cluster_version,
                 authority: AtomicU64::new(0),
-                servers: raft.server_metrics(),
+                server_metrics: raft.server_metrics(),
                 raft,
                 codec,
                 snapshots,
@@ -155,8 +155,8 @@ impl Node {
                 disk: options.disk,
                 peers: Peers::new(Arc::clone(&transport)),
                 time: ReplicatedTime::default(),
-                views: Arc::new(RoundQueue::new()),
-                indexes: Arc::new(RoundQueue::new()),
+                view_rounds: Arc::new(RoundQueue::new()),
+                read_index_rounds: Arc::new(RoundQueue::new()),
                 propose_timeout: options.propose_timeout,
                 stopping: AtomicBool::new(false),
                 acknowledged: AckTable::load(Arc::clone(&store))?,
@@ -165,8 +165,8 @@ impl Node {
                 receiver: Mutex::default(),
             });
             let (tasks, reads) = (background::spawn(&core, &options.timings), options.reads);
-            let machine_ended = Mutex::new(Some(ended));
-            Ok(Self { core, log, store, transport, reads, tasks, machine_ended })
+            let machine_stopped = Mutex::new(Some(ended));
+            Ok(Self { core, log, store, transport, reads, tasks, machine_stopped })
         })
     }
 
@@ -208,7 +208,7 @@ impl Node {
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, Unavailable> {
         if let Reads::Bounded(bound) = self.reads
             && !self.core.divergence.has_diverged()
-            && let Some(age) = self.core.views.age(&*self.core.clock)
+            && let Some(age) = self.core.view_rounds.age(&*self.core.clock)
         {
             if age > bound / 2 {
                 self.refresh(deadline);
@@ -231,15 +231,15 @@ impl Node {
         if self.core.leads_as_sole_voter() {
             return Ok(self.view());
         }
-        self.core.views.wait_for_round(deadline).await
+        self.core.view_rounds.wait_for_round(deadline).await
     }
 
     /// Confirms a View in the background, for later requests.
     fn refresh(&self, deadline: Instant) {
-        let views = Arc::clone(&self.core.views);
+        let view_rounds = Arc::clone(&self.core.view_rounds);
         tokio::spawn(async move {
             // A failure is harmless: a request that finds no recent View confirms one itself.
-            let _ = views.wait_for_round(deadline).await;
+            let _ = view_rounds.wait_for_round(deadline).await;
         });
     }
 
@@ -391,7 +391,7 @@ impl Node {
             let membership = self.core.membership();
             let Some(member) = membership.membership().get_node(&id.0) else { return false };
             let peer = self.core.peers.get(id, member, Link::Request);
-            peer.member_info(ANSWER_TIMEOUT).await.is_ok()
+            peer.member_info(REACHABILITY_TIMEOUT).await.is_ok()
         })
     }
 
@@ -409,12 +409,12 @@ impl Node {
             if self.core.stopping.swap(true, Ordering::Relaxed) {
                 return Ok(());
             }
-            self.core.views.close();
-            self.core.indexes.close();
+            self.core.view_rounds.close();
+            self.core.read_index_rounds.close();
             self.abort_tasks();
             let stopped = self.core.raft.shutdown().await;
             stopped.map_err(|error| io::Error::other(error.to_string()))?;
-            let ended = self.machine_ended.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let ended = self.machine_stopped.lock().unwrap_or_else(PoisonError::into_inner).take();
             if let Some(ended) = ended {
                 ended.wait(SHUTDOWN_TIMEOUT).await;
             }

@@ -19,7 +19,7 @@ use crate::disk::DiskGuard;
 use crate::divergence::Divergence;
 use crate::health::Health;
 use crate::log::LogStore;
-use crate::machine::{Machine, Published, Replacer, SnapshotStore};
+use crate::machine::{Machine, SnapshotStore, StateReplacer, ViewPublisher};
 use crate::member::Member;
 use crate::peer::Realm;
 use crate::peers::Peers;
@@ -40,13 +40,13 @@ pub(crate) struct Core {
     /// The step of a CA rotation that this node's connections use.
     pub(crate) authority: AtomicU64,
     pub(crate) raft: Raft<TypeConfig, Machine>,
-    pub(crate) servers: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
+    pub(crate) server_metrics: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
     pub(crate) codec: Codec,
     pub(crate) snapshots: Arc<SnapshotStore>,
-    pub(crate) published: Arc<Published>,
+    pub(crate) published: Arc<ViewPublisher>,
     pub(crate) removed_members: Arc<RemovedMembers>,
     pub(crate) divergence: Arc<Divergence>,
-    pub(crate) replacer: Replacer,
+    pub(crate) replacer: StateReplacer,
     pub(crate) archive: Option<Arc<dyn Archive>>,
     pub(crate) health: Health,
     pub(crate) clock: Arc<dyn Clock>,
@@ -55,9 +55,9 @@ pub(crate) struct Core {
     pub(crate) peers: Peers,
     pub(crate) time: ReplicatedTime,
     /// Requests of this node that wait for a View.
-    pub(crate) views: Arc<RoundQueue<Arc<View>>>,
+    pub(crate) view_rounds: Arc<RoundQueue<Arc<View>>>,
     /// Requests of all members that wait for this node, as their leader, to confirm an index.
-    pub(crate) indexes: Arc<RoundQueue<u64>>,
+    pub(crate) read_index_rounds: Arc<RoundQueue<u64>>,
     pub(crate) propose_timeout: Duration,
     pub(crate) stopping: AtomicBool,
     /// The log index that each member has acknowledged.
@@ -75,27 +75,27 @@ impl Core {
 
     /// Returns the effective membership of this node.
     pub(crate) fn membership(&self) -> Arc<StoredMembership> {
-        Arc::clone(&self.servers.borrow_watched().membership_config)
+        Arc::clone(&self.server_metrics.borrow_watched().membership_config)
     }
 
     /// Returns the leader, as far as this node knows.
     pub(crate) fn leader(&self) -> Option<(NodeId, Member)> {
-        let servers = self.servers.borrow_watched();
-        let id = servers.current_leader?;
-        if id == self.node_id.0 && servers.state != ServerState::Leader {
+        let server_metrics = self.server_metrics.borrow_watched();
+        let id = server_metrics.current_leader?;
+        if id == self.node_id.0 && server_metrics.state != ServerState::Leader {
             return None;
         }
-        let member = servers.membership_config.membership().get_node(&id)?.clone();
+        let member = server_metrics.membership_config.membership().get_node(&id)?.clone();
         Some((NodeId(id), member))
     }
 
     /// Whether this node leads, as far as it knows.
     pub(crate) fn leads(&self) -> bool {
-        self.servers.borrow_watched().state == ServerState::Leader
+        self.server_metrics.borrow_watched().state == ServerState::Leader
     }
 
     /// Whether no leader has contacted this node for `duration`.
-    pub(crate) async fn has_missed_leader(&self, duration: Duration) -> bool {
+    pub(crate) async fn leader_silent_for(&self, duration: Duration) -> bool {
         // Openraft updates the vote's timestamp at every heartbeat of a leader.
         let heard = self.raft.with_raft_state(|state| state.vote_last_modified()).await;
         heard.is_ok_and(|heard| heard.is_none_or(|at| at.elapsed() >= duration))
@@ -112,19 +112,20 @@ impl Core {
         if self.is_stopping() || self.health.failure().is_some() {
             return false;
         }
-        let servers = self.servers.borrow_watched();
-        let alone = match servers.membership_config.membership().get_joint_config().as_slice() {
-            [voters] => voters.len() == 1 && voters.contains(&self.node_id.0),
-            _ => false,
-        };
-        alone && servers.state == ServerState::Leader
+        let server_metrics = self.server_metrics.borrow_watched();
+        let alone =
+            match server_metrics.membership_config.membership().get_joint_config().as_slice() {
+                [voters] => voters.len() == 1 && voters.contains(&self.node_id.0),
+                _ => false,
+            };
+        alone && server_metrics.state == ServerState::Leader
     }
 
     /// On the leader, returns an index that includes everything acknowledged before this call.
     pub(crate) async fn read_index(&self, deadline: Instant) -> Result<u64, Unavailable> {
         match self.leads_as_sole_voter().then(|| self.published.applied()).flatten() {
             Some(applied) => Ok(applied),
-            None => self.indexes.wait_for_round(deadline).await,
+            None => self.read_index_rounds.wait_for_round(deadline).await,
         }
     }
 

@@ -51,7 +51,7 @@ pub struct NodeOptions {
 
 impl NodeOptions {
     /// Options for a single node, with system time and randomness and no disk monitoring.
-    pub fn alone(
+    pub fn single_node(
         format: Format,
         store: Arc<dyn Store>,
         snapshots: SnapshotStore,
@@ -68,7 +68,7 @@ impl NodeOptions {
             max_cluster_version: CLUSTER_VERSION,
             clock: Arc::new(SystemClock),
             entropy: Arc::new(SystemEntropy),
-            disk: DiskGuard::off(),
+            disk: DiskGuard::disabled(),
             timings: Timings::default(),
             reads: Reads::Strict,
             propose_timeout: Duration::from_secs(10),

@@ -58,12 +58,12 @@ impl Fixture {
         Self { machine, codec, keyring, store }
     }
 
-    async fn of(root: &RootKey) -> Self {
+    async fn with_root(root: &RootKey) -> Self {
         Self::new(Arc::new(Keyring::new(root).unwrap()), 7).await
     }
 
     async fn with_accounts(count: u64) -> Self {
-        let mut fixture = Self::of(&RootKey::generate().unwrap()).await;
+        let mut fixture = Self::with_root(&RootKey::generate().unwrap()).await;
         fixture.initialise(&[]).await;
         for account in 1..=count {
             let access_key_id = format!("AK{account}");
@@ -210,11 +210,12 @@ async fn a_damaged_snapshot_changes_nothing() {
 #[tokio::test]
 async fn damaged_snapshot_does_not_replace_the_sealed_roots() {
     let root = RootKey::generate().unwrap();
-    let [mut source, mut target] = [Fixture::of(&root).await, Fixture::of(&root).await];
+    let [mut source, mut target] =
+        [Fixture::with_root(&root).await, Fixture::with_root(&root).await];
     let next = Arc::new(source.keyring.next_root().unwrap());
     let cluster = source.codec.cluster_id();
     let sealed = [Seal::in_memory().unwrap().wrap(&next, cluster).unwrap()];
-    source.keyring.expect_root(next, sealed.to_vec());
+    source.keyring.add_pending_root(next, sealed.to_vec());
     source.initialise(&sealed).await;
     let (meta, bytes) = source.snapshot().await;
     let seals = |fixture: &Fixture| {
@@ -235,13 +236,14 @@ async fn damaged_snapshot_does_not_replace_the_sealed_roots() {
 #[tokio::test]
 async fn snapshot_is_encrypted_with_the_root_key_in_its_header() {
     let root = RootKey::generate().unwrap();
-    let [mut source, mut target] = [Fixture::of(&root).await, Fixture::of(&root).await];
+    let [mut source, mut target] =
+        [Fixture::with_root(&root).await, Fixture::with_root(&root).await];
     let (cluster, seal) = (source.codec.cluster_id(), Seal::in_memory().unwrap());
     source.initialise(&[seal.wrap(&root, cluster).unwrap()]).await;
     let next = Arc::new(source.keyring.next_root().unwrap());
     let sealed = [seal.wrap(&next, cluster).unwrap()];
-    source.keyring.expect_root(next, sealed.to_vec());
-    source.keyring.follow(&sealed, cluster).unwrap();
+    source.keyring.add_pending_root(next, sealed.to_vec());
+    source.keyring.switch_root(&sealed, cluster).unwrap();
     let (meta, bytes) = source.snapshot().await;
     target.machine.install_snapshot(&meta, SnapshotData::from_bytes(bytes)).await.unwrap();
     assert_eq!(rows(&target.view()), rows(&source.view()));
@@ -262,7 +264,7 @@ async fn interrupted_snapshot_installation_leaves_no_partial_state() {
             target.machine.install_snapshot(&meta, data.clone()).await.unwrap_err();
             let crashed = Arc::new(target.store.crash(survivors));
             let kept = SnapshotStore::in_memory();
-            kept.keep(meta.clone(), &data).unwrap();
+            kept.store_received(meta.clone(), &data).unwrap();
             let mut back = open_with(&crashed, &target.codec, kept).await.unwrap();
             let applied = back.applied_state().await.unwrap().0;
             let expected = if applied.is_some() { &mut source } else { &mut old };
@@ -295,7 +297,8 @@ async fn commit_index_from_a_later_term_is_ignored() {
         incarnation: Incarnation::FIRST,
     };
     let (store, snapshots) = (Arc::new(MemStore::new()), SnapshotStore::in_memory());
-    let node = Node::start(NodeOptions::alone(format, store, snapshots, keyring)).await.unwrap();
+    let node =
+        Node::start(NodeOptions::single_node(format, store, snapshots, keyring)).await.unwrap();
     let inbox = node.inbox();
     inbox.record_acks(&BTreeMap::new(), 0).await.unwrap();
     let append = |indexes: Range<u64>, leader_commit| AppendRequest {
@@ -367,7 +370,7 @@ async fn a_gap_in_the_log_is_an_error() {
 /// If one batch changes a row several times, the last change is stored.
 #[tokio::test]
 async fn stored_rows_match_the_view_after_a_batch() {
-    let mut fixture = Fixture::of(&RootKey::generate().unwrap()).await;
+    let mut fixture = Fixture::with_root(&RootKey::generate().unwrap()).await;
     let wrapped = fixture.keyring.wrap_domain_key(&DomainKey::generate(1).unwrap()).unwrap();
     let initialise = Operation::Initialise(Initialise {
         cluster_id: vec![7; 16],

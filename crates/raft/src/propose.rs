@@ -86,7 +86,9 @@ impl Core {
     ) -> Result<(Outcome, u64), ProposeError> {
         let limit = deadline.saturating_duration_since(self.clock.monotonic()).min(ATTEMPT_TIMEOUT);
         match leader {
-            Some((id, _)) if id == self.node_id => self.propose_here(command.clone(), limit).await,
+            Some((id, _)) if id == self.node_id => {
+                self.propose_as_leader(command.clone(), limit).await
+            }
             Some((id, member)) => self.forward(id, &member, command, limit).await,
             None => Err(ProposeError::NoLeader { leader: None }),
         }
@@ -118,11 +120,11 @@ impl Core {
         let plain = self.codec.open_command(&id, &sealed).map_err(unreadable)?;
         let command =
             Command::decode(&plain[..]).map_err(|_| ProposeError::NoLeader { leader: None })?;
-        self.propose_here(command, limit).await
+        self.propose_as_leader(command, limit).await
     }
 
     /// Proposes a command on this node, which must lead. It sets the command's time.
-    pub(crate) async fn propose_here(
+    pub(crate) async fn propose_as_leader(
         &self,
         mut command: Command,
         limit: Duration,
@@ -137,7 +139,7 @@ impl Core {
         if self.divergence.has_diverged() {
             return Err(ProposeError::NoLeader { leader: None });
         }
-        command.time_ms = self.time_by(ReplicatedTime::next).0;
+        command.time_ms = self.query_time(ReplicatedTime::next).0;
         let proposal = self.seal(&command)?;
         let written = timeout(limit, self.raft.client_write(proposal)).await;
         let response = written.map_err(|_| ProposeError::Timeout)?.map_err(propose_error)?;
@@ -148,10 +150,10 @@ impl Core {
 
     /// Returns the time that the clocks of a majority have reached, as far as this node knows.
     pub(crate) fn reached_time(&self) -> UnixMillis {
-        self.time_by(ReplicatedTime::reached)
+        self.query_time(ReplicatedTime::reached)
     }
 
-    fn time_by(&self, ask: TimeQuery) -> UnixMillis {
+    fn query_time(&self, ask: TimeQuery) -> UnixMillis {
         let own = (self.node_id, self.clock.unix_millis());
         let membership = self.membership();
         let voters = membership.membership().get_joint_config();

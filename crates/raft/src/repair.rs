@@ -90,7 +90,7 @@ impl Node {
 }
 
 impl Core {
-    async fn member_of_majority(&self) -> Result<NodeId, RepairError> {
+    async fn pick_majority_member(&self) -> Result<NodeId, RepairError> {
         let _turn = self.divergence.state_lock.lock().await;
         let comparison = self.compare_states().await;
         if comparison.verdict() == Verdict::Agrees && !self.divergence.has_diverged() {
@@ -108,7 +108,7 @@ impl Core {
         }
         let source = match source {
             Some(source) => source,
-            None => self.member_of_majority().await?,
+            None => self.pick_majority_member().await?,
         };
         let snapshot = self.fetch_snapshot(source).await?;
 
@@ -116,7 +116,7 @@ impl Core {
         let kept = self.archive_state().await.map_err(RepairError::Keep)?;
         let index = self.replacer.replace(snapshot).await?;
         self.divergence.set_mark(None).await?;
-        let source = self.names([source].into_iter());
+        let source = self.member_names([source].into_iter());
         tracing::info!(index, source, "replaced the state by that of another member");
         // openraft purges the log only up to a snapshot that it requested itself.
         let _ = self.raft.trigger().snapshot().await;
@@ -132,7 +132,7 @@ impl Core {
         let applied = self.published.applied().unwrap_or_default();
         let fetched = peer.fetch_snapshot(applied, self.snapshots.incoming()?, SNAPSHOT_TIMEOUT);
         let failed =
-            |cause| RepairError::NoSnapshot { member: self.names([id].into_iter()), cause };
+            |cause| RepairError::NoSnapshot { member: self.member_names([id].into_iter()), cause };
         let snapshot = fetched.await.map_err(failed)?;
         let covered = snapshot.meta.last_log_id.map_or(0, |log_id| log_id.index);
         let reached = timeout(CATCH_UP_TIMEOUT, self.published.wait_for(covered)).await;

@@ -32,14 +32,14 @@ impl Core {
     }
 
     /// Keeps the next root key until it is activated. Returns it wrapped by this node's open seals.
-    pub(crate) fn expect_root(&self, next: NextRoot) -> Result<Vec<SealedRoot>, NoAnswer> {
+    pub(crate) fn add_pending_root(&self, next: NextRoot) -> Result<Vec<SealedRoot>, NoAnswer> {
         let receiver = self.receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
         let receiver = receiver.ok_or_else(|| NoAnswer("no letter is expected".to_owned()))?;
-        let opened = receiver.open(&self.addressed_to(self.node_id), &next.letter);
+        let opened = receiver.open(&self.associated_data(self.node_id), &next.letter);
         let root = opened.and_then(|bytes| RootKey::decode(&bytes));
         let root = root.map_err(|error| NoAnswer(error.to_string()))?;
         let sealed = self.wrap_with_open_seals(&root);
-        self.codec.keyring().expect_root(Arc::new(root), next.sealed);
+        self.codec.keyring().add_pending_root(Arc::new(root), next.sealed);
         sealed.map_err(|error| NoAnswer(error.to_string()))
     }
 
@@ -62,9 +62,9 @@ impl Core {
             let peer = self.peers.get(id, member, Link::Request);
             let telling = async {
                 let keys = peer.new_receiver_keys(REQUEST_TIMEOUT).await?;
-                let letter = seal_message(&keys, &self.addressed_to(id), &root.encode())
+                let letter = seal_message(&keys, &self.associated_data(id), &root.encode())
                     .map_err(|error| NoAnswer(error.to_string()))?;
-                peer.expect_root(NextRoot { letter, sealed: sealed.to_vec() }, REQUEST_TIMEOUT)
+                peer.add_pending_root(NextRoot { letter, sealed: sealed.to_vec() }, REQUEST_TIMEOUT)
                     .await
             };
             telling.await.map_err(|error| {
@@ -83,7 +83,7 @@ impl Core {
         (sealed, untold)
     }
 
-    fn addressed_to(&self, member: NodeId) -> Vec<u8> {
+    fn associated_data(&self, member: NodeId) -> Vec<u8> {
         root_message_binding(self.codec.cluster_id(), member)
     }
 }

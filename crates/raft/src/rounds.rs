@@ -210,13 +210,13 @@ mod tests {
     type Confirmed = Result<u64, Unavailable>;
 
     /// A `Confirm` whose results the test supplies one by one.
-    struct Script {
+    struct ScriptedConfirm {
         began: mpsc::UnboundedSender<oneshot::Sender<Confirmed>>,
         leader: mpsc::UnboundedReceiver<bool>,
     }
 
     #[async_trait::async_trait]
-    impl Confirm for Script {
+    impl Confirm for ScriptedConfirm {
         type Proof = u64;
 
         async fn confirm(&self, _attempt: Instant, _latest: Instant) -> Confirmed {
@@ -244,7 +244,7 @@ mod tests {
         let barrier = Arc::new(RoundQueue::new());
         let (began, rounds) = mpsc::unbounded_channel();
         let clock = Arc::new(SystemClock);
-        let script = Script { began, leader };
+        let script = ScriptedConfirm { began, leader };
         tokio::spawn(Rounds::new(Arc::clone(&barrier), script, clock, LEADER_WAIT).run());
         (barrier, rounds)
     }
@@ -264,9 +264,9 @@ mod tests {
 
     /// A clock whose suspended time, in seconds, is set by the test.
     #[derive(Debug, Default)]
-    struct Laptop(AtomicU64);
+    struct SuspendedClock(AtomicU64);
 
-    impl Clock for Laptop {
+    impl Clock for SuspendedClock {
         fn unix_millis(&self) -> UnixMillis {
             SystemClock.unix_millis()
         }
@@ -278,7 +278,7 @@ mod tests {
 
     #[test]
     fn confirmation_age_includes_suspended_time() {
-        let (waiting, laptop) = (RoundQueue::<u64>::new(), Laptop::default());
+        let (waiting, laptop) = (RoundQueue::<u64>::new(), SuspendedClock::default());
         assert_eq!(waiting.age(&laptop), None);
         waiting.record_confirmed(laptop.boottime());
         assert!(waiting.age(&laptop).unwrap() < Duration::from_secs(60));

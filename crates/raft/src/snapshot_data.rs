@@ -53,7 +53,7 @@ impl SnapshotData {
         Reader { data: self.clone(), at }
     }
 
-    pub(crate) fn is(&self, other: &Self) -> bool {
+    pub(crate) fn ptr_eq(&self, other: &Self) -> bool {
         match (&self.0, &other.0) {
             (Source::File { file: a, .. }, Source::File { file: b, .. }) => Arc::ptr_eq(a, b),
             (Source::Memory(a), Source::Memory(b)) => Arc::ptr_eq(a, b),

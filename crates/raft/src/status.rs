@@ -111,7 +111,7 @@ impl Node {
             id: NodeId(*id),
             member: member.clone(),
             voter: membership.voter_ids().any(|voter| voter == *id),
-            matched: leads.then(|| self.core.matched(NodeId(*id))).flatten(),
+            matched: leads.then(|| self.core.matched_index(NodeId(*id))).flatten(),
             answers: leads.then(|| self.core.is_alive(*id)),
         };
         membership.membership().nodes().map(status).collect()

@@ -19,7 +19,7 @@ const REPORT_TTL: Duration = Duration::from_secs(3);
 /// A clock report that takes longer to arrive is ignored.
 const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
 /// The clock skew above which an error is logged.
-const ALARM_MS: u64 = 2000;
+const MAX_SKEW_MS: u64 = 2000;
 
 /// Computes the time to propose.
 #[derive(Debug, Default)]
@@ -106,7 +106,7 @@ impl ReplicatedTime {
         let state = self.lock();
         let Some(reached) = state.reached_by_majority(voters, now) else { return Vec::new() };
         let off = |id: &u64| Some((NodeId(*id), state.clock_of(*id, now)?.0.abs_diff(reached.0)));
-        voters.iter().filter_map(off).filter(|(_, off)| *off > ALARM_MS).collect()
+        voters.iter().filter_map(off).filter(|(_, off)| *off > MAX_SKEW_MS).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -144,7 +144,7 @@ impl State {
     fn majority_agrees(&self, voters: &BTreeSet<u64>, now: Instant) -> bool {
         let clocks = self.clocks(voters, now);
         let spread = |some: &[UnixMillis]| some[0].0 - some[some.len() - 1].0;
-        clocks.windows(voters.len() / 2 + 1).any(|some| spread(some) <= ALARM_MS)
+        clocks.windows(voters.len() / 2 + 1).any(|some| spread(some) <= MAX_SKEW_MS)
     }
 
     /// Estimates the current times on the voters' clocks, the latest first.

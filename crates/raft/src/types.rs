@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 type Runtime = openraft::impls::TokioRuntime;
 
 #[cfg(feature = "testkit")]
-type Runtime = crate::runtime::Seedable;
+type Runtime = crate::runtime::SeedableRuntime;
 
 openraft::declare_raft_types!(
     /// The types that this crate uses with openraft.
@@ -61,7 +61,7 @@ pub type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
 pub type AppendResponse = openraft::raft::AppendEntriesResponse<TypeConfig>;
 
 /// A follower's response to one append request of a pipeline.
-pub type StreamAppended = openraft::raft::StreamAppendResult<TypeConfig>;
+pub type StreamAppendResponse = openraft::raft::StreamAppendResult<TypeConfig>;
 
 /// A request for a vote.
 pub type VoteRequest = openraft::raft::VoteRequest<TypeConfig>;

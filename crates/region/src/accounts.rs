@@ -10,7 +10,7 @@ use crate::error::RegionError;
 use crate::region::RegionServer;
 
 /// The number of possible account ids, which have twelve digits.
-const ACCOUNTS: u64 = 1_000_000_000_000;
+const ACCOUNT_ID_COUNT: u64 = 1_000_000_000_000;
 
 /// An account to create, with the access key of its root user.
 pub struct NewAccount {
@@ -35,8 +35,8 @@ impl NewAccount {
     ///
     /// # Errors
     /// The random generator failed.
-    pub fn of_service(name: ServiceName) -> Result<Self, RegionError> {
-        let number = u64::from_be_bytes(random::bytes()?) % ACCOUNTS;
+    pub fn for_service(name: ServiceName) -> Result<Self, RegionError> {
+        let number = u64::from_be_bytes(random::bytes()?) % ACCOUNT_ID_COUNT;
         let account = AccountId::from_number(number).expect("twelve digits are an account");
         Ok(Self { service: Some(name), ..Self::generate(account)? })
     }

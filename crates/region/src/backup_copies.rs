@@ -11,7 +11,7 @@ use keystead_types::UnixMillis;
 pub struct CopyDestination {
     text: String,
     s3: Option<S3Location>,
-    known: Arc<Mutex<LastListing>>,
+    last_listing: Arc<Mutex<LastListing>>,
 }
 
 /// A location in a bucket of S3 or of S3-compatible storage.
@@ -64,7 +64,7 @@ impl CopyDestination {
                 Some(S3Location { bucket, prefix, region, endpoint })
             }
         };
-        Some(Self { text, s3, known: Arc::default() })
+        Some(Self { text, s3, last_listing: Arc::default() })
     }
 
     pub fn text(&self) -> &str {
@@ -77,31 +77,32 @@ impl CopyDestination {
 
     /// Records the listing of the destination, or the error that prevented it.
     pub fn record_listing(&self, found: Result<Copies, String>) {
-        let mut known = self.lock();
+        let mut last_listing = self.lock();
         match found {
-            Ok(names) => *known = LastListing { names: Some(names), failure: None },
-            Err(failure) => known.failure = Some(failure),
+            Ok(names) => *last_listing = LastListing { names: Some(names), failure: None },
+            Err(failure) => last_listing.failure = Some(failure),
         }
     }
 
     pub fn status(&self) -> CopyStatus {
-        let known = self.lock();
-        let newest = known.names.as_ref().and_then(|names| made_at(names.own.last()?));
+        let last_listing = self.lock();
+        let newest =
+            last_listing.names.as_ref().and_then(|names| parse_creation_time(names.own.last()?));
         let age = newest.map(|at| SystemTime::now().duration_since(at).unwrap_or_default());
-        CopyStatus { place: self.text.clone(), age, failure: known.failure.clone() }
+        CopyStatus { place: self.text.clone(), age, failure: last_listing.failure.clone() }
     }
 
     /// Returns the paths of copies made before `time`, or the destination's if it was never listed.
     pub fn made_before(&self, time: SystemTime) -> Vec<String> {
-        let known = self.lock();
-        let Some(names) = &known.names else { return vec![self.text.clone()] };
+        let last_listing = self.lock();
+        let Some(names) = &last_listing.names else { return vec![self.text.clone()] };
         let all = names.unproven.iter().chain(&names.own);
-        let old = all.filter(|name| made_at(name).is_none_or(|made| made <= time));
+        let old = all.filter(|name| parse_creation_time(name).is_none_or(|made| made <= time));
         old.map(|name| format!("{}/{name}", self.text.trim_end_matches('/'))).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, LastListing> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last_listing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -120,7 +121,7 @@ impl fmt::Display for CopyDestination {
 }
 
 /// Parses the creation time from the start of a backup's name: `2026-12-22T163500Z`.
-pub fn made_at(name: &str) -> Option<SystemTime> {
+pub fn parse_creation_time(name: &str) -> Option<SystemTime> {
     let (day, time) = name.split_once('Z')?.0.split_once('T')?;
     let time = [time.get(..2)?, time.get(2..4)?, time.get(4..)?].join(":");
     let made: UnixMillis = format!("{day}T{time}Z").parse().ok()?;

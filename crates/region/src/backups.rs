@@ -6,9 +6,11 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 use std::{fs, io};
 
-pub use crate::backup_copies::{Copies, CopyDestination, CopyStatus, S3Location, made_at};
+pub use crate::backup_copies::{
+    Copies, CopyDestination, CopyStatus, S3Location, parse_creation_time,
+};
 
-pub const SAMPLES: &str = "samples";
+pub const SAMPLES_EXTENSION: &str = "samples";
 
 /// The configuration of scheduled backups.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,12 +28,12 @@ pub struct Schedule {
 
 impl Schedule {
     /// Runs a test restore of `backup` in a child process, so that it cannot affect the node.
-    pub fn rehearse(&self, backup: &Path) -> io::Result<()> {
+    pub fn run_test_restore(&self, backup: &Path) -> io::Result<()> {
         let mut command = Command::new("/proc/self/exe");
         command.args(&self.rehearsal).arg(backup).stdin(Stdio::null());
         let output = command.output()?;
         if output.status.success() {
-            return fs::remove_file(backup.with_extension(SAMPLES));
+            return fs::remove_file(backup.with_extension(SAMPLES_EXTENSION));
         }
         let said = String::from_utf8_lossy(&output.stderr);
         let last = said.trim_end().lines().next_back().unwrap_or_default().to_owned();

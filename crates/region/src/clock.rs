@@ -38,23 +38,23 @@ mod test_clock {
     use super::UnixMillis;
 
     /// Reads a number of seconds from the file that an environment variable names.
-    fn seconds(variable: &str) -> i64 {
+    fn read_offset_seconds(variable: &str) -> i64 {
         let text = std::env::var_os(variable).and_then(|path| std::fs::read_to_string(path).ok());
         text.and_then(|text| text.trim().parse().ok()).unwrap_or_default()
     }
 
-    fn moved(time: UnixMillis, seconds: i64) -> UnixMillis {
+    fn add_seconds(time: UnixMillis, seconds: i64) -> UnixMillis {
         UnixMillis(time.0.saturating_add_signed(seconds.saturating_mul(1000)))
     }
 
     /// Fast-forwards time on all nodes of a Region alike. Clock skew checks ignore this shift.
     pub(super) fn shift(time: UnixMillis) -> UnixMillis {
-        moved(time, seconds("KEYSTEAD_TEST_CLOCK"))
+        add_seconds(time, read_offset_seconds("KEYSTEAD_TEST_CLOCK"))
     }
 
     /// Simulates a machine whose clock is wrong.
     pub(super) fn skew(time: UnixMillis) -> UnixMillis {
-        moved(time, seconds("KEYSTEAD_TEST_CLOCK_OFFSET"))
+        add_seconds(time, read_offset_seconds("KEYSTEAD_TEST_CLOCK_OFFSET"))
     }
 }
 

@@ -10,6 +10,6 @@ pub fn timestamp(time: UnixMillis) -> keystead_api::Timestamp {
 }
 
 /// Converts an enum value to its number on the wire.
-pub fn member<E: Into<i32>>(member: Option<E>) -> Option<i32> {
+pub fn enum_number<E: Into<i32>>(member: Option<E>) -> Option<i32> {
     member.map(Into::into)
 }

@@ -26,7 +26,8 @@ impl IssuerKeys<'_> {
 
     fn put(&self, issuer: &Issuer, document: &[u8]) -> io::Result<()> {
         let Some(path) = self.path(issuer) else { return Ok(()) };
-        let sealed = self.0.keyring().seal_value(Purpose::StateValue, &binding(issuer), document);
+        let sealed =
+            self.0.keyring().seal_value(Purpose::StateValue, &associated_data(issuer), document);
         let sealed = sealed.map_err(io::Error::other)?;
         let new = path.with_extension("new");
         path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
@@ -36,14 +37,15 @@ impl IssuerKeys<'_> {
 }
 
 /// Returns the associated data (AAD) that binds a sealed key set to its issuer.
-fn binding(issuer: &Issuer) -> Vec<u8> {
+fn associated_data(issuer: &Issuer) -> Vec<u8> {
     format!("issuer keys {issuer}").into_bytes()
 }
 
 impl JwksStore for IssuerKeys<'_> {
     fn read(&self, issuer: &Issuer) -> Option<Vec<u8>> {
         let sealed = std::fs::read(self.path(issuer)?).ok()?;
-        let opened = self.0.keyring().open_value(Purpose::StateValue, &binding(issuer), &sealed);
+        let opened =
+            self.0.keyring().open_value(Purpose::StateValue, &associated_data(issuer), &sealed);
         opened.ok().map(|document| document.to_vec())
     }
 

@@ -73,11 +73,13 @@ impl PeerTracker {
 
     /// Returns how long a peer has been unreachable, in milliseconds.
     pub fn unreachable_for_ms(&self, region: &Region) -> u64 {
-        self.of(region).unreachable_since.map_or(0, |since| clock::now().0.saturating_sub(since.0))
+        self.status_of(region)
+            .unreachable_since
+            .map_or(0, |since| clock::now().0.saturating_sub(since.0))
     }
 
     /// Returns the last known status of a peer.
-    pub fn of(&self, region: &Region) -> PeerStatus {
+    pub fn status_of(&self, region: &Region) -> PeerStatus {
         self.lock().get(region).cloned().unwrap_or_default()
     }
 
@@ -108,7 +110,9 @@ impl PeerTracker {
             let there = relatives.replica(region).is_some_and(|replica| replica.holds.is_some());
             (there || relatives.primary == **region) && view.has_exchanged_messages(region)
         });
-        met.try_fold(0, |latest, region| Some(self.of(region).first_response_index?.max(latest)))
+        met.try_fold(0, |latest, region| {
+            Some(self.status_of(region).first_response_index?.max(latest))
+        })
     }
 
     /// Returns whether a key of a rolled-back Region still waits for its related keys. The wait

@@ -32,7 +32,7 @@ use zeroize::Zeroizing;
 use crate::backups::Schedule;
 use crate::error::RegionError;
 use crate::faults::Faults;
-use crate::key_stores::{Backends, Links};
+use crate::key_stores::{Backends, KeyStoreClients};
 use crate::next_root::NextRootKey;
 use crate::peer_queries::{PeerQueries, ReplicaDetails};
 use crate::peer_status::PeerTracker;
@@ -50,7 +50,7 @@ const CACHED_SIGNING_KEYS: usize = 10_000;
 /// The associated data (AAD) of the cluster CA's sealed private key. It equals no access key id.
 const AUTHORITY_BINDING: &[u8] = b"cluster authority";
 /// The default interval at which key usage is reported to the replicated state.
-const USE_INTERVAL: Duration = Duration::from_secs(60);
+const USE_REPORT_INTERVAL: Duration = Duration::from_secs(60);
 /// The default deadline for erasing deleted key material from disk.
 const ERASE_WITHIN: Duration = Duration::from_secs(3600);
 
@@ -72,7 +72,7 @@ pub struct RegionServer {
     /// The keys of token issuers.
     pub issuers: Issuers,
     /// The connections to custom key stores.
-    pub key_stores: Links,
+    pub key_stores: KeyStoreClients,
     /// The CAs of attestation documents, if any are configured.
     pub attestation: Option<Arc<Roots>>,
     /// Whether CreateKey accepts tags that set a key's id and material (development nodes only).
@@ -86,9 +86,9 @@ pub struct RegionServer {
     /// Client for queries to peer Regions.
     peer_queries: OnceLock<Weak<dyn PeerQueries>>,
     /// Threads for slow key generation, such as RSA.
-    pub generation: SlowWork,
+    pub key_generation_pool: SlowWork,
     /// Threads for slow private key operations, such as RSA.
-    pub private_keys: SlowWork,
+    pub private_key_pool: SlowWork,
     /// The data directory; `None` for an in-memory Region.
     pub folder: Option<PathBuf>,
     /// The schedule of automatic backups.
@@ -153,7 +153,7 @@ impl RegionServer {
         Self {
             learner: false,
             removed: AtomicBool::new(false),
-            use_interval: USE_INTERVAL,
+            use_interval: USE_REPORT_INTERVAL,
             erase_within: ERASE_WITHIN,
             uses: KeyUses::new(),
             identity_uses: IdentityUses::new(),
@@ -163,7 +163,7 @@ impl RegionServer {
             materials: MaterialCache::new(CACHED_MATERIALS),
             signing_keys: Cache::new(CACHED_SIGNING_KEYS),
             issuers: Issuers::default(),
-            key_stores: Links::default(),
+            key_stores: KeyStoreClients::default(),
             attestation: None,
             allows_fixed_keys: false,
             faults: None,
@@ -173,8 +173,8 @@ impl RegionServer {
             workloads: Vec::new(),
             peer_tracker: PeerTracker::new(),
             peer_queries: OnceLock::new(),
-            generation: SlowWork::in_background(),
-            private_keys: SlowWork::on_all_cores(),
+            key_generation_pool: SlowWork::in_background(),
+            private_key_pool: SlowWork::on_all_cores(),
             folder: None,
             backups: None,
             backup_failure: ArcSwapOption::default(),
@@ -234,7 +234,7 @@ impl RegionServer {
     /// Sets the proxies and HSMs that custom key stores may use.
     #[must_use]
     pub fn with_key_stores(self, backends: Backends) -> Self {
-        Self { key_stores: Links::new(backends), ..self }
+        Self { key_stores: KeyStoreClients::new(backends), ..self }
     }
 
     /// Sets the CAs of attestation documents.
@@ -313,7 +313,7 @@ impl RegionServer {
     /// The cluster version is too old for the command, or the command was not acknowledged.
     pub async fn propose(&self, command: Command) -> Result<Applied, Error> {
         let view = self.view();
-        if view.is_initialised() && !is_understood(&command, view.cluster_version()) {
+        if view.is_initialised() && !is_supported(&command, view.cluster_version()) {
             return Err(messages::members_too_old());
         }
         match self.node.propose(command).await {
@@ -385,7 +385,7 @@ impl RegionServer {
             self.load_domain_keys(view)?;
             self.keyring
                 .unwrap_material(&binding, &material.wrapped)
-                .map_err(|_| unreadable("key material"))
+                .map_err(|_| decryption_error("key material"))
         };
         self.materials.get_or_insert_with(key.id, material.id, unwrap)
     }
@@ -401,7 +401,7 @@ impl RegionServer {
     ) -> Result<proto::MaterialRecord, Error> {
         let generate = move || KeyMaterial::generate(spec);
         let material = if spec::of(spec).slow {
-            self.generation.run(account, generate).await?
+            self.key_generation_pool.run(account, generate).await?
         } else {
             generate()
         };
@@ -463,7 +463,7 @@ impl RegionServer {
                 credential.id.as_str().as_bytes(),
                 &credential.sealed_secret,
             )
-            .map_err(|_| unreadable("an access key's secret"))
+            .map_err(|_| decryption_error("an access key's secret"))
     }
 
     /// Seals the secret of an access key.
@@ -484,7 +484,7 @@ impl RegionServer {
     pub fn open_authority_key(&self, sealed: &[u8]) -> Result<Zeroizing<Vec<u8>>, Error> {
         self.keyring
             .open_value(Purpose::Credential, AUTHORITY_BINDING, sealed)
-            .map_err(|_| unreadable("the key of the cluster's authority"))
+            .map_err(|_| decryption_error("the key of the cluster's authority"))
     }
 
     /// Returns the signing key of an access key for one day, Region and service.
@@ -515,13 +515,13 @@ impl RegionServer {
     /// Loads the domain keys of `view` into the keyring, unless they are already loaded.
     pub fn load_domain_keys(&self, view: &View) -> Result<(), Error> {
         let newest = view.domain_keys().map(|key| key.epoch).max();
-        if self.keyring.current_epoch() >= newest {
+        if self.keyring.domain_epoch() >= newest {
             return Ok(());
         }
         for key in view.domain_keys() {
             self.keyring
                 .add_domain_key(key.epoch, &key.wrapped)
-                .map_err(|_| unreadable("a domain key"))?;
+                .map_err(|_| decryption_error("a domain key"))?;
         }
         Ok(())
     }
@@ -596,13 +596,13 @@ fn unavailable(error: &Unavailable) -> Error {
 
 /// Returns whether all members of a cluster of this version understand the command. `RaiseVersion`
 /// always passes, because all members have already reported that they support the new version.
-fn is_understood(command: &Command, cluster_version: u32) -> bool {
+fn is_supported(command: &Command, cluster_version: u32) -> bool {
     let raises = matches!(command.operation, Some(command::Operation::RaiseVersion(_)));
     raises || command.version <= cluster_version
 }
 
 /// Logs that `what` cannot be decrypted, and returns an internal error without that detail.
-pub fn unreadable(what: &str) -> Error {
+pub fn decryption_error(what: &str) -> Error {
     tracing::error!(what, "cannot be opened with this region's keys");
     messages::internal()
 }

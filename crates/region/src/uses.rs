@@ -168,7 +168,7 @@ mod tests {
         KeyId::new(bytes, false)
     }
 
-    fn used(number: u16, at: u64) -> KeyUse {
+    fn key_use(number: u16, at: u64) -> KeyUse {
         let request_id = RequestId::new([7; 16]);
         let (key, at, operation) = (id(number), UnixMillis(at), CryptographicOperation::Encrypt);
         KeyUse { key, at, operation, request_id, event_id: request_id }
@@ -184,7 +184,7 @@ mod tests {
     }
 
     /// Returns a View with one key for each of these numbers.
-    fn region(keys: std::ops::Range<u16>) -> View {
+    fn view_with_keys(keys: std::ops::Range<u16>) -> View {
         let mut view = View::empty();
         let domain_key = Some(proto::DomainKeyRecord { epoch: 1, ..Default::default() });
         run(
@@ -216,24 +216,24 @@ mod tests {
         view
     }
 
-    fn tell(view: &mut View, uses: &[KeyUse]) {
+    fn report_uses(view: &mut View, uses: &[KeyUse]) {
         let uses = uses.iter().map(KeyUse::record).collect();
         run(view, Operation::RecordKeyUses(proto::RecordKeyUses { uses, ..Default::default() }));
     }
 
     #[test]
     fn latest_use_is_kept_until_it_is_reported() {
-        let (uses, mut view) = (KeyUses::new(), region(0..1));
+        let (uses, mut view) = (KeyUses::new(), view_with_keys(0..1));
         for at in [2 * MINUTE, 3 * MINUTE, MINUTE] {
-            uses.record(used(0, at));
+            uses.record(key_use(0, at));
         }
-        assert_eq!(uses.of(&id(0)), Some(used(0, 3 * MINUTE)));
+        assert_eq!(uses.of(&id(0)), Some(key_use(0, 3 * MINUTE)));
         let reported = uses.unreported(&view, MINUTE);
-        assert_eq!(reported, [used(0, 3 * MINUTE)]);
-        tell(&mut view, &reported);
-        uses.record(used(0, 5 * MINUTE));
+        assert_eq!(reported, [key_use(0, 3 * MINUTE)]);
+        report_uses(&mut view, &reported);
+        uses.record(key_use(0, 5 * MINUTE));
         uses.forget(&reported);
-        assert_eq!(uses.of(&id(0)), Some(used(0, 5 * MINUTE)), "a later one was not told");
+        assert_eq!(uses.of(&id(0)), Some(key_use(0, 5 * MINUTE)), "a later one was not told");
         let reported = uses.unreported(&view, MINUTE);
         uses.forget(&reported);
         assert_eq!(uses.of(&id(0)), None);
@@ -241,21 +241,21 @@ mod tests {
 
     #[test]
     fn use_within_the_minimum_lag_is_not_reported() {
-        let (uses, mut view) = (KeyUses::new(), region(0..1));
-        tell(&mut view, &[used(0, 10 * MINUTE)]);
-        uses.record(used(0, 11 * MINUTE - 1));
+        let (uses, mut view) = (KeyUses::new(), view_with_keys(0..1));
+        report_uses(&mut view, &[key_use(0, 10 * MINUTE)]);
+        uses.record(key_use(0, 11 * MINUTE - 1));
         assert_eq!(uses.unreported(&view, MINUTE), []);
         assert_eq!(uses.unreported(&view, 0).len(), 1, "a node that stops tells it");
-        uses.record(used(0, 11 * MINUTE));
-        assert_eq!(uses.unreported(&view, MINUTE), [used(0, 11 * MINUTE)]);
+        uses.record(key_use(0, 11 * MINUTE));
+        assert_eq!(uses.unreported(&view, MINUTE), [key_use(0, 11 * MINUTE)]);
     }
 
     #[test]
     fn already_reported_uses_and_uses_of_missing_keys_are_dropped() {
-        let (uses, mut view) = (KeyUses::new(), region(0..1));
-        tell(&mut view, &[used(0, 10 * MINUTE)]);
-        uses.record(used(0, 10 * MINUTE));
-        uses.record(used(1, 10 * MINUTE));
+        let (uses, mut view) = (KeyUses::new(), view_with_keys(0..1));
+        report_uses(&mut view, &[key_use(0, 10 * MINUTE)]);
+        uses.record(key_use(0, 10 * MINUTE));
+        uses.record(key_use(1, 10 * MINUTE));
         assert_eq!(uses.unreported(&view, 0), []);
         assert_eq!((uses.of(&id(0)), uses.of(&id(1))), (None, None));
     }
@@ -263,9 +263,9 @@ mod tests {
     #[test]
     fn report_is_capped_and_prefers_uses_with_the_largest_lag() {
         let all = u16::try_from(KEY_USES_PER_COMMAND).unwrap() + 10;
-        let (uses, view) = (KeyUses::new(), region(0..all));
+        let (uses, view) = (KeyUses::new(), view_with_keys(0..all));
         for number in 0..all {
-            uses.record(used(number, u64::from(all - number) * MINUTE));
+            uses.record(key_use(number, u64::from(all - number) * MINUTE));
         }
         let reported = uses.unreported(&view, MINUTE);
         assert_eq!(reported.len(), KEY_USES_PER_COMMAND);

@@ -13,22 +13,22 @@ use crate::readiness::{NotReady, Readiness};
 /// Sets the gauges to their current values. It may block on a disk.
 pub(crate) fn refresh(readiness: &Readiness) {
     gauge!("keystead_build_info", "version" => build_info::VERSION, "commit" => build_info::commit()).set(1);
-    let is_sealed = matches!(readiness.not_started(), NotReady::Sealed);
+    let is_sealed = matches!(readiness.startup_state(), NotReady::Sealed);
     gauge!("keystead_sealed").set(u8::from(is_sealed));
     gauge!("keystead_request_memory_bytes").set(budget::CLIENTS.used() as f64);
     gauge!("keystead_request_memory_limit_bytes").set(budget::CLIENTS.limit() as f64);
     counter!("keystead_connections_evicted_total").increment(0);
     if let Some(folder) = readiness.audit().and_then(|audit| audit.folder()) {
-        disk("audit", folder);
+        set_disk_gauges("audit", folder);
     }
     match readiness.regions() {
-        Some(regions) => regions.iter().for_each(|server| region(server)),
+        Some(regions) => regions.iter().for_each(|server| set_region_gauges(server)),
         // Readiness checks set this gauge, but none runs before the node has started.
         None => gauge!("keystead_ready").set(0),
     }
 }
 
-fn region(server: &RegionServer) {
+fn set_region_gauges(server: &RegionServer) {
     let (status, view) = (server.node().status(), server.view());
     let voters = status.members.iter().filter(|member| member.voter);
     let unreachable = status.members.iter().filter(|member| member.answers == Some(false));
@@ -52,7 +52,7 @@ fn region(server: &RegionServer) {
         gauge!(name, "region" => server.name().to_string()).set(value as f64);
     }
     if let Some(folder) = &server.folder {
-        disk("data", folder);
+        set_disk_gauges("data", folder);
     }
     if let Some(schedule) = &server.backups {
         gauge!("keystead_backup_interval_seconds").set(schedule.every);
@@ -61,7 +61,7 @@ fn region(server: &RegionServer) {
     }
 }
 
-fn disk(volume: &'static str, folder: &Path) {
+fn set_disk_gauges(volume: &'static str, folder: &Path) {
     let Ok(found) = rustix::fs::statvfs(folder) else { return };
     let bytes = |blocks: u64| blocks as f64 * found.f_frsize as f64;
     gauge!("keystead_disk_available_bytes", "volume" => volume).set(bytes(found.f_bavail));

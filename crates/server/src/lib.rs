@@ -5,13 +5,13 @@
 #![forbid(unsafe_code)]
 
 pub mod admin;
+pub mod background_tasks;
 pub mod build_info;
 mod explain;
 mod front;
 mod gauges;
 mod operations_port;
 mod readiness;
-pub mod upkeep;
 
 /// Process hardening, random numbers and seals, for programs that hold secrets.
 pub mod process {
@@ -27,8 +27,8 @@ pub use keystead_iam::declared;
 pub use keystead_lifecycle::rehearsal::rehearse;
 pub use keystead_lifecycle::scheduler::report_last_uses;
 pub use keystead_lifecycle::seals::{
-    AutomaticSeals, Gate, GateError, KmsKey, OpenedSeal, Pkcs11Key, Progress, SecretError, Secrets,
-    run_seals,
+    AutomaticSeals, KmsKey, OpenedSeal, Pkcs11Key, Progress, SecretError, Secrets, UnsealError,
+    UnsealGate, run_seals,
 };
 pub use keystead_lifecycle::{backup, boot, cluster, recovery};
 pub use keystead_net::client_certificate::ClientAuthority;
@@ -42,7 +42,7 @@ pub use keystead_policy::MAX_KEY_POLICY_BYTES;
 pub use keystead_raft::peer;
 pub use keystead_raft::{Member, MinFree, Reads, Status};
 pub use keystead_region::accounts;
-pub use keystead_region::audit::{AuditTrail, Recent};
+pub use keystead_region::audit::{AuditTrail, RecentRecords};
 pub use keystead_region::error::RegionError;
 pub use keystead_region::quotas::Quotas;
 pub use keystead_region::region::RegionServer;

@@ -63,7 +63,7 @@ impl OperationsPort {
     }
 
     /// Refreshes the metrics at intervals, until dropped.
-    pub async fn keep_fresh(self: Arc<Self>) {
+    pub async fn run_metrics_refresh(self: Arc<Self>) {
         loop {
             self.clone().refresh().await;
             tokio::time::sleep(REFRESH_INTERVAL).await;

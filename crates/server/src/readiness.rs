@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 use futures::Stream;
 use futures::stream::unfold;
 use keystead_api::Error;
-use keystead_lifecycle::seals::Gate;
+use keystead_lifecycle::seals::UnsealGate;
 use keystead_region::audit::AuditTrail;
 use keystead_region::region::RegionServer;
 use keystead_types::Region;
 use tokio::sync::watch;
 
 /// The timeout of each Region's read barrier (a linearizable read).
-const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
+const READ_BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How often readiness is checked for watchers.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 pub struct Readiness {
     /// Unset while the process is starting.
     regions: OnceLock<Vec<Arc<RegionServer>>>,
-    gate: Option<Arc<Gate>>,
+    unsealer: Option<Arc<UnsealGate>>,
     audit: Option<Arc<AuditTrail>>,
     draining: watch::Sender<bool>,
 }
@@ -41,7 +41,7 @@ pub(crate) enum NotReady {
     Sealed,
     /// A Region's node is still joining its cluster.
     #[error("{0} is not a full member of its cluster yet")]
-    NoMember(Region),
+    Joining(Region),
     #[error("{0}'s node was removed from its cluster")]
     Removed(Region),
     /// The state of a Region's node differs from the majority's.
@@ -65,7 +65,7 @@ impl Readiness {
     pub fn starting() -> Self {
         Self {
             regions: OnceLock::new(),
-            gate: None,
+            unsealer: None,
             audit: None,
             draining: watch::Sender::new(false),
         }
@@ -78,8 +78,8 @@ impl Readiness {
 
     /// Sets the unseal handle, so that readiness can report "sealed".
     #[must_use]
-    pub fn behind(self, gate: Arc<Gate>) -> Self {
-        Self { gate: Some(gate), ..self }
+    pub fn with_unsealer(self, unsealer: Arc<UnsealGate>) -> Self {
+        Self { unsealer: Some(unsealer), ..self }
     }
 
     /// Sets the audit trail, whose disk must have free space.
@@ -98,14 +98,14 @@ impl Readiness {
     }
 
     /// Returns the handle that seals and unseals the node.
-    pub(crate) fn gate(&self) -> Option<&Arc<Gate>> {
-        self.gate.as_ref()
+    pub(crate) fn unsealer(&self) -> Option<&Arc<UnsealGate>> {
+        self.unsealer.as_ref()
     }
 
     /// Returns why the process serves no Regions yet: it is sealed or starting.
-    pub(crate) fn not_started(&self) -> NotReady {
-        match &self.gate {
-            Some(gate) if gate.is_waiting() => NotReady::Sealed,
+    pub(crate) fn startup_state(&self) -> NotReady {
+        match &self.unsealer {
+            Some(unsealer) if unsealer.is_waiting() => NotReady::Sealed,
             _ => NotReady::Starting,
         }
     }
@@ -135,7 +135,7 @@ impl Readiness {
         if self.audit.as_ref().is_some_and(|audit| !audit.has_room()) {
             return Err(NotReady::AuditFull);
         }
-        for region in self.regions().ok_or_else(|| self.not_started())? {
+        for region in self.regions().ok_or_else(|| self.startup_state())? {
             if region.was_removed() {
                 return Err(NotReady::Removed(region.name().clone()));
             }
@@ -143,9 +143,9 @@ impl Readiness {
                 return Err(NotReady::Diverged(region.name().clone()));
             }
             if !region.is_full_member() {
-                return Err(NotReady::NoMember(region.name().clone()));
+                return Err(NotReady::Joining(region.name().clone()));
             }
-            let view = region.barrier(Instant::now() + BARRIER_TIMEOUT).await?;
+            let view = region.barrier(Instant::now() + READ_BARRIER_TIMEOUT).await?;
             if !view.is_initialised() {
                 return Err(NotReady::NotInitialised(region.name().clone()));
             }

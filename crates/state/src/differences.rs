@@ -61,7 +61,8 @@ fn different_results(first: &View, second: &View) -> Vec<Difference> {
     let differing = indexes.into_iter().filter(|index| first.get(index) != second.get(index));
     let difference = |index: &u64| {
         let (first, second) = (first.get(index), second.get(index));
-        let results: Vec<_> = first.into_iter().chain(second).map(|one| result(one)).collect();
+        let results: Vec<_> =
+            first.into_iter().chain(second).map(|one| describe_outcome(one)).collect();
         Difference {
             kind: "result",
             name: format!("log entry {index}: {}", results.join(" / ")),
@@ -72,7 +73,7 @@ fn different_results(first: &View, second: &View) -> Vec<Difference> {
     differing.map(difference).collect()
 }
 
-fn result(outcome: &[u8]) -> String {
+fn describe_outcome(outcome: &[u8]) -> String {
     match decode::<proto::Outcome>(outcome).and_then(|outcome| outcome.result) {
         Some(proto::outcome::Result::Rejected(rejected)) => {
             format!("rejected ({})", rejected.reason())

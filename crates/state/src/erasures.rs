@@ -95,23 +95,23 @@ impl Erasures {
     }
 
     pub(crate) fn put(&mut self, lost: LostMaterial) {
-        self.forget(&lost.key);
+        self.remove(&lost.key);
         self.by_index.insert_mut((lost.index, lost.key));
         self.lost.insert_mut(lost.key, lost);
     }
 
-    pub(crate) fn forget(&mut self, key: &KeyId) {
+    pub(crate) fn remove(&mut self, key: &KeyId) {
         if let Some(lost) = self.lost.get(key).copied() {
             self.by_index.remove_mut(&(lost.index, lost.key));
             self.lost.remove_mut(key);
         }
     }
 
-    pub(crate) fn put_erased(&mut self, erased: ErasureReport) {
+    pub(crate) fn put_erasure_report(&mut self, erased: ErasureReport) {
         self.erased.insert_mut((erased.node, erased.through), erased.at);
     }
 
-    pub(crate) fn forget_erased(&mut self, erased: ErasureReport) {
+    pub(crate) fn remove_erasure_report(&mut self, erased: ErasureReport) {
         self.erased.remove_mut(&(erased.node, erased.through));
     }
 }

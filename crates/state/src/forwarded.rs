@@ -40,7 +40,7 @@ impl ForwardedCalls {
         self.0.insert_mut(forwarding);
     }
 
-    pub(crate) fn forget(&mut self, forwarding: ForwardedCall) {
+    pub(crate) fn remove(&mut self, forwarding: ForwardedCall) {
         self.0.remove_mut(&forwarding);
     }
 }

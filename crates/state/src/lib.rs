@@ -42,7 +42,7 @@ pub use digest::StateDigest;
 pub use erasures::{Erasures, LostMaterial};
 pub use key_stores::{Backend, KeyStore, KeyStores};
 pub use model::{
-    Account, Alias, Credential, DomainKey, Family, GivenUp, Grant, GrantConstraints,
+    Account, Alias, Credential, DomainKey, FamilySecret, GivenUp, Grant, GrantConstraints,
     GrantPrincipal, Group, IdentityUse, Key, KeyUse, ManagedPolicy, Material, MaterialRotation,
     MaterialState, MultiRegion, OidcProvider, Permissions, Policy, PolicyVersion, RefusedOffer,
     RegionIdentity, RegionPeer, RegionStream, Replica, Revision, Role, Rotation, SealedRoot, User,

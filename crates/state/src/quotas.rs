@@ -31,7 +31,7 @@ impl Default for Quotas {
 
 impl Quotas {
     /// Adds the quotas to the command, if its operation is subject to a quota.
-    pub fn put_into(self, command: &mut Command) {
+    pub fn add_to_command(self, command: &mut Command) {
         let counted = matches!(
             command.operation,
             Some(

@@ -37,7 +37,11 @@ const KINDS: [RecordKind; 25] = [
         name: "cluster",
         rows: |view| {
             let clock = view.clock;
-            each(view.cluster.as_deref(), |_| rows::cluster(), move |c| records::cluster(c, clock))
+            to_rows(
+                view.cluster.as_deref(),
+                |_| rows::cluster(),
+                move |c| records::cluster(c, clock),
+            )
         },
         load: |into, _, value| {
             let record: proto::ClusterRecord = decode(value)?;
@@ -49,7 +53,9 @@ const KINDS: [RecordKind; 25] = [
     RecordKind {
         tag: rows::DOMAIN_KEY,
         name: "domain key",
-        rows: |view| each(view.domain_keys(), |d| rows::domain_key(d.epoch), records::domain_key),
+        rows: |view| {
+            to_rows(view.domain_keys(), |d| rows::domain_key(d.epoch), records::domain_key)
+        },
         load: |into, _, value| {
             into.put_domain_key(records::read_domain_key(decode(value)?));
             Some(())
@@ -58,7 +64,7 @@ const KINDS: [RecordKind; 25] = [
     RecordKind {
         tag: rows::ACCOUNT,
         name: "account",
-        rows: |view| each(view.accounts(), |a| rows::account(a.id), records::account),
+        rows: |view| to_rows(view.accounts(), |a| rows::account(a.id), records::account),
         load: |into, _, value| {
             into.put_account(records::read_account(&decode(value)?)?);
             Some(())
@@ -69,7 +75,7 @@ const KINDS: [RecordKind; 25] = [
         name: "credential",
         rows: |view| {
             let all = view.credentials.values().map(Arc::as_ref);
-            each(all, |c| rows::credential(&c.id), records::credential)
+            to_rows(all, |c| rows::credential(&c.id), records::credential)
         },
         load: |into, _, value| {
             into.put_credential(records::read_credential(decode(value)?)?);
@@ -81,7 +87,7 @@ const KINDS: [RecordKind; 25] = [
         name: "policy",
         rows: |view| {
             let all = view.policies.values().map(|shared| shared.policy.as_ref());
-            each(all, |p| rows::policy(&p.id), records::policy)
+            to_rows(all, |p| rows::policy(&p.id), records::policy)
         },
         load: |into, _, value| {
             let record: proto::PolicyRecord = decode(value)?;
@@ -94,7 +100,9 @@ const KINDS: [RecordKind; 25] = [
     RecordKind {
         tag: rows::KEY,
         name: "key",
-        rows: |view| each(view.keys.values().map(Arc::as_ref), |k| rows::key(&k.id), records::key),
+        rows: |view| {
+            to_rows(view.keys.values().map(Arc::as_ref), |k| rows::key(&k.id), records::key)
+        },
         load: |into, _, value| {
             let record: proto::KeyRecord = decode(value)?;
             let policy = into.shared_policy(&record.policy_id)?;
@@ -107,7 +115,7 @@ const KINDS: [RecordKind; 25] = [
         name: "alias",
         rows: |view| {
             let all = view.aliases.values().map(Arc::as_ref);
-            each(all, |a| rows::alias(a.account, &a.name), records::alias)
+            to_rows(all, |a| rows::alias(a.account, &a.name), records::alias)
         },
         load: |into, _, value| {
             into.put_alias(records::read_alias(&decode(value)?)?);
@@ -117,7 +125,7 @@ const KINDS: [RecordKind; 25] = [
     RecordKind {
         tag: rows::AUTHORITY,
         name: "authority",
-        rows: |view| each(view.authority(), |_| rows::authority(), records::authority),
+        rows: |view| to_rows(view.authority(), |_| rows::authority(), records::authority),
         load: |into, _, value| {
             into.put_authority(records::read_authority(decode(value)?));
             Some(())
@@ -143,7 +151,7 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::GROUP,
         name: "group",
         rows: |view| {
-            each(
+            to_rows(
                 view.directory.groups.all().map(Arc::as_ref),
                 |g| rows::group(g.id),
                 records::group,
@@ -160,7 +168,7 @@ const KINDS: [RecordKind; 25] = [
         name: "managed policy",
         rows: |view| {
             let all = view.directory.policies.all().map(Arc::as_ref);
-            each(all, |p| rows::managed_policy(p.id), records::managed_policy)
+            to_rows(all, |p| rows::managed_policy(p.id), records::managed_policy)
         },
         load: |into, _, value| {
             let policy =
@@ -173,7 +181,11 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::USER,
         name: "user",
         rows: |view| {
-            each(view.directory.users.all().map(Arc::as_ref), |u| rows::user(u.id), records::user)
+            to_rows(
+                view.directory.users.all().map(Arc::as_ref),
+                |u| rows::user(u.id),
+                records::user,
+            )
         },
         load: |into, _, value| {
             let user = records::read_user(decode(value)?, &|id| into.shared_policy(id))?;
@@ -186,7 +198,7 @@ const KINDS: [RecordKind; 25] = [
         name: "grant",
         rows: |view| {
             let all = view.grants.values().map(Arc::as_ref);
-            each(all, |g| rows::grant(&g.key, &g.id), records::grant)
+            to_rows(all, |g| rows::grant(&g.key, &g.id), records::grant)
         },
         load: |into, _, value| {
             into.put_grant(records::read_grant(decode(value)?)?);
@@ -197,12 +209,12 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::KEY_USE,
         name: "key use",
         rows: |view| {
-            each(view.uses.values(), |u| rows::key_use(&u.key), |u| u.record().encode_to_vec())
+            to_rows(view.uses.values(), |u| rows::key_use(&u.key), |u| u.record().encode_to_vec())
         },
         load: |into, _, value| {
             let found = KeyUse::from_record(&decode(value)?)?;
             into.view.key(&found.key)?;
-            into.put_use(found);
+            into.put_key_use(found);
             Some(())
         },
     },
@@ -211,10 +223,10 @@ const KINDS: [RecordKind; 25] = [
         name: "lost material",
         rows: |view| {
             let row = |lost: &LostMaterial| rows::lost_material(&lost.key);
-            each(view.erasures.all(), row, |lost| lost.record().encode_to_vec())
+            to_rows(view.erasures.all(), row, |lost| lost.record().encode_to_vec())
         },
         load: |into, _, value| {
-            into.put_lost(LostMaterial::from_record(&decode(value)?)?);
+            into.put_lost_material(LostMaterial::from_record(&decode(value)?)?);
             Some(())
         },
     },
@@ -229,7 +241,7 @@ const KINDS: [RecordKind; 25] = [
             view.erasures.reports().map(row).collect()
         },
         load: |into, _, value| {
-            into.put_erased(ErasureReport::from_record(&decode(value)?));
+            into.put_erasure_report(ErasureReport::from_record(&decode(value)?));
             Some(())
         },
     },
@@ -237,7 +249,11 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::ROLE,
         name: "role",
         rows: |view| {
-            each(view.directory.roles.all().map(Arc::as_ref), |r| rows::role(r.id), records::role)
+            to_rows(
+                view.directory.roles.all().map(Arc::as_ref),
+                |r| rows::role(r.id),
+                records::role,
+            )
         },
         load: |into, _, value| {
             let role = records::read_role(decode(value)?, &|id| into.shared_policy(id))?;
@@ -250,7 +266,7 @@ const KINDS: [RecordKind; 25] = [
         name: "OIDC provider",
         rows: |view| {
             let all = view.directory.oidc_providers.all().map(Arc::as_ref);
-            each(all, |p| rows::oidc_provider(p.id), records::oidc_provider)
+            to_rows(all, |p| rows::oidc_provider(p.id), records::oidc_provider)
         },
         load: |into, _, value| {
             into.put_oidc_provider(records::read_oidc_provider(decode(value)?)?);
@@ -260,7 +276,9 @@ const KINDS: [RecordKind; 25] = [
     RecordKind {
         tag: rows::REGION_IDENTITY,
         name: "region identity",
-        rows: |view| each(view.region_identity(), |_| rows::region_identity(), records::identity),
+        rows: |view| {
+            to_rows(view.region_identity(), |_| rows::region_identity(), records::identity)
+        },
         load: |into, _, value| {
             into.put_region_identity(records::read_identity(decode(value)?));
             Some(())
@@ -271,7 +289,7 @@ const KINDS: [RecordKind; 25] = [
         name: "region peer",
         rows: |view| {
             let all = view.region_peers().map(Arc::as_ref);
-            each(all, |p| rows::region_peer(&p.region), records::peer)
+            to_rows(all, |p| rows::region_peer(&p.region), records::peer)
         },
         load: |into, _, value| {
             into.put_region_peer(records::read_peer(decode(value)?)?);
@@ -323,7 +341,7 @@ const KINDS: [RecordKind; 25] = [
             view.forwarded.all().map(row).collect()
         },
         load: |into, _, value| {
-            into.put_forwarded(ForwardedCall::from_record(&decode(value)?)?);
+            into.put_forwarded_call(ForwardedCall::from_record(&decode(value)?)?);
             Some(())
         },
     },
@@ -332,7 +350,7 @@ const KINDS: [RecordKind; 25] = [
         name: "identity use",
         rows: |view| {
             let all = view.identity_uses.values();
-            each(all, |u| rows::identity_use(&u.id), |u| u.record().encode_to_vec())
+            to_rows(all, |u| rows::identity_use(&u.id), |u| u.record().encode_to_vec())
         },
         load: |into, _, value| {
             let found = IdentityUse::from_record(&decode(value)?);
@@ -343,7 +361,11 @@ const KINDS: [RecordKind; 25] = [
         tag: rows::KEY_STORE,
         name: "key store",
         rows: |view| {
-            each(view.key_stores.all(), |s| rows::key_store(&s.id), |s| s.record().encode_to_vec())
+            to_rows(
+                view.key_stores.all(),
+                |s| rows::key_store(&s.id),
+                |s| s.record().encode_to_vec(),
+            )
         },
         load: |into, _, value| {
             into.put_key_store(KeyStore::from_record(decode(value)?)?);
@@ -363,7 +385,7 @@ const _: () = {
     }
 };
 
-fn each<'v, T: 'v>(
+fn to_rows<'v, T: 'v>(
     all: impl IntoIterator<Item = &'v T>,
     row: impl Fn(&T) -> Vec<u8>,
     record: impl Fn(&T) -> Vec<u8> + Copy + 'v,

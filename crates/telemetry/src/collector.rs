@@ -50,9 +50,10 @@ pub(crate) struct Collector {
 impl Collector {
     /// Reads the CA and headers files. The client connects when it has something to send.
     pub(crate) fn new(ca: Option<&Path>, headers: Option<&Path>) -> Result<Self, CollectorError> {
-        let of_file = |path| roots::of_file(path).ok_or(CollectorError::Authorities(path.into()));
-        let roots = ca.map(of_file).transpose()?.unwrap_or_else(roots::of_system);
-        let connector = HttpsConnectorBuilder::new().with_tls_config(roots::trusting(roots)?);
+        let from_file =
+            |path| roots::from_file(path).ok_or(CollectorError::Authorities(path.into()));
+        let roots = ca.map(from_file).transpose()?.unwrap_or_else(roots::from_system);
+        let connector = HttpsConnectorBuilder::new().with_tls_config(roots::client_config(roots)?);
         let connector = connector.https_or_http().enable_http1().build();
         Ok(Self {
             client: Arc::new(HyperClient::new(connector, TIMEOUT, None)),

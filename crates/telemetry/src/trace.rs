@@ -13,7 +13,7 @@ use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::SdkTracer;
 
 /// The W3C Trace Context header. The related `tracestate` header is free text, and is ignored.
-const PARENT: &str = "traceparent";
+const TRACEPARENT_HEADER: &str = "traceparent";
 
 static TRACER: OnceLock<SdkTracer> = OnceLock::new();
 
@@ -29,9 +29,11 @@ impl RequestTrace {
     /// Starts the span, as a child of the caller's span if the headers name one.
     pub fn start(headers: &HeaderMap) -> Self {
         let Some(tracer) = TRACER.get() else { return Self(None) };
-        let parent = headers.get(PARENT).and_then(|value| value.to_str().ok());
-        let carrier: HashMap<_, _> =
-            parent.map(|value| (PARENT.to_owned(), value.to_owned())).into_iter().collect();
+        let parent = headers.get(TRACEPARENT_HEADER).and_then(|value| value.to_str().ok());
+        let carrier: HashMap<_, _> = parent
+            .map(|value| (TRACEPARENT_HEADER.to_owned(), value.to_owned()))
+            .into_iter()
+            .collect();
         let parent = TraceContextPropagator::new().extract_with_context(&Context::new(), &carrier);
         let builder = tracer.span_builder("request").with_kind(SpanKind::Server);
         let span = builder.start_with_context(tracer, &parent);

@@ -42,7 +42,7 @@ impl<'a> Arn<'a> {
     }
 
     /// Parses an ARN of the global service `service`, such as `iam`. Returns account and resource.
-    pub(crate) fn global(text: &'a str, service: &str) -> Option<(AccountId, &'a str)> {
+    pub(crate) fn parse_global(text: &'a str, service: &str) -> Option<(AccountId, &'a str)> {
         let arn = Self::parse(text)?;
         let ours = arn.partition == PARTITION && arn.service == service && arn.region.is_empty();
         Some((ours.then_some(arn.account)?.parse().ok()?, arn.resource))

@@ -7,23 +7,23 @@ use std::sync::Arc;
 use crate::{AccountId, Arn, InvalidIdentifier, PARTITION};
 
 /// The number of characters in a unique id after its prefix.
-const UNIQUE_LEN: usize = 17;
+const ID_SUFFIX_LEN: usize = 17;
 
 /// Defines the unique id of one kind of entity: an IAM prefix and 17 characters of `[A-Z0-9]`.
 macro_rules! unique_id {
     ($(#[$doc:meta])* $name:ident, $prefix:literal, $kind:literal) => {
         $(#[$doc])*
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub struct $name([u8; UNIQUE_LEN]);
+        pub struct $name([u8; ID_SUFFIX_LEN]);
 
         impl $name {
             /// The prefix of every id of this kind.
             pub const PREFIX: &'static str = $prefix;
             /// The smallest id in sort order, from which a listing starts.
-            pub const LEAST: Self = Self([b'0'; UNIQUE_LEN]);
+            pub const MIN: Self = Self([b'0'; ID_SUFFIX_LEN]);
 
             /// Creates an id from 17 random bytes, using five bits of each.
-            pub fn from_random(bytes: [u8; UNIQUE_LEN]) -> Self {
+            pub fn from_random(bytes: [u8; ID_SUFFIX_LEN]) -> Self {
                 const ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
                 Self(bytes.map(|byte| ALPHABET[usize::from(byte & 31)]))
             }
@@ -48,8 +48,8 @@ macro_rules! unique_id {
             fn from_str(text: &str) -> Result<Self, Self::Err> {
                 let allowed = |b: &u8| b.is_ascii_uppercase() || b.is_ascii_digit();
                 text.strip_prefix($prefix)
-                    .and_then(|rest| <[u8; UNIQUE_LEN]>::try_from(rest.as_bytes()).ok())
-                    .filter(|rest: &[u8; UNIQUE_LEN]| rest.iter().all(allowed))
+                    .and_then(|rest| <[u8; ID_SUFFIX_LEN]>::try_from(rest.as_bytes()).ok())
+                    .filter(|rest: &[u8; ID_SUFFIX_LEN]| rest.iter().all(allowed))
                     .map(Self)
                     .ok_or_else(|| InvalidIdentifier::new($kind, text))
             }
@@ -106,7 +106,7 @@ macro_rules! iam_name {
             }
 
             /// Returns the name in lower case, for IAM's case-insensitive comparison.
-            pub fn folded(&self) -> Arc<str> {
+            pub fn case_folded(&self) -> Arc<str> {
                 if self.0.bytes().any(|b| b.is_ascii_uppercase()) {
                     self.0.to_ascii_lowercase().into()
                 } else {
@@ -201,7 +201,7 @@ impl FromStr for IamPath {
 }
 
 /// The ARN prefix of AWS managed policies.
-const AWS_POLICIES: &str = "arn:aws:iam::aws:policy/";
+const AWS_POLICY_ARN_PREFIX: &str = "arn:aws:iam::aws:policy/";
 
 /// The kind and name of the entity in an IAM ARN.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -273,9 +273,9 @@ impl FromStr for IamArn {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let read = || {
-            let (account, entity) = match text.strip_prefix(AWS_POLICIES) {
+            let (account, entity) = match text.strip_prefix(AWS_POLICY_ARN_PREFIX) {
                 Some(_) => (AccountId::AWS, Arn::parse(text)?.resource),
-                None => Arn::global(text, "iam")?,
+                None => Arn::parse_global(text, "iam")?,
             };
             // The path begins with the first slash and ends with the last.
             let (kind, rest) = entity.split_at(entity.find('/')?);
@@ -318,7 +318,7 @@ mod tests {
     fn names_are_validated_and_preserve_case_until_folded() {
         let name: UserName = "Alice@Example.com".parse().unwrap();
         assert_eq!(name.as_str(), "Alice@Example.com");
-        assert_eq!(&*name.folded(), "alice@example.com");
+        assert_eq!(&*name.case_folded(), "alice@example.com");
         assert!("a".repeat(64).parse::<UserName>().is_ok());
         assert!("a".repeat(65).parse::<UserName>().is_err());
         assert!("a".repeat(128).parse::<GroupName>().is_ok());

@@ -227,7 +227,7 @@ impl AliasName {
     pub const RESERVED_PREFIX: &'static str = "alias/aws/";
 
     /// Returns the smallest name in sort order, from which a listing starts.
-    pub fn least() -> Self {
+    pub fn min_value() -> Self {
         Self("alias/-".into())
     }
 
@@ -268,7 +268,7 @@ pub struct AccessKeyId(Arc<str>);
 
 impl AccessKeyId {
     /// Returns the smallest id in sort order, from which a listing starts.
-    pub fn least() -> Self {
+    pub fn min_value() -> Self {
         Self("0".into())
     }
 
@@ -480,7 +480,7 @@ mod tests {
             assert!(text.parse::<AliasName>().is_err(), "{text}");
         }
         for text in ["alias//", "alias/0", "alias/A", "alias/_", "alias/--"] {
-            assert!(text.parse::<AliasName>().unwrap() > AliasName::least());
+            assert!(text.parse::<AliasName>().unwrap() > AliasName::min_value());
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::{AccountId, Arn, InvalidIdentifier, PARTITION};
 /// The scheme of every issuer URL. ARNs omit it.
 const SCHEME: &str = "https://";
 /// The prefix of the resource in a provider's ARN.
-const KIND: &str = "oidc-provider/";
+const RESOURCE_PREFIX: &str = "oidc-provider/";
 
 /// An issuer URL without `https://`: a host with an optional port and path. A trailing slash makes
 /// it a different issuer, because tokens must match their issuer exactly.
@@ -40,7 +40,7 @@ impl Issuer {
     }
 
     /// Returns the text of `as_str` as a shared string.
-    pub fn shared(&self) -> Arc<str> {
+    pub fn to_arc(&self) -> Arc<str> {
         self.0.clone()
     }
 }
@@ -83,7 +83,7 @@ pub struct OidcProviderArn {
 
 impl fmt::Display for OidcProviderArn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "arn:{PARTITION}:iam::{}:{KIND}{}", self.account, self.issuer)
+        write!(f, "arn:{PARTITION}:iam::{}:{RESOURCE_PREFIX}{}", self.account, self.issuer)
     }
 }
 
@@ -92,8 +92,8 @@ impl FromStr for OidcProviderArn {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let read = || {
-            let (account, resource) = Arn::global(text, "iam")?;
-            let issuer = resource.strip_prefix(KIND)?.parse().ok()?;
+            let (account, resource) = Arn::parse_global(text, "iam")?;
+            let issuer = resource.strip_prefix(RESOURCE_PREFIX)?.parse().ok()?;
             Some(Self { account, issuer })
         };
         read().ok_or_else(|| InvalidIdentifier::new("ARN of an OIDC provider", text))

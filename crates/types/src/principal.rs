@@ -83,7 +83,7 @@ impl Principal {
     }
 
     /// Returns the unique id of the user, or of the user who requested a federated session.
-    pub fn signing_user(&self) -> Option<&str> {
+    pub fn underlying_user_id(&self) -> Option<&str> {
         self.entity_id().filter(|_| self.role_id().is_none())
     }
 
@@ -225,7 +225,7 @@ impl FromStr for SessionArn {
 
     fn from_str(text: &str) -> Result<Self, InvalidIdentifier> {
         let read = || {
-            let (account, resource) = Arn::global(text, "sts")?;
+            let (account, resource) = Arn::parse_global(text, "sts")?;
             let (role, session) = resource.strip_prefix("assumed-role/")?.split_once('/')?;
             Some(Self { account, role: role.parse().ok()?, session: session.parse().ok()? })
         };
@@ -266,7 +266,7 @@ impl FromStr for PrincipalArn {
 
     fn from_str(text: &str) -> Result<Self, InvalidIdentifier> {
         let root = || {
-            let (account, resource) = Arn::global(text, "iam")?;
+            let (account, resource) = Arn::parse_global(text, "iam")?;
             (resource == "root").then_some(Self::Root(account))
         };
         let user = || {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::{InvalidIdentifier, Region};
 
 /// The domain of AWS's own services.
-const AWS: &str = ".amazonaws.com";
+const AWS_DOMAIN: &str = ".amazonaws.com";
 
 /// The name of a service principal, such as `s3.amazonaws.com`: a lower-case DNS name with at least
 /// two labels and at most 128 characters.
@@ -33,7 +33,7 @@ impl ServiceName {
     }
 
     fn split(&self) -> (&str, &str) {
-        let end = self.0.strip_suffix(AWS).map(str::len).or_else(|| self.0.find('.'));
+        let end = self.0.strip_suffix(AWS_DOMAIN).map(str::len).or_else(|| self.0.find('.'));
         self.0.split_at(end.unwrap_or(self.0.len()))
     }
 }

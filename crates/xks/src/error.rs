@@ -53,7 +53,7 @@ impl ErrorName {
     }
 
     /// Adds a message, which must be printable ASCII and shorter than 512 characters.
-    pub fn because(self, message: &'static str) -> ErrorResponse {
+    pub fn with_message(self, message: &'static str) -> ErrorResponse {
         ErrorResponse { error_name: self, error_message: message }
     }
 }
@@ -69,6 +69,6 @@ pub struct ErrorResponse {
 
 impl From<ErrorName> for ErrorResponse {
     fn from(name: ErrorName) -> Self {
-        name.because(name.meaning())
+        name.with_message(name.meaning())
     }
 }

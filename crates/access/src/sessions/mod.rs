@@ -4,7 +4,7 @@
 //! session in encrypted form, and the secret access key is derived from that token. Each request
 //! checks in its View that the session is still valid.
 
-mod content;
+mod encoding;
 mod token;
 
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use keystead_types::{
     ServiceName, SessionName, UnixMillis, UserId,
 };
 
-pub use token::{MAX_PACKED_BYTES, MAX_TOKEN, PADDING, open, seal};
+pub use token::{MAX_PACKED_BYTES, MAX_TOKEN_LEN, PADDING, open, seal};
 
 /// The content of a session token.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct Session {
     pub holder: Holder,
     /// The access key that signed the original request, even through a chain of sessions. `None` if
     /// a certificate identified the caller.
-    pub issuer: Option<Issuer>,
+    pub issuer: Option<SourceAccessKey>,
     /// The issue time, by the later of the node's clock and the replicated clock.
     pub issued: UnixMillis,
     /// The issue time by the replicated clock only, for comparison with revocation times.
@@ -48,15 +48,15 @@ pub struct Session {
     pub managed_policies: Vec<PolicyId>,
     pub tags: BTreeMap<String, SessionTag>,
     /// The service that uses this session on behalf of its holder.
-    pub via: Option<Via>,
+    pub via: Option<ViaService>,
 }
 
 /// A service that acts on behalf of a principal.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Via {
+pub struct ViaService {
     pub service: ServiceName,
     /// The access key with which the service authenticated.
-    pub issuer: Issuer,
+    pub issuer: SourceAccessKey,
 }
 
 /// The OIDC provider behind a session.
@@ -85,7 +85,7 @@ pub enum Holder {
 
 /// The access key that a session originates from.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Issuer {
+pub struct SourceAccessKey {
     pub id: AccessKeyId,
     /// The log index at which the secret was set. A new key with the same id has another version.
     pub version: u64,
@@ -121,17 +121,17 @@ impl SessionPolicy {
 }
 
 /// The id of role sessions for client certificates, which have no token.
-pub(crate) const NO_TOKEN: [u8; 16] = [0; 16];
+pub(crate) const CERTIFICATE_SESSION_ID: [u8; 16] = [0; 16];
 
 /// The session tag that holds the URI of the client certificate.
-pub(crate) const CERTIFICATE_URI: &str = "x509SAN/URI";
+pub(crate) const CERTIFICATE_URI_TAG: &str = "x509SAN/URI";
 
 impl Session {
     /// Returns the URI in the client certificate, if a certificate started this session.
     pub fn certificate_uri(&self) -> Option<&str> {
-        let is_certificate_session = self.id == NO_TOKEN;
+        let is_certificate_session = self.id == CERTIFICATE_SESSION_ID;
         self.tags
-            .get(CERTIFICATE_URI)
+            .get(CERTIFICATE_URI_TAG)
             .filter(|_| is_certificate_session)
             .map(|tag| tag.value.as_str())
     }
@@ -163,9 +163,10 @@ impl Session {
     fn dependencies_are_valid(&self, view: &View) -> bool {
         let active = |id: AccountId| {
             let account = view.account(id).filter(|account| !account.suspended);
-            account.is_some_and(|account| self.issued_by_replicated_clock >= account.ended_until)
+            account
+                .is_some_and(|account| self.issued_by_replicated_clock >= account.suspension_cutoff)
         };
-        let issued_by = |issuer: &Issuer| {
+        let issued_by = |issuer: &SourceAccessKey| {
             let key = view.credential(&issuer.id);
             key.is_some_and(|key| {
                 key.active && key.version == issuer.version && active(key.account)
@@ -182,7 +183,7 @@ impl Session {
     }
 
     /// Checks that the service has not revoked its forward access sessions since this one began.
-    fn service_is_valid(&self, view: &View, via: &Via) -> bool {
+    fn service_is_valid(&self, view: &View, via: &ViaService) -> bool {
         let key = view.credential(&via.issuer.id);
         let account = key.and_then(|key| view.account(key.account));
         account.is_some_and(|account| {
@@ -238,7 +239,7 @@ impl Session {
         }
         let inline = (!self.policy.is_empty()).then(|| {
             let document = Document::parse(Kind::Identity, &self.policy);
-            let document = document.unwrap_or_else(|_| Document::denying(Kind::Identity));
+            let document = document.unwrap_or_else(|_| Document::deny_all(Kind::Identity));
             SessionPolicy {
                 name: "session".to_owned(),
                 document: SessionDocument::Inline(document),
@@ -252,7 +253,7 @@ impl Session {
                 },
                 None => SessionPolicy {
                     name: id.to_string(),
-                    document: SessionDocument::Inline(Document::denying(Kind::Identity)),
+                    document: SessionDocument::Inline(Document::deny_all(Kind::Identity)),
                 },
             });
         inline.into_iter().chain(managed_policies).collect()

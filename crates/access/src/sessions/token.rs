@@ -8,21 +8,21 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use keystead_api::{Error, messages};
 use keystead_crypto::keyring::{Keyring, Purpose};
-use keystead_region::region::unreadable;
+use keystead_region::region::decryption_error;
 use keystead_types::AccessKeyId;
 use zeroize::Zeroizing;
 
-use super::{Session, content};
+use super::{Session, encoding};
 
 /// The maximum size of the session policies and tags in a token, in bytes.
 pub const MAX_PACKED_BYTES: usize = 4096;
 
 /// The associated data that distinguishes session tokens from other tokens.
-const BINDING: &[u8] = b"session token";
+const AAD: &[u8] = b"session token";
 
 /// The maximum length of a token in characters, without padding. A token holds the policies and
 /// tags, and less than 1,280 other bytes.
-pub const MAX_TOKEN: usize = (MAX_PACKED_BYTES + 1280) * 4 / 3;
+pub const MAX_TOKEN_LEN: usize = (MAX_PACKED_BYTES + 1280) * 4 / 3;
 
 /// The temporary credentials of a session.
 pub struct Credentials {
@@ -37,11 +37,11 @@ pub struct Credentials {
 /// # Errors
 /// The session is too large for the format, or a cryptographic operation failed.
 pub fn seal(keyring: &Keyring, session: &Session) -> Result<Credentials, Error> {
-    let content = content::write(session).ok_or_else(messages::internal)?;
-    let sealed = keyring.seal_value(Purpose::Token, BINDING, &content);
+    let content = encoding::write(session).ok_or_else(messages::internal)?;
+    let sealed = keyring.seal_value(Purpose::Token, AAD, &content);
     let sealed = sealed.map_err(|_| messages::internal())?;
     let token = URL_SAFE_NO_PAD.encode(&sealed);
-    if token.len() > MAX_TOKEN {
+    if token.len() > MAX_TOKEN_LEN {
         return Err(messages::internal());
     }
     let secret = secret(keyring, &sealed)?;
@@ -58,16 +58,18 @@ pub const PADDING: char = '=';
 pub fn open(keyring: &Keyring, token: &str) -> Result<Option<(Session, Zeroizing<String>)>, Error> {
     let token = token.trim_end_matches(PADDING);
     let opened = || {
-        let sealed = (token.len() <= MAX_TOKEN).then(|| URL_SAFE_NO_PAD.decode(token).ok())??;
-        let content = keyring.open_value(Purpose::Token, BINDING, &sealed).ok()?;
-        Some((content::read(&content)?, sealed))
+        let sealed =
+            (token.len() <= MAX_TOKEN_LEN).then(|| URL_SAFE_NO_PAD.decode(token).ok())??;
+        let content = keyring.open_value(Purpose::Token, AAD, &sealed).ok()?;
+        Some((encoding::read(&content)?, sealed))
     };
     let Some((session, sealed)) = opened() else { return Ok(None) };
     Ok(Some((session, secret(keyring, &sealed)?)))
 }
 
 fn secret(keyring: &Keyring, sealed: &[u8]) -> Result<Zeroizing<String>, Error> {
-    let secret = keyring.session_secret(sealed).map_err(|_| unreadable("a session's secret"))?;
+    let secret =
+        keyring.session_secret(sealed).map_err(|_| decryption_error("a session's secret"))?;
     Ok(STANDARD.encode(*secret).into())
 }
 
@@ -83,7 +85,7 @@ impl Session {
     /// Returns the size of the policies and tags, which [`MAX_PACKED_BYTES`] limits; `None` if they
     /// do not fit the format.
     pub fn packed_bytes(&self) -> Option<usize> {
-        content::packed(self).map(|packed| packed.len())
+        encoding::encode_policies_and_tags(self).map(|packed| packed.len())
     }
 }
 
@@ -95,7 +97,7 @@ mod tests {
     use keystead_types::{AccountId, UnixMillis};
 
     use super::*;
-    use crate::sessions::{Holder, Issuer, Provider, SessionTag, Via};
+    use crate::sessions::{Holder, Provider, SessionTag, SourceAccessKey, ViaService};
 
     fn keyring() -> Keyring {
         Keyring::new(&RootKey::generate().unwrap()).unwrap()
@@ -107,7 +109,10 @@ mod tests {
             id: [7; 16],
             account: AccountId::from_number(111_122_223_333).unwrap(),
             holder,
-            issuer: Some(Issuer { id: "AKIAIOSFODNN7EXAMPLE".parse().unwrap(), version: 9 }),
+            issuer: Some(SourceAccessKey {
+                id: "AKIAIOSFODNN7EXAMPLE".parse().unwrap(),
+                version: 9,
+            }),
             issued: UnixMillis(1),
             issued_by_replicated_clock: UnixMillis(2),
             expires: UnixMillis(3),
@@ -132,15 +137,15 @@ mod tests {
         Some(Provider { id, arn: arn.parse().unwrap() })
     }
 
-    fn of_role() -> Session {
+    fn role_session() -> Session {
         let id = "AROAQ3EGVXKZ7N2YH5W40".parse().unwrap();
         session(Holder::Role { id, session: "ci-1".parse().unwrap() })
     }
 
     fn forwarded() -> Session {
-        let issuer = Issuer { id: "AKIAIOSFODNN7SERVICE".parse().unwrap(), version: 4 };
+        let issuer = SourceAccessKey { id: "AKIAIOSFODNN7SERVICE".parse().unwrap(), version: 4 };
         let service = "s3.amazonaws.com".parse().unwrap();
-        Session { via: Some(Via { service, issuer }), ..of_role() }
+        Session { via: Some(ViaService { service, issuer }), ..role_session() }
     }
 
     #[test]
@@ -149,8 +154,8 @@ mod tests {
         let user = Holder::User("AIDAQ3EGVXKZ7N2YH5W40".parse().unwrap());
         let plain = Session { issuer: None, chained: false, ..session(Holder::Root) };
         let subject = "system:serviceaccount:a:b".to_owned();
-        let federated = Session { provider: provider(), subject, ..of_role() };
-        for session in [of_role(), session(user), plain, federated, forwarded()] {
+        let federated = Session { provider: provider(), subject, ..role_session() };
+        for session in [role_session(), session(user), plain, federated, forwarded()] {
             let made = seal(&keyring, &session).unwrap();
             let (opened, secret) = open(&keyring, &made.token).unwrap().unwrap();
             assert_eq!(opened, session);
@@ -163,7 +168,7 @@ mod tests {
     #[test]
     fn each_token_has_its_own_secret_access_key() {
         let keyring = keyring();
-        let [one, two] = [(); 2].map(|()| seal(&keyring, &of_role()).unwrap());
+        let [one, two] = [(); 2].map(|()| seal(&keyring, &role_session()).unwrap());
         assert_ne!(one.token, two.token);
         assert_ne!(one.secret, two.secret);
     }
@@ -171,7 +176,7 @@ mod tests {
     #[test]
     fn tampered_truncated_and_foreign_tokens_are_rejected() {
         let keyring = keyring();
-        let token = seal(&keyring, &of_role()).unwrap().token;
+        let token = seal(&keyring, &role_session()).unwrap().token;
         for at in 0..token.len() {
             let mut bytes = token.clone().into_bytes();
             bytes[at] = if bytes[at] == b'A' { b'B' } else { b'A' };
@@ -182,28 +187,28 @@ mod tests {
         assert!(open(&self::keyring(), &token).unwrap().is_none());
         let other = keyring.seal_value(Purpose::Token, b"grant token", b"x").unwrap();
         assert!(open(&keyring, &URL_SAFE_NO_PAD.encode(other)).unwrap().is_none());
-        assert!(open(&keyring, &"A".repeat(MAX_TOKEN + 1)).unwrap().is_none());
+        assert!(open(&keyring, &"A".repeat(MAX_TOKEN_LEN + 1)).unwrap().is_none());
     }
 
     #[test]
     fn malformed_session_encodings_are_rejected() {
-        let content = content::write(&forwarded()).unwrap();
-        assert_eq!(content::read(&content), Some(forwarded()));
+        let content = encoding::write(&forwarded()).unwrap();
+        assert_eq!(encoding::read(&content), Some(forwarded()));
         for length in 0..content.len() {
-            assert_eq!(content::read(&content[..length]), None, "{length}");
+            assert_eq!(encoding::read(&content[..length]), None, "{length}");
         }
-        assert_eq!(content::read(&[&content[..], b"\0"].concat()), None);
+        assert_eq!(encoding::read(&[&content[..], b"\0"].concat()), None);
         // An unknown version and an unknown flag are both rejected.
         for at in [0, 1] {
             let mut changed = content.clone();
             changed[at] |= 0x80;
-            assert_eq!(content::read(&changed), None);
+            assert_eq!(encoding::read(&changed), None);
         }
     }
 
     #[test]
     fn largest_session_fits_the_token_size_limit() {
-        let mut session = of_role();
+        let mut session = role_session();
         let name = "x".repeat(64);
         if let Holder::Role { session, .. } = &mut session.holder {
             *session = name.parse().unwrap();
@@ -214,6 +219,6 @@ mod tests {
         session.policy = "x".repeat(MAX_PACKED_BYTES - rest);
         assert_eq!(session.packed_bytes(), Some(MAX_PACKED_BYTES));
         let made = seal(&keyring(), &session).unwrap();
-        assert!(made.token.len() <= MAX_TOKEN);
+        assert!(made.token.len() <= MAX_TOKEN_LEN);
     }
 }

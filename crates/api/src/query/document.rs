@@ -3,12 +3,11 @@
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// The characters to percent-encode: all but the unreserved ones of RFC 3986.
-const NOT_UNRESERVED: &AsciiSet =
-    &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+const ENCODE_SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// URL-encodes a policy document (RFC 3986), as IAM does in its responses.
 pub fn encode_document(document: &str) -> String {
-    utf8_percent_encode(document, NOT_UNRESERVED).to_string()
+    utf8_percent_encode(document, ENCODE_SET).to_string()
 }
 
 #[cfg(test)]

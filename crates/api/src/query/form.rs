@@ -17,23 +17,23 @@ pub(super) struct Node<'a> {
     /// The value of the parameter whose name is exactly the prefix.
     text: Option<&'a str>,
     /// The other parameters: the rest of each name, and the value.
-    below: Vec<(&'a str, &'a str)>,
+    descendants: Vec<(&'a str, &'a str)>,
 }
 
 impl<'a> Node<'a> {
     /// Returns the node that holds all parameters of a request.
     pub(super) fn root(params: &'a Params) -> Self {
-        Self { text: None, below: params.iter().collect() }
+        Self { text: None, descendants: params.iter().collect() }
     }
 
     /// Groups the parameters by the next segment of their names. Unread nodes are never split.
     fn children(self) -> BTreeMap<&'a str, Node<'a>> {
         let mut children: BTreeMap<_, Node<'a>> = BTreeMap::new();
-        for (name, value) in self.below {
+        for (name, value) in self.descendants {
             match name.split_once('.') {
                 None => children.entry(name).or_default().text = Some(value),
                 Some((first, rest)) => {
-                    children.entry(first).or_default().below.push((rest, value));
+                    children.entry(first).or_default().descendants.push((rest, value));
                 }
             }
         }
@@ -43,7 +43,7 @@ impl<'a> Node<'a> {
     /// Returns the value of a node that has no children.
     fn leaf(self) -> Result<&'a str, Malformed> {
         match self.text {
-            Some(text) if self.below.is_empty() => Ok(text),
+            Some(text) if self.descendants.is_empty() => Ok(text),
             _ => Err(Malformed(None)),
         }
     }
@@ -51,7 +51,7 @@ impl<'a> Node<'a> {
     /// Returns the items of a list. An empty list is sent as a parameter without a value.
     fn items(self) -> Result<Vec<Node<'a>>, Malformed> {
         match self.text {
-            Some("") if self.below.is_empty() => return Ok(Vec::new()),
+            Some("") if self.descendants.is_empty() => return Ok(Vec::new()),
             Some(_) => return Err(Malformed(None)),
             None => {}
         }

@@ -107,7 +107,7 @@ pub fn has_memberships() -> Fault {
 }
 
 /// An AWS managed policy, which cannot be changed.
-pub fn aws_policy(arn: impl Display) -> Fault {
+pub fn aws_policy_unmodifiable(arn: impl Display) -> Fault {
     let text = format!("Policy {arn} is managed by AWS and cannot be changed.");
     Fault::new(FaultCode::UnmodifiableEntity, text)
 }
@@ -149,18 +149,18 @@ pub fn policy_has_versions() -> Fault {
 }
 
 /// The default version of a managed policy cannot be deleted.
-pub fn default_version() -> Fault {
+pub fn cannot_delete_default_version() -> Fault {
     conflict("Cannot delete the default version of a policy.")
 }
 
 /// The request would exceed a quota, such as `AccessKeysPerUser`.
 pub fn quota_exceeded(quota: &str, limit: impl Display) -> Fault {
-    limited(format!("Cannot exceed quota for {quota}: {limit}"))
+    limit_exceeded(format!("Cannot exceed quota for {quota}: {limit}"))
 }
 
 /// The managed policy would have too many versions.
 pub fn too_many_versions(limit: impl Display) -> Fault {
-    limited(format!(
+    limit_exceeded(format!(
         "A managed policy can have up to {limit} versions. Before you create a new version, you \
          must delete an existing version."
     ))
@@ -168,12 +168,12 @@ pub fn too_many_versions(limit: impl Display) -> Fault {
 
 /// The inline policies of an entity, such as `user bob`, would be too large.
 pub fn inline_policies_too_large(entity: impl Display, limit: impl Display) -> Fault {
-    limited(format!("Maximum policy size of {limit} bytes exceeded for {entity}"))
+    limit_exceeded(format!("Maximum policy size of {limit} bytes exceeded for {entity}"))
 }
 
 /// The user, role or policy would have too many tags.
 pub fn too_many_tags() -> Fault {
-    limited("The number of tags has reached the maximum limit.".to_owned())
+    limit_exceeded("The number of tags has reached the maximum limit.".to_owned())
 }
 
 /// Two tags have the same key, ignoring case.
@@ -253,7 +253,7 @@ pub fn root_cannot_assume_role() -> Fault {
 }
 
 /// A request that a service forwarded cannot be authenticated.
-pub fn forwarded_request(why: impl Display) -> Fault {
+pub fn invalid_forwarded_request(why: impl Display) -> Fault {
     let text = format!("The forwarded request is not authentic: {why}");
     Fault::new(FaultCode::InvalidForwardedRequest, text)
 }
@@ -387,7 +387,7 @@ fn conflict(text: &'static str) -> Fault {
     Fault::new(FaultCode::DeleteConflict, text)
 }
 
-fn limited(text: String) -> Fault {
+fn limit_exceeded(text: String) -> Fault {
     Fault::new(FaultCode::LimitExceeded, text)
 }
 

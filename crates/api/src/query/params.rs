@@ -14,7 +14,7 @@ const MAX_PARAMS: usize = 1000;
 /// Longest name of a parameter, in bytes.
 const MAX_NAME_BYTES: usize = 256;
 /// The maximum number of characters of a name that an error quotes.
-const MAX_SHOWN: usize = 64;
+const MAX_QUOTED_CHARS: usize = 64;
 
 /// Why a body is not a valid form.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -89,7 +89,9 @@ pub fn parse(body: &[u8]) -> Result<Params, FormError> {
         match params.entry(name) {
             Entry::Vacant(slot) => slot.insert(decode(value)?),
             Entry::Occupied(slot) => {
-                return Err(FormError::Repeated(slot.key().chars().take(MAX_SHOWN).collect()));
+                return Err(FormError::Repeated(
+                    slot.key().chars().take(MAX_QUOTED_CHARS).collect(),
+                ));
             }
         };
     }

@@ -26,7 +26,7 @@ pub fn decode<M: Message>(params: &Params) -> Result<M, Fault> {
             return Err(Fault::new(FaultCode::MalformedInput, text));
         }
     };
-    refuse_violations(&message, violations).map(|()| message)
+    check_constraints(&message, violations).map(|()| message)
 }
 
 /// Validates a message that was not read from parameters.
@@ -34,10 +34,10 @@ pub fn decode<M: Message>(params: &Params) -> Result<M, Fault> {
 /// # Errors
 /// `ValidationError` with every violated constraint.
 pub fn check<M: Message>(message: &M) -> Result<(), Fault> {
-    refuse_violations(message, Violations::new(Wire::AwsJson))
+    check_constraints(message, Violations::new(Wire::AwsJson))
 }
 
-fn refuse_violations<M: Message>(message: &M, mut violations: Violations) -> Result<(), Fault> {
+fn check_constraints<M: Message>(message: &M, mut violations: Violations) -> Result<(), Fault> {
     validate(message, &mut violations);
     match violations.into_text() {
         Some(text) => Err(Fault::new(FaultCode::ValidationError, text)),
@@ -46,18 +46,18 @@ fn refuse_violations<M: Message>(message: &M, mut violations: Violations) -> Res
 }
 
 /// Empty messages for which AWS still sends an `<ActionResult>`, which its clients expect.
-pub const WRAPPED_EMPTY: [&str; 1] = ["UpdateRoleResponse"];
+pub const EMPTY_RESULT_RESPONSES: [&str; 1] = ["UpdateRoleResponse"];
 
 /// Encodes `<ActionResponse>` with the request id, and with `<ActionResult>` if the message has
-/// members or is in [`WRAPPED_EMPTY`]. Members that are not set are left out.
+/// members or is in [`EMPTY_RESULT_RESPONSES`]. Members that are not set are left out.
 pub fn encode<M: Message>(action: &str, namespace: &str, request_id: &str, message: &M) -> String {
     let write = |xml: &mut Xml| write_elements(message, xml);
-    reply(action, namespace, request_id, is_wrapped::<M>().then_some(write))
+    reply(action, namespace, request_id, has_result_element::<M>().then_some(write))
 }
 
-fn is_wrapped<M: Message>() -> bool {
+fn has_result_element<M: Message>() -> bool {
     let shape = M::shape();
-    !shape.members.is_empty() || WRAPPED_EMPTY.contains(&shape.name)
+    !shape.members.is_empty() || EMPTY_RESULT_RESPONSES.contains(&shape.name)
 }
 
 /// The response format that the client asked for.
@@ -82,7 +82,7 @@ impl Format {
             return encode(action, namespace, request_id, message);
         }
         let mut reply = serde_json::Map::new();
-        if is_wrapped::<M>() {
+        if has_result_element::<M>() {
             let result = serde_json::to_value(message).unwrap_or_default();
             reply.insert(format!("{action}Result"), result);
         }

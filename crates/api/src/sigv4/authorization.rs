@@ -1,7 +1,7 @@
 //! Parses and checks the `Authorization` header and the related date and session token headers.
 
 use super::date::{AmzDate, format_basic};
-use super::rejection::{MAX_SIGNED_HEADERS, shortened};
+use super::rejection::{MAX_SIGNED_HEADERS, truncate_for_error};
 use super::{
     ALGORITHM, ExpectedScope, MAX_SKEW_SECONDS, Presigned, Rejection, Request, TERMINATOR,
 };
@@ -42,9 +42,9 @@ pub struct Authorization<'a> {
 /// # Errors
 /// The `Authorization` header or the date is missing or malformed.
 pub fn parse<'a>(request: &Request<'a>) -> Result<Authorization<'a>, Rejection> {
-    let header = single(request.headers, "authorization", MAX_HEADER_BYTES)?;
+    let header = single_header(request.headers, "authorization", MAX_HEADER_BYTES)?;
     match (request.presigned, header) {
-        (Some(presigned), None) => return in_query(presigned),
+        (Some(presigned), None) => return parse_presigned(presigned),
         (Some(_), Some(_)) => return Err(Rejection::SignedTwice),
         (None, _) if is_presigned(request.query) => return Err(Rejection::Presigned),
         (None, _) => {}
@@ -68,7 +68,7 @@ pub fn parse<'a>(request: &Request<'a>) -> Result<Authorization<'a>, Rejection> 
         service,
         signed_headers: split_signed_headers(signed_headers)?,
         signature,
-        session_token: single(request.headers, "x-amz-security-token", MAX_TOKEN_BYTES)?,
+        session_token: single_header(request.headers, "x-amz-security-token", MAX_TOKEN_BYTES)?,
         date: date.clone(),
         seconds: MAX_SKEW_SECONDS,
     };
@@ -78,7 +78,7 @@ pub fn parse<'a>(request: &Request<'a>) -> Result<Authorization<'a>, Rejection> 
     }
 }
 
-fn in_query(presigned: &Presigned) -> Result<Authorization<'_>, Rejection> {
+fn parse_presigned(presigned: &Presigned) -> Result<Authorization<'_>, Rejection> {
     let [access_key_id, scope_date, region, service, terminator] =
         split_credential(&presigned.credential)?;
     if terminator != TERMINATOR {
@@ -140,7 +140,7 @@ impl Authorization<'_> {
         }
         if self.scope_date != self.date.day() {
             return Err(Rejection::WrongScopeDate {
-                scope: shortened(self.scope_date),
+                scope: truncate_for_error(self.scope_date),
                 day: self.date.day().to_owned(),
                 date: self.date.text.clone(),
             });
@@ -193,7 +193,7 @@ impl<'a> Parameters<'a> {
         }
         if algorithm != ALGORITHM {
             // Do not quote the rest of the header: with another scheme it may be a password.
-            return Err(Rejection::UnsupportedAlgorithm(shortened(algorithm)));
+            return Err(Rejection::UnsupportedAlgorithm(truncate_for_error(algorithm)));
         }
         let mut parameters = Self::default();
         for part in rest.split(',').map(str::trim).filter(|part| !part.is_empty()) {
@@ -202,10 +202,10 @@ impl<'a> Parameters<'a> {
                 "Credential" => &mut parameters.credential,
                 "SignedHeaders" => &mut parameters.signed_headers,
                 "Signature" => &mut parameters.signature,
-                _ => return Err(Rejection::UnexpectedParameter(shortened(name))),
+                _ => return Err(Rejection::UnexpectedParameter(truncate_for_error(name))),
             };
             if slot.is_some() {
-                return Err(Rejection::UnexpectedParameter(shortened(name)));
+                return Err(Rejection::UnexpectedParameter(truncate_for_error(name)));
             }
             // An empty value counts as missing, but the parameter still must not be repeated.
             *slot = Some(value);
@@ -250,7 +250,7 @@ fn is_presigned(query: &str) -> bool {
 }
 
 /// Returns the text of a header that may occur at most once.
-fn single<'a>(
+fn single_header<'a>(
     headers: &'a HeaderMap,
     name: &'static str,
     max_bytes: usize,
@@ -267,11 +267,11 @@ fn single<'a>(
 }
 
 fn request_date(headers: &HeaderMap) -> Result<Option<AmzDate>, Rejection> {
-    let malformed = |text: &str| Rejection::MalformedDate(shortened(text));
-    if let Some(text) = single(headers, AmzDate::HEADER, MAX_HEADER_BYTES)? {
+    let malformed = |text: &str| Rejection::MalformedDate(truncate_for_error(text));
+    if let Some(text) = single_header(headers, AmzDate::HEADER, MAX_HEADER_BYTES)? {
         return AmzDate::from_amz_date(text).map(Some).ok_or_else(|| malformed(text));
     }
-    match single(headers, "date", MAX_HEADER_BYTES)? {
+    match single_header(headers, "date", MAX_HEADER_BYTES)? {
         Some(text) => AmzDate::from_http_date(text).map(Some).ok_or_else(|| malformed(text)),
         None => Ok(None),
     }

@@ -65,14 +65,13 @@ pub fn string_to_sign(date: &AmzDate, scope: &str, hash: &str) -> String {
 }
 
 /// The characters to percent-encode: all but the unreserved ones of RFC 3986.
-const NOT_UNRESERVED: &AsciiSet =
-    &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+const ENCODE_SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-const NOT_IN_PATH: &AsciiSet = &NOT_UNRESERVED.remove(b'/');
+const PATH_ENCODE_SET: &AsciiSet = &ENCODE_SET.remove(b'/');
 
 fn push_path(out: &mut Vec<u8>, path: &str, rule: PathRule) {
     let encoded = |part: &str, out: &mut Vec<u8>| {
-        for piece in percent_encode(part.as_bytes(), NOT_IN_PATH) {
+        for piece in percent_encode(part.as_bytes(), PATH_ENCODE_SET) {
             out.extend_from_slice(piece.as_bytes());
         }
     };
@@ -104,7 +103,7 @@ fn push_path(out: &mut Vec<u8>, path: &str, rule: PathRule) {
 fn push_query(out: &mut Vec<u8>, query: &str) {
     let encoded = |part: &str| {
         let decoded: Vec<u8> = percent_decode(part.as_bytes()).collect();
-        percent_encode(&decoded, NOT_UNRESERVED).to_string()
+        percent_encode(&decoded, ENCODE_SET).to_string()
     };
     let mut pairs: Vec<(String, String)> = query
         .split('&')

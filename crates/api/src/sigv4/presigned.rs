@@ -6,11 +6,11 @@ use super::{ALGORITHM, Rejection};
 use crate::query::Params;
 
 /// The maximum lifetime of a presigned request, in seconds.
-const MAX_SECONDS: i64 = 15 * 60;
+const MAX_LIFETIME_SECONDS: i64 = 15 * 60;
 
-/// The action whose signature is valid for `MAX_SECONDS` regardless of `X-Amz-Expires`. AWS behaves
+/// The action whose signature is valid for `MAX_LIFETIME_SECONDS` regardless of `X-Amz-Expires`. AWS behaves
 /// this way, and token generators rely on it.
-const IDENTITY: &str = "GetCallerIdentity";
+const GET_CALLER_IDENTITY: &str = "GetCallerIdentity";
 
 /// The signature parameters of a query string.
 #[derive(Clone)]
@@ -34,19 +34,21 @@ impl Presigned {
         let needed = |name: &'static str| params.get(name).ok_or(Rejection::MissingInQuery(name));
         let algorithm = needed("X-Amz-Algorithm")?;
         if algorithm != ALGORITHM {
-            return Err(Rejection::UnsupportedAlgorithm(super::rejection::shortened(algorithm)));
+            return Err(Rejection::UnsupportedAlgorithm(super::rejection::truncate_for_error(
+                algorithm,
+            )));
         }
         let date = needed("X-Amz-Date")?;
-        let malformed = || Rejection::MalformedDate(super::rejection::shortened(date));
-        let asked = needed("X-Amz-Expires")?.parse().unwrap_or(0).clamp(0, MAX_SECONDS);
-        let is_identity = params.get("Action") == Some(IDENTITY);
+        let malformed = || Rejection::MalformedDate(super::rejection::truncate_for_error(date));
+        let asked = needed("X-Amz-Expires")?.parse().unwrap_or(0).clamp(0, MAX_LIFETIME_SECONDS);
+        let is_identity = params.get("Action") == Some(GET_CALLER_IDENTITY);
         Ok(Some(Self {
             credential: needed("X-Amz-Credential")?.to_owned(),
             signed_headers: needed("X-Amz-SignedHeaders")?.to_owned(),
             signature: signature.to_owned(),
             session_token: params.get("X-Amz-Security-Token").map(str::to_owned),
             date: AmzDate::from_amz_date(date).ok_or_else(malformed)?,
-            seconds: if is_identity { MAX_SECONDS } else { asked },
+            seconds: if is_identity { MAX_LIFETIME_SECONDS } else { asked },
         }))
     }
 

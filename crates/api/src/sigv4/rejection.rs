@@ -9,7 +9,7 @@ use thiserror::Error;
 /// The maximum number of signed headers, which is more than any client sends.
 pub(super) const MAX_SIGNED_HEADERS: usize = 100;
 /// The maximum number of characters of client input that an error quotes.
-const MAX_SHOWN: usize = 256;
+const MAX_QUOTED_CHARS: usize = 256;
 
 /// Why a request's signature is rejected. The `Display` text is sent to the client.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -91,7 +91,7 @@ pub enum Rejection {
         date: String,
     },
     /// The signature is too old. The three dates are in ISO 8601 basic form.
-    #[error("Signature expired: {signed} is now earlier than {limit} ({now} - {})", span(*.seconds))]
+    #[error("Signature expired: {signed} is now earlier than {limit} ({now} - {})", format_duration(*.seconds))]
     Expired {
         /// The date of the signature.
         signed: String,
@@ -203,16 +203,16 @@ impl From<Rejection> for Error {
 
 impl From<AbsentHeader> for Rejection {
     fn from(AbsentHeader(name): AbsentHeader) -> Self {
-        Self::SignedHeaderAbsent(shortened(&name))
+        Self::SignedHeaderAbsent(truncate_for_error(&name))
     }
 }
 
 /// Formats a duration as AWS does.
-fn span(seconds: i64) -> String {
+fn format_duration(seconds: i64) -> String {
     if seconds % 60 == 0 { format!("{} min.", seconds / 60) } else { format!("{seconds} sec.") }
 }
 
 /// Truncates client input for an error message. The input is always ASCII.
-pub(super) fn shortened(text: &str) -> String {
-    text.chars().take(MAX_SHOWN).collect()
+pub(super) fn truncate_for_error(text: &str) -> String {
+    text.chars().take(MAX_QUOTED_CHARS).collect()
 }

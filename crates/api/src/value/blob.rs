@@ -32,10 +32,10 @@ impl Value for Bytes {
     }
 
     fn check(&self, shape: &ValueShape, violations: &mut Violations) {
-        violations.length(shape, self.len(), None);
+        violations.check_length(shape, self.len(), None);
     }
 
-    fn show(&self, _: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_debug(&self, _: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("***")
     }
 }

@@ -47,7 +47,7 @@ impl<V: Value> Value for Vec<V> {
         if violations.exceeds_item_limit(self.len(), MAX_ITEMS) {
             return;
         }
-        violations.length(shape, self.len(), None);
+        violations.check_length(shape, self.len(), None);
         let shape = item(shape);
         for (index, value) in self.iter().enumerate() {
             violations.enter_item(index);
@@ -56,7 +56,7 @@ impl<V: Value> Value for Vec<V> {
         }
     }
 
-    fn show(&self, shape: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_debug(&self, shape: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.iter().map(|value| DebugValue(value, item(shape)))).finish()
     }
 
@@ -93,11 +93,11 @@ impl Value for BTreeMap<String, String> {
 
     fn check(&self, shape: &ValueShape, violations: &mut Violations) {
         if !violations.exceeds_item_limit(self.len(), MAX_PAIRS) {
-            violations.length(shape, self.len(), None);
+            violations.check_length(shape, self.len(), None);
         }
     }
 
-    fn show(&self, _: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_debug(&self, _: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(self, f)
     }
 }

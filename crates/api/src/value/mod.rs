@@ -101,7 +101,7 @@ pub trait Value: Sized {
     fn check(&self, shape: &ValueShape, violations: &mut Violations);
 
     /// Formats the value for `Debug`, without any hidden part.
-    fn show(&self, shape: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result;
+    fn fmt_debug(&self, shape: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result;
 
     /// Normalises a value decoded from protobuf to match JSON decoding. Returns `false` if the
     /// value means that the member is absent, as an enum's 0 does.
@@ -195,6 +195,6 @@ struct DebugValue<'a, V>(&'a V, &'a ValueShape);
 
 impl<V: Value> fmt::Debug for DebugValue<'_, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.1.hidden() { f.write_str("***") } else { self.0.show(self.1, f) }
+        if self.1.hidden() { f.write_str("***") } else { self.0.fmt_debug(self.1, f) }
     }
 }

@@ -33,12 +33,12 @@ impl Value for String {
 
     fn check(&self, shape: &ValueShape, violations: &mut Violations) {
         if shape.min.is_some() || shape.max.is_some() {
-            violations.length(shape, self.chars().count(), Some(self));
+            violations.check_length(shape, self.chars().count(), Some(self));
         }
-        violations.pattern(shape, self);
+        violations.check_pattern(shape, self);
     }
 
-    fn show(&self, _: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_debug(&self, _: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(self, f)
     }
 }
@@ -62,7 +62,7 @@ impl Value for bool {
 
     fn check(&self, _: &ValueShape, _: &mut Violations) {}
 
-    fn show(&self, _: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_debug(&self, _: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(self, f)
     }
 }
@@ -103,7 +103,7 @@ impl Value for i32 {
         }
     }
 
-    fn show(&self, shape: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_debug(&self, shape: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match shape.kind {
             Kind::Enum(of) => match of().text(*self) {
                 Some(text) => f.write_str(text),

@@ -77,7 +77,7 @@ impl<M: Members> Value for M {
         validate(self, violations);
     }
 
-    fn show(&self, _: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_debug(&self, _: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         debug_object(self, f)
     }
 

@@ -14,9 +14,9 @@ use crate::shape::ValueShape;
 use crate::violations::Violations;
 
 /// 0001-01-01T00:00:00Z, the earliest `google.protobuf.Timestamp`.
-const FIRST: i64 = -62_135_596_800;
+const MIN_SECONDS: i64 = -62_135_596_800;
 /// 9999-12-31T23:59:59Z, the latest `google.protobuf.Timestamp`.
-const LAST: i64 = 253_402_300_799;
+const MAX_SECONDS: i64 = 253_402_300_799;
 
 impl Value for Timestamp {
     fn read<'de, D: Deserializer<'de>>(
@@ -44,19 +44,19 @@ impl Value for Timestamp {
 
     fn check(&self, _: &ValueShape, violations: &mut Violations) {
         let valid_nanos = (0..1_000_000_000).contains(&self.nanos);
-        if !valid_nanos || !(FIRST..=LAST).contains(&self.seconds) {
-            violations.timestamp();
+        if !valid_nanos || !(MIN_SECONDS..=MAX_SECONDS).contains(&self.seconds) {
+            violations.invalid_timestamp();
         }
     }
 
-    fn show(&self, _: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_debug(&self, _: &ValueShape, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{:09}", self.seconds, self.nanos)
     }
 }
 
 /// Formats seconds like `2026-11-24T13:00:00Z`, clamped to the range of a timestamp.
 fn iso8601(seconds: i64) -> String {
-    let utc = OffsetDateTime::from_unix_timestamp(seconds.clamp(FIRST, LAST))
+    let utc = OffsetDateTime::from_unix_timestamp(seconds.clamp(MIN_SECONDS, MAX_SECONDS))
         .expect("invariant: every second of these years has a date");
     let (date, (hour, minute, second)) = (utc.date(), utc.to_hms());
     format!("{date}T{hour:02}:{minute:02}:{second:02}Z")
@@ -70,7 +70,7 @@ struct EpochSeconds<'a> {
 impl EpochSeconds<'_> {
     fn at_millis<E: de::Error>(self, millis: i128) -> Result<Timestamp, E> {
         let seconds = i64::try_from(millis.div_euclid(1000)).unwrap_or(i64::MAX);
-        if !(FIRST..=LAST).contains(&seconds) {
+        if !(MIN_SECONDS..=MAX_SECONDS).contains(&seconds) {
             return Err(self.violations.fail("Timestamp out of range"));
         }
         let nanos = i32::try_from(millis.rem_euclid(1000) * 1_000_000).unwrap_or_default();

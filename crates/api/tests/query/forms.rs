@@ -143,7 +143,7 @@ fn read<I: Message + PartialEq>(params: &Params) {
     }
 }
 
-const STEPS: [&str; 22] = [
+const NAME_SEGMENTS: [&str; 22] = [
     "member",
     "member",
     "member",
@@ -170,8 +170,8 @@ const STEPS: [&str; 22] = [
 
 #[test]
 fn arbitrary_forms_decode_or_return_a_client_error() {
-    let name =
-        proptest::collection::vec(select(&STEPS[..]), 1..7).prop_map(|steps| steps.join("."));
+    let name = proptest::collection::vec(select(&NAME_SEGMENTS[..]), 1..7)
+        .prop_map(|steps| steps.join("."));
     let text =
         prop_oneof![select(vec!["", "a", "1", "true", "-0", "1e9"]), Just("\u{0}\u{10ffff}")];
     let pairs = proptest::collection::btree_map(name, text.prop_map(str::to_owned), 0..12);

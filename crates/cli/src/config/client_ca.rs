@@ -5,7 +5,7 @@ use keystead_server::{ClientAuthority, Workload};
 use keystead_types::{AccountId, IamArn};
 use toml::{Table, Value};
 
-use super::read::{Reader, texts};
+use super::read::{Reader, string_list};
 
 /// Reads all `[[client_ca]]` tables.
 pub fn authorities(read: &Reader) -> Result<Vec<ClientAuthority>> {
@@ -16,7 +16,7 @@ fn authority(table: &Table) -> Result<ClientAuthority> {
     let file = table.get("file").and_then(Value::as_str);
     let file = file.context("client_ca.file is missing")?.into();
     let accounts = table.get("accounts").context("client_ca.accounts is missing")?;
-    let accounts = texts(accounts, "client_ca.accounts")?;
+    let accounts = string_list(accounts, "client_ca.accounts")?;
     let accounts = accounts
         .iter()
         .map(|account| account.parse().with_context(|| format!("client_ca.accounts: {account:?}")));

@@ -17,7 +17,7 @@ use rustls::RootCertStore;
 use rustls::pki_types::ServerName;
 use toml::Table;
 
-use super::read::{Key, Reader, duration, expand_home, from_environment, texts};
+use super::read::{Key, Reader, duration, expand_home, from_environment, string_list};
 use super::settings::{KEYS, LISTS};
 
 const SECTIONS: [&str; 3] = ["xks_proxy", "hsm", "attestation"];
@@ -52,10 +52,11 @@ impl ExternalConfig {
 
     /// Builds the XKS proxies and HSMs for the key stores of a Region.
     pub fn backends(&self, region: &Region) -> Result<Backends> {
-        let proxies = self.proxies.iter().map(|table| proxy(&Entry("xks_proxy", table), region));
+        let proxies =
+            self.proxies.iter().map(|table| proxy(&NamedTable("xks_proxy", table), region));
         let proxies: Vec<_> = proxies.collect::<Result<_>>()?;
         let hsms: Vec<_> =
-            self.hsms.iter().map(|table| hsm(&Entry("hsm", table))).collect::<Result<_>>()?;
+            self.hsms.iter().map(|table| hsm(&NamedTable("hsm", table))).collect::<Result<_>>()?;
         ensure_unique("xks_proxy.endpoint", proxies.iter().map(|proxy| &proxy.host))?;
         ensure_unique(
             "xks_proxy.vpc_endpoint_service",
@@ -68,11 +69,11 @@ impl ExternalConfig {
     /// Loads the root CAs of attestation documents.
     pub fn attestation(&self) -> Result<Option<Arc<Roots>>> {
         let Some(path) = &self.attestation else { return Ok(None) };
-        Ok(Some(Arc::new(Roots(authorities("attestation.ca_file", path)?.roots))))
+        Ok(Some(Arc::new(Roots(load_root_certs("attestation.ca_file", path)?.roots))))
     }
 }
 
-fn proxy(entry: &Entry<'_>, region: &Region) -> Result<Proxy> {
+fn proxy(entry: &NamedTable<'_>, region: &Region) -> Result<Proxy> {
     let endpoint = entry.required("endpoint")?.to_ascii_lowercase();
     let host = endpoint.trim_end_matches('/').strip_prefix("https://").unwrap_or_default();
     // The value is not shown: it may contain a password.
@@ -85,21 +86,21 @@ fn proxy(entry: &Entry<'_>, region: &Region) -> Result<Proxy> {
         !text.contains('@') && (address.port().is_some() || text == address.host())
     };
     let trusted = match entry.path("ca_file")? {
-        Some(path) => authorities("xks_proxy.ca_file", &path)?,
-        None => roots::of_system(),
+        Some(path) => load_root_certs("xks_proxy.ca_file", &path)?,
+        None => roots::from_system(),
     };
     Ok(Proxy {
         host: host.to_owned(),
         address: address.filter(is_whole).context("xks_proxy.address must be HOST:PORT")?,
         vpc_service: entry.text("vpc_endpoint_service")?.map(str::to_owned),
-        client: PooledClient::new(roots::trusting(trusted)?, Some(name)),
+        client: PooledClient::new(roots::client_config(trusted)?, Some(name)),
         region: region.clone(),
         timeout: entry.timeout(PROXY_TIMEOUT)?,
         accounts: entry.accounts()?,
     })
 }
 
-fn hsm(entry: &Entry<'_>) -> Result<Hsm> {
+fn hsm(entry: &NamedTable<'_>) -> Result<Hsm> {
     let cluster_id = entry.required("cluster_id")?;
     let name = cluster_id.strip_prefix("cluster-").unwrap_or_default();
     let allowed = |letter: char| letter.is_ascii_alphabetic() || ('2'..='7').contains(&letter);
@@ -121,9 +122,9 @@ fn hsm(entry: &Entry<'_>) -> Result<Hsm> {
     })
 }
 
-fn authorities(setting: &str, path: &Path) -> Result<RootCertStore> {
+fn load_root_certs(setting: &str, path: &Path) -> Result<RootCertStore> {
     let failed = || format!("{setting}: cannot read PEM certificates from {}", path.display());
-    roots::of_file(path).with_context(failed)
+    roots::from_file(path).with_context(failed)
 }
 
 fn ensure_unique<'a>(setting: &str, values: impl Iterator<Item = &'a String>) -> Result<()> {
@@ -135,9 +136,9 @@ fn ensure_unique<'a>(setting: &str, values: impl Iterator<Item = &'a String>) ->
 }
 
 /// One table of a TOML array of tables, with the array's name for error messages.
-struct Entry<'a>(&'static str, &'a Table);
+struct NamedTable<'a>(&'static str, &'a Table);
 
-impl Entry<'_> {
+impl NamedTable<'_> {
     fn text(&self, name: &str) -> Result<Option<&str>> {
         let Some(value) = self.1.get(name) else { return Ok(None) };
         let text = value.as_str().with_context(|| format!("{}.{name} must be a text", self.0))?;
@@ -162,7 +163,7 @@ impl Entry<'_> {
     fn accounts(&self) -> Result<Accounts> {
         let name = format!("{}.accounts", self.0);
         let missing = || format!("{name} is missing: list account ids, or write \"*\" for all");
-        let ids = texts(self.1.get("accounts").with_context(missing)?, &name)?;
+        let ids = string_list(self.1.get("accounts").with_context(missing)?, &name)?;
         if ids == ["*"] {
             return Ok(Accounts::All);
         }

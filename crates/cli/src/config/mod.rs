@@ -28,7 +28,7 @@ use keystead_server::{
 };
 use keystead_telemetry::Otlp;
 use keystead_types::{AccountId, Region};
-use read::{Reader, expand_home, from_environment, misspelt, size};
+use read::{Reader, expand_home, from_environment, misspelt_variables, size};
 use settings::{KEYS, LISTS};
 
 pub use external::ExternalConfig;
@@ -44,7 +44,7 @@ const DEFAULT_GRACE: Duration = Duration::from_secs(10);
 const DEFAULT_USE_INTERVAL: Duration = Duration::from_secs(60);
 const DEFAULT_ERASE_WITHIN: Duration = Duration::from_secs(3600);
 const DEFAULT_BACKUP_EVERY: Duration = Duration::from_secs(24 * 3600);
-const DEFAULT_BACKUPS: usize = 7;
+const DEFAULT_BACKUPS_KEPT: usize = 7;
 const DEFAULT_READ_BOUND: Duration = Duration::from_millis(100);
 
 /// A validated configuration.
@@ -149,7 +149,7 @@ impl Config {
     /// Returns warnings about likely mistakes that do not prevent the node from starting.
     pub fn warnings(&self) -> Vec<String> {
         let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-        let mut warnings: Vec<_> = misspelt(KEYS, names)
+        let mut warnings: Vec<_> = misspelt_variables(KEYS, names)
             .into_iter()
             .map(|(name, known)| format!("{name} is not a setting; did you mean {known}?"))
             .collect();
@@ -229,7 +229,7 @@ pub fn path_exists(path: &str) -> bool {
 
 fn backups(read: &Reader) -> Result<Option<BackupConfig>> {
     let every = read.parsed("backup", "every", duration)?.unwrap_or(DEFAULT_BACKUP_EVERY);
-    let keep = read.number("backup", "keep")?.unwrap_or(DEFAULT_BACKUPS);
+    let keep = read.number("backup", "keep")?.unwrap_or(DEFAULT_BACKUPS_KEPT);
     if every.is_zero() || keep == 0 {
         bail!("backup.every and backup.keep must be greater than zero");
     }
@@ -251,8 +251,11 @@ fn backups(read: &Reader) -> Result<Option<BackupConfig>> {
             format!("backup.copy_to: {text:?} is neither s3://BUCKET/PREFIX nor an absolute path")
         })
     };
-    let copies =
-        read.texts("backup", "copy_to")?.into_iter().map(place).collect::<Result<Vec<_>>>()?;
+    let copies = read
+        .string_list("backup", "copy_to")?
+        .into_iter()
+        .map(place)
+        .collect::<Result<Vec<_>>>()?;
     if folder.is_none() && !copies.is_empty() {
         bail!("backup.copy_to needs backup.folder, where the backups are created and tested");
     }
@@ -262,7 +265,7 @@ fn backups(read: &Reader) -> Result<Option<BackupConfig>> {
 fn cluster(read: &Reader) -> Result<ClusterConfig> {
     let cluster = ClusterConfig {
         advertise: read.text("cluster", "advertise")?,
-        seeds: read.texts("cluster", "seeds")?,
+        seeds: read.string_list("cluster", "seeds")?,
         join_secret: read.path("cluster", "join_secret")?,
         expect: read.number("cluster", "expect")?,
         learner: read.flag("cluster", "learner")?,

@@ -10,22 +10,22 @@ use toml::Table;
 use super::read::Reader;
 
 /// The name of the array of tables.
-const LIST: &str = "oidc.issuer";
+const ISSUER_LIST: &str = "oidc.issuer";
 
 /// The default issuer URLs of the Kubernetes API server.
-const KUBERNETES: [&str; 2] =
+const KUBERNETES_ISSUERS: [&str; 2] =
     ["https://kubernetes.default.svc.cluster.local", "https://kubernetes.default.svc"];
 /// The API server's JWKS URL. The one in its discovery document may be unreachable from pods.
-const KUBERNETES_KEYS: &str = "https://kubernetes.default.svc/openid/v1/jwks";
+const KUBERNETES_JWKS_URL: &str = "https://kubernetes.default.svc/openid/v1/jwks";
 /// The directory with a pod's `token` and `ca.crt`.
-const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// Reads the issuers and rejects duplicates.
 pub fn issuers(read: &Reader) -> Result<Vec<IssuerConfig>> {
-    let issuers = read.list(LIST).map(issuer).collect::<Result<Vec<_>>>()?;
+    let issuers = read.list(ISSUER_LIST).map(issuer).collect::<Result<Vec<_>>>()?;
     for (at, one) in issuers.iter().enumerate() {
         if issuers[..at].iter().any(|other| other.issuer == one.issuer) {
-            bail!("{LIST}.url = {:?} is set twice", one.issuer.url());
+            bail!("{ISSUER_LIST}.url = {:?} is set twice", one.issuer.url());
         }
     }
     Ok(issuers)
@@ -35,23 +35,24 @@ fn issuer(table: &Table) -> Result<IssuerConfig> {
     let text = |name: &str| match table.get(name) {
         None => Ok(None),
         Some(value) => {
-            let text = value.as_str().with_context(|| format!("{LIST}.{name} must be a text"));
+            let text =
+                value.as_str().with_context(|| format!("{ISSUER_LIST}.{name} must be a text"));
             text.map(Some)
         }
     };
-    let url = text("url")?.with_context(|| format!("{LIST}.url is missing"))?;
-    let issuer = Issuer::from_url(url).with_context(|| format!("{LIST}.url = {url:?}"))?;
+    let url = text("url")?.with_context(|| format!("{ISSUER_LIST}.url is missing"))?;
+    let issuer = Issuer::from_url(url).with_context(|| format!("{ISSUER_LIST}.url = {url:?}"))?;
     let keys = match (text("jwks_file")?, text("jwks_url")?) {
         (None, None) => KeySource::Discovery,
         (Some(path), None) => KeySource::File(path.into()),
         (None, Some(url)) => KeySource::Url(url.to_owned()),
-        (Some(_), Some(_)) => bail!("{LIST}: set either jwks_file or jwks_url, not both"),
+        (Some(_), Some(_)) => bail!("{ISSUER_LIST}: set either jwks_file or jwks_url, not both"),
     };
     let (ca_file, token_file) = (text("ca_file")?, text("token_file")?);
-    let own = Path::new(SERVICE_ACCOUNT);
+    let own = Path::new(SERVICE_ACCOUNT_DIR);
     let is_usual = keys == KeySource::Discovery && ca_file.is_none() && token_file.is_none();
-    if is_usual && KUBERNETES.contains(&url) && own.exists() {
-        let keys = KeySource::Url(KUBERNETES_KEYS.to_owned());
+    if is_usual && KUBERNETES_ISSUERS.contains(&url) && own.exists() {
+        let keys = KeySource::Url(KUBERNETES_JWKS_URL.to_owned());
         let (ca_file, token_file) = (Some(own.join("ca.crt")), Some(own.join("token")));
         return Ok(IssuerConfig { issuer, keys, ca_file, token_file });
     }

@@ -7,7 +7,7 @@ use super::read::Reader;
 
 /// Reads the trusted proxies. By default there are none.
 pub fn proxies(read: &Reader) -> Result<ProxyOptions> {
-    let trusted = read.texts("proxies", "trusted")?;
+    let trusted = read.string_list("proxies", "trusted")?;
     let trusted = trusted.iter().map(|text| {
         text.parse().with_context(|| {
             format!("proxies.trusted: {text:?} is not an IP address or CIDR range")
@@ -18,13 +18,13 @@ pub fn proxies(read: &Reader) -> Result<ProxyOptions> {
         protocol: read.flag("proxies", "protocol")?,
         forwarded: read.flag("proxies", "forwarded")?,
     };
-    let told = options.protocol || options.forwarded;
+    let forwards_address = options.protocol || options.forwarded;
     ensure!(
-        told || options.trusted.is_empty(),
+        forwards_address || options.trusted.is_empty(),
         "proxies.trusted requires proxies.protocol = true or proxies.forwarded = true"
     );
     ensure!(
-        !told || !options.trusted.is_empty(),
+        !forwards_address || !options.trusted.is_empty(),
         "[proxies] requires proxies.trusted, such as [\"10.0.0.0/8\"]: other clients are not \
         believed"
     );

@@ -76,7 +76,7 @@ mod tests {
         Ok(Config::parse(&format!("{minimal}{more}"), |_| None)?.quotas)
     }
 
-    fn refused(more: &str) -> String {
+    fn parse_error(more: &str) -> String {
         format!("{:#}", parse(more).unwrap_err())
     }
 
@@ -86,10 +86,10 @@ mod tests {
         let small = parse("[quotas]\naliases_per_key = 2\npolicy_size = 900").unwrap();
         assert_eq!((small.resources.aliases_per_key, small.policy_size), (2, 900));
         assert_eq!(small.resources.tags_per_key, 50);
-        assert!(refused("[quotas]\ntags_per_key = 51").contains("between 1 and 50"));
-        assert!(refused("[quotas]\ntags_per_key = 0").contains("between 1 and 50"));
+        assert!(parse_error("[quotas]\ntags_per_key = 51").contains("between 1 and 50"));
+        assert!(parse_error("[quotas]\ntags_per_key = 0").contains("between 1 and 50"));
         assert!(parse("[quotas]\nkeys_per_account = 200000").is_ok());
-        assert!(refused("[quotas]\ntag_per_key = 5").contains("\"quotas.tags_per_key\""));
+        assert!(parse_error("[quotas]\ntag_per_key = 5").contains("\"quotas.tags_per_key\""));
     }
 
     #[test]
@@ -102,12 +102,14 @@ mod tests {
         assert_eq!(of("111122223333").get(Class::Symmetric), 9);
         assert_eq!(of("444455556666").get(Class::Rsa), 7);
         assert_eq!(of("444455556666").get(Class::Ecc), Class::Ecc.default_rate());
-        assert!(refused(&format!("{text}[[request_quota]]\necc = 1")).contains("omit the account"));
+        assert!(
+            parse_error(&format!("{text}[[request_quota]]\necc = 1")).contains("omit the account")
+        );
         let twice = "[[request_quota]]\naccount = \"111122223333\"\n";
-        assert!(refused(&format!("{text}{twice}")).contains("twice"));
-        assert!(refused("[[request_quota]]\nrsa = -1").contains("request_quota.rsa"));
-        assert!(refused("[[request_quota]]\nras = 1").contains("\"request_quota.rsa\""));
-        assert!(refused("[request_quota]\nrsa = 1").contains("[[request_quota]]"));
+        assert!(parse_error(&format!("{text}{twice}")).contains("twice"));
+        assert!(parse_error("[[request_quota]]\nrsa = -1").contains("request_quota.rsa"));
+        assert!(parse_error("[[request_quota]]\nras = 1").contains("\"request_quota.rsa\""));
+        assert!(parse_error("[request_quota]\nrsa = 1").contains("[[request_quota]]"));
     }
 
     #[test]

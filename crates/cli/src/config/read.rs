@@ -22,7 +22,7 @@ pub const SECRET_FILES: [&str; 7] = [
 
 /// Shorter values of `SECRET_FILES` count as file names: redacting them could garble messages.
 const MIN_PASTED_SECRET_LEN: usize = 16;
-const LONGEST_EXTENSION: usize = 8;
+const MAX_EXTENSION_LEN: usize = 8;
 
 /// A setting's section, name and description.
 pub type Key = (&'static str, &'static str, &'static str);
@@ -39,10 +39,10 @@ impl Reader {
         lists: &[Key],
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Self> {
-        let mut table = table(text)?;
+        let mut table = parse_toml(text)?;
         refuse_unknown(&table, keys, lists)?;
-        overlay(&mut table, keys, variable);
-        table.iter().try_for_each(|(name, value)| check_pasted(name, value))?;
+        apply_env_overrides(&mut table, keys, variable);
+        table.iter().try_for_each(|(name, value)| check_pasted_secrets(name, value))?;
         Ok(Self(table))
     }
 
@@ -111,10 +111,10 @@ impl Reader {
     }
 
     /// Returns a list of strings, from an array or from comma-separated values.
-    pub fn texts(&self, section: &str, name: &str) -> Result<Vec<String>> {
+    pub fn string_list(&self, section: &str, name: &str) -> Result<Vec<String>> {
         match self.get(section, name) {
             None => Ok(Vec::new()),
-            Some(value) => texts(value, &full_name(section, name)),
+            Some(value) => string_list(value, &full_name(section, name)),
         }
     }
 
@@ -127,7 +127,7 @@ impl Reader {
 }
 
 /// Parses TOML, ignoring a byte order mark.
-pub fn table(text: &str) -> Result<Table> {
+pub fn parse_toml(text: &str) -> Result<Table> {
     let text = text.trim_start_matches('\u{feff}');
     text.parse().map_err(|error: toml::de::Error| {
         // Report only the position. The full error quotes the line, which may contain a secret.
@@ -139,12 +139,14 @@ pub fn table(text: &str) -> Result<Table> {
 }
 
 /// Rejects PEM in place of a file name, and keeps other pasted secrets out of errors and logs.
-fn check_pasted(setting: &str, value: &Value) -> Result<()> {
+fn check_pasted_secrets(setting: &str, value: &Value) -> Result<()> {
     match value {
         Value::Table(inner) => inner
             .iter()
-            .try_for_each(|(name, value)| check_pasted(&full_name(setting, name), value)),
-        Value::Array(items) => items.iter().try_for_each(|item| check_pasted(setting, item)),
+            .try_for_each(|(name, value)| check_pasted_secrets(&full_name(setting, name), value)),
+        Value::Array(items) => {
+            items.iter().try_for_each(|item| check_pasted_secrets(setting, item))
+        }
         Value::String(text) if redact::has_pem(text) => {
             bail!("{setting} contains PEM text: save that to a file, and set the name of the file")
         }
@@ -163,7 +165,7 @@ fn looks_secret(setting: &str, text: &str) -> bool {
     let after_scheme = text.split_once("://").map(|(_, rest)| rest);
     let is_file_name = || {
         let extension = Path::new(text).extension();
-        extension.is_some_and(|extension| extension.len() <= LONGEST_EXTENSION)
+        extension.is_some_and(|extension| extension.len() <= MAX_EXTENSION_LEN)
             || (text.starts_with(['/', '.', '~']) && !text.ends_with('='))
             || is_path(text)
     };
@@ -199,8 +201,12 @@ pub fn from_environment(name: &str) -> Option<String> {
 }
 
 /// Returns the environment variables that look misspelt, each with the correct name.
-pub fn misspelt(keys: &[Key], names: impl Iterator<Item = String>) -> Vec<(String, String)> {
-    let known: Vec<_> = keys.iter().map(|(section, name, _)| variable(section, name)).collect();
+pub fn misspelt_variables(
+    keys: &[Key],
+    names: impl Iterator<Item = String>,
+) -> Vec<(String, String)> {
+    let known: Vec<_> =
+        keys.iter().map(|(section, name, _)| variable_name(section, name)).collect();
     let nearest = |name: &String| {
         let mut known = known.iter().map(|known| (edit_distance(known, name), known));
         known.find(|(edits, _)| (1..=2).contains(edits)).map(|(_, known)| known.clone())
@@ -210,12 +216,12 @@ pub fn misspelt(keys: &[Key], names: impl Iterator<Item = String>) -> Vec<(Strin
 }
 
 /// Returns the name of a setting's environment variable.
-fn variable(section: &str, name: &str) -> String {
+fn variable_name(section: &str, name: &str) -> String {
     format!("KEYSTEAD_{}", full_name(section, name).replace('.', "_")).to_uppercase()
 }
 
 /// Parses an array of strings, or one comma-separated string.
-pub fn texts(value: &Value, name: &str) -> Result<Vec<String>> {
+pub fn string_list(value: &Value, name: &str) -> Result<Vec<String>> {
     let wrong = || format!("{name} must be an array of texts");
     match value {
         Value::String(text) => Ok(text.split(',').map(|item| item.trim().to_owned()).collect()),
@@ -268,9 +274,13 @@ fn check_name(name: &str, known: &[String]) -> Result<()> {
 }
 
 /// Overrides settings with the values of their environment variables.
-pub fn overlay(table: &mut Table, keys: &[Key], value: impl Fn(&str) -> Option<String>) {
+pub fn apply_env_overrides(
+    table: &mut Table,
+    keys: &[Key],
+    value: impl Fn(&str) -> Option<String>,
+) {
     for (section, name, _) in keys {
-        let Some(value) = value(&variable(section, name)) else { continue };
+        let Some(value) = value(&variable_name(section, name)) else { continue };
         let target = if section.is_empty() {
             Some(&mut *table)
         } else {
@@ -302,16 +312,16 @@ fn edit_distance(a: &str, b: &str) -> usize {
 /// Parses a duration with a unit.
 pub fn duration(text: &str) -> Result<Duration> {
     let units = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000)];
-    with_unit(text, &units).map(Duration::from_millis)
+    parse_with_unit(text, &units).map(Duration::from_millis)
 }
 
 /// Parses a size with a unit, and returns bytes.
 pub fn size(text: &str) -> Result<u64> {
     let units = [("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30), ("TiB", 1 << 40), ("B", 1)];
-    with_unit(text, &units)
+    parse_with_unit(text, &units)
 }
 
-fn with_unit(text: &str, units: &[(&str, u64)]) -> Result<u64> {
+fn parse_with_unit(text: &str, units: &[(&str, u64)]) -> Result<u64> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit = &text[digits.len()..];
     let Some((_, factor)) = units.iter().find(|(name, _)| *name == unit) else {

@@ -6,12 +6,14 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use toml::{Table, Value};
 
-use super::read::{SECRET_FILES, from_environment, full_name, is_path, overlay, table};
+use super::read::{
+    SECRET_FILES, apply_env_overrides, from_environment, full_name, is_path, parse_toml,
+};
 use super::settings::{KEYS, LISTS};
 use crate::redact::{self, REDACTED};
 
 /// Shorter values are not removed from messages, because they would match too much other text.
-const SHORTEST_SECRET: usize = 4;
+const MIN_SECRET_LEN: usize = 4;
 
 /// The settings from a file and from environment variables, which need not be valid.
 #[derive(Default)]
@@ -25,12 +27,12 @@ impl Redacted {
     pub fn load(path: &Path) -> Result<Self> {
         let read = || format!("read configuration {}", path.display());
         let text = std::fs::read_to_string(path).with_context(read)?;
-        let (mut settings, mut removed) = (table(&text).with_context(read)?, Vec::new());
-        overlay(&mut settings, KEYS, from_environment);
+        let (mut settings, mut removed) = (parse_toml(&text).with_context(read)?, Vec::new());
+        apply_env_overrides(&mut settings, KEYS, from_environment);
         settings.iter_mut().for_each(|(name, value)| redact(name, value, &mut removed));
         // Errors may quote a value plain or escaped, or only one line or list item of it.
         let parts = removed.iter().flat_map(|value| value.split(['\n', ',']).map(str::trim));
-        let parts = parts.filter(|part| part.len() >= SHORTEST_SECRET);
+        let parts = parts.filter(|part| part.len() >= MIN_SECRET_LEN);
         let removed = parts.flat_map(|part| [part.to_owned(), part.escape_debug().to_string()]);
         Ok(Self { settings, removed: removed.collect() })
     }

@@ -9,7 +9,7 @@ use super::read::Reader;
 
 /// Reads all configured seals. Empty entries in `seal.path` are ignored.
 pub fn seals(read: &Reader) -> Result<AutomaticSeals> {
-    let files = read.texts("seal", "path")?.into_iter().filter(|path| !path.is_empty());
+    let files = read.string_list("seal", "path")?.into_iter().filter(|path| !path.is_empty());
     let files = files.map(PathBuf::from).collect();
     Ok(AutomaticSeals { files, pkcs11: pkcs11(read)?, kms: kms(read)? })
 }

@@ -10,7 +10,7 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use keystead_net::listener::{Body, ResponseFuture, Service};
-use keystead_server::{Front, Recent, is_from_page};
+use keystead_server::{Front, RecentRecords, is_from_page};
 use rustls::ServerConnection;
 use serde::Deserialize;
 
@@ -18,7 +18,7 @@ use super::faults;
 use super::regions::DevNode;
 
 const PREFIX: &str = "/_keystead/";
-const ROUTES: &str = "use POST /_keystead/reset; GET or DELETE /_keystead/calls; \
+const ROUTES_HELP: &str = "use POST /_keystead/reset; GET or DELETE /_keystead/calls; \
                       GET, POST or DELETE /_keystead/faults";
 const MAX_BODY: usize = 4096;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,29 +46,39 @@ impl Service for DevNode {
             }
             // These routes are unauthenticated, so reject web pages and persistent nodes.
             if is_from_page(request.headers()) {
-                return refusal(StatusCode::FORBIDDEN, "requests from web pages are refused");
+                return error_response(
+                    StatusCode::FORBIDDEN,
+                    "requests from web pages are refused",
+                );
             }
-            if self.plan.folder.is_some() {
-                return refusal(
+            if self.config.folder.is_some() {
+                return error_response(
                     StatusCode::NOT_FOUND,
                     "this route needs `keystead dev --ephemeral`",
                 );
             }
-            let response = Box::pin(control(self, request)).await;
-            response.unwrap_or_else(|error| refusal(StatusCode::BAD_REQUEST, &format!("{error:#}")))
+            let response = Box::pin(handle_control_request(self, request)).await;
+            response.unwrap_or_else(|error| {
+                error_response(StatusCode::BAD_REQUEST, &format!("{error:#}"))
+            })
         })
     }
 }
 
 /// Handles a control request. An error means that the request is invalid.
-async fn control(node: Arc<DevNode>, mut request: Request<Incoming>) -> Result<Response<Body>> {
+async fn handle_control_request(
+    node: Arc<DevNode>,
+    mut request: Request<Incoming>,
+) -> Result<Response<Body>> {
     let body = keystead_net::body::read(&mut request, MAX_BODY, BODY_TIMEOUT).await;
     let body = body.map_err(|error| anyhow!("read a body of at most {MAX_BODY} bytes: {error}"))?;
     let (head, _) = request.into_parts();
     let regions = node.current();
     let route = head.uri.path().trim_start_matches(PREFIX).trim_end_matches('/');
     match (head.method, route, head.uri.query().filter(|query| !query.is_empty())) {
-        (Method::GET, "calls", query) => return Ok(json(calls(&regions.calls, query)?)),
+        (Method::GET, "calls", query) => {
+            return Ok(json(recorded_calls_json(&regions.calls, query)?));
+        }
         (_, _, Some(_)) => return Err(anyhow!("only GET /_keystead/calls takes a query")),
         (Method::GET, "faults", _) => return Ok(json(faults::list(&regions.faults))),
         (Method::POST, "faults", _) => faults::add(&regions.faults, &body)?,
@@ -78,24 +88,27 @@ async fn control(node: Arc<DevNode>, mut request: Request<Incoming>) -> Result<R
             // A separate task finishes the reset even if the caller disconnects.
             let reset = tokio::spawn(node.reset()).await.unwrap_or_else(|error| Err(error.into()));
             if let Err(error) = reset {
-                return Ok(refusal(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error:#}")));
+                return Ok(error_response(
+                    StatusCode::INTERNAL_SERVER_ERROR,
+                    &format!("{error:#}"),
+                ));
             }
         }
-        _ => return Ok(refusal(StatusCode::NOT_FOUND, ROUTES)),
+        _ => return Ok(error_response(StatusCode::NOT_FOUND, ROUTES_HELP)),
     }
     Ok(Response::builder().status(StatusCode::NO_CONTENT).body(Body::empty())?)
 }
 
-fn calls(recent: &Recent, query: Option<&str>) -> Result<Vec<u8>> {
+fn recorded_calls_json(recent: &RecentRecords, query: Option<&str>) -> Result<Vec<u8>> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
-    struct Named<'a> {
+    struct AuditEvent<'a> {
         event_name: &'a str,
     }
     let name = query.map_or(Some("*"), |query| query.strip_prefix("operation="));
     let wanted = faults::operation(name.context("the only query is ?operation=NAME")?)?;
     let is_wanted = |line: &&[u8]| {
-        let name = || serde_json::from_slice::<Named>(line).ok().map(|named| named.event_name);
+        let name = || serde_json::from_slice::<AuditEvent>(line).ok().map(|named| named.event_name);
         wanted.is_none() || wanted == name()
     };
     let kept = recent.read();
@@ -108,7 +121,7 @@ fn json(body: impl Into<Bytes>) -> Response<Body> {
     response(StatusCode::OK, "application/json", body.into())
 }
 
-fn refusal(status: StatusCode, reason: &str) -> Response<Body> {
+fn error_response(status: StatusCode, reason: &str) -> Response<Body> {
     response(status, "text/plain; charset=utf-8", format!("{reason}\n").into())
 }
 

@@ -11,12 +11,12 @@ use keystead_server::boot::DATABASE;
 use keystead_types::Region;
 
 /// The name of the seal file in a Region's directory.
-pub const SEAL: &str = "seal.key";
+pub const SEAL_FILE: &str = "seal.key";
 /// Files that only a server has beside its database: the admin socket lock and the certificates.
 const SERVER_ONLY_FILES: [&str; 2] = ["admin.lock", "peer"];
 
 /// Rejects a directory that is, is inside, or contains a server's data directory.
-pub fn refuse_server(folder: &Path, regions: &[Region]) -> Result<()> {
+pub fn refuse_server_directory(folder: &Path, regions: &[Region]) -> Result<()> {
     let Some(found) = find_server_directory(folder, regions) else { return Ok(()) };
     bail!(
         "{} is the data directory of a server, and `keystead dev` has well-known credentials; run \
@@ -49,6 +49,6 @@ fn has_database(folder: &Path) -> bool {
 fn is_development(folder: &Path) -> bool {
     let name = folder.file_name().and_then(|name| name.to_str());
     name.is_some_and(|name| name.parse::<Region>().is_ok())
-        && folder.join(SEAL).exists()
+        && folder.join(SEAL_FILE).exists()
         && !SERVER_ONLY_FILES.iter().any(|file| folder.join(file).exists())
 }

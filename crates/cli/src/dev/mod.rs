@@ -62,9 +62,9 @@ pub struct DevArguments {
     config: Option<PathBuf>,
 }
 
-const OPERATIONS: ([u8; 4], u16) = ([127, 0, 0, 1], 9472);
+const OPERATIONS_ADDRESS: ([u8; 4], u16) = ([127, 0, 0, 1], 9472);
 
-const GRACE: Duration = Duration::from_secs(10);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 
 /// Runs `keystead dev`.
 pub async fn run(arguments: DevArguments) -> Result<()> {
@@ -73,24 +73,24 @@ pub async fn run(arguments: DevArguments) -> Result<()> {
     serve::harden();
     check_address(&arguments)?;
     if !arguments.ephemeral {
-        directory::refuse_server(&arguments.data_dir, &arguments.regions)?;
+        directory::refuse_server_directory(&arguments.data_dir, &arguments.regions)?;
     }
     let address = arguments.listen;
-    let plan = plan(arguments)?;
+    let config = load_config(arguments)?;
     let listener = Listener::bind(address, None).await?;
-    let node = Arc::new(DevNode::start(plan).await?);
+    let node = Arc::new(DevNode::start(config).await?);
     let outcome = serve_node(&node, listener, signals).await;
     serve::shut_down(node.current().running.front.regions(), outcome).await
 }
 
-fn plan(arguments: DevArguments) -> Result<DevConfig> {
+fn load_config(arguments: DevArguments) -> Result<DevConfig> {
     let seed = match &arguments.seed {
         Some(path) if local_kms::is_yaml(path) => Seed::read(path, local_kms::parse)?,
         Some(path) => Seed::read(path, Seed::parse)?,
         None => Seed::default(),
     };
     let accounts = arguments.accounts.iter().chain(&seed.accounts);
-    let accounts = accounts.map(seed::AccountSeed::to_new).collect::<Result<Vec<_>>>()?;
+    let accounts = accounts.map(seed::AccountSeed::to_new_account).collect::<Result<Vec<_>>>()?;
     let declared = arguments.apply.as_deref().map(declared::read).transpose()?;
     Ok(DevConfig {
         folder: (!arguments.ephemeral).then_some(arguments.data_dir),
@@ -107,19 +107,27 @@ async fn serve_node(
     listener: Listener,
     signals: serve::Signals,
 ) -> Result<()> {
-    if let Some(folder) = &node.plan.folder {
+    if let Some(folder) = &node.config.folder {
         let admin = AdminSocket::bind(&folder.join(AdminSocket::NAME)).await?;
         let running = &node.current().running;
         let (readiness, audit) = (running.readiness.clone(), running.front.audit().clone());
         tokio::spawn(admin.serve(readiness, audit, Box::pin(std::future::pending())));
     }
     let readiness = node.readiness.subscribe();
-    let operations = serve::operations(SocketAddr::from(OPERATIONS), true, readiness, None).await?;
-    if let (Some(account), Some(region)) = (node.plan.accounts.first(), node.plan.regions.first()) {
-        announce(account, region, listener.address(), operations)?;
+    let operations = serve::start_operations_listener(
+        SocketAddr::from(OPERATIONS_ADDRESS),
+        true,
+        readiness,
+        None,
+    )
+    .await?;
+    if let (Some(account), Some(region)) =
+        (node.config.accounts.first(), node.config.regions.first())
+    {
+        print_shell_exports(account, region, listener.address(), operations)?;
     }
     let (running, stopping) = (node.regions.subscribe(), tokio::sync::watch::Sender::new(false));
-    serve::until_stopped(listener, node.clone(), running, GRACE, signals, stopping).await
+    serve::until_stopped(listener, node.clone(), running, SHUTDOWN_GRACE, signals, stopping).await
 }
 
 fn check_address(arguments: &DevArguments) -> Result<()> {
@@ -138,7 +146,7 @@ fn check_address(arguments: &DevArguments) -> Result<()> {
 }
 
 /// Prints shell exports that send AWS calls to this node, so that no call leaves the machine.
-fn announce(
+fn print_shell_exports(
     account: &NewAccount,
     region: &Region,
     mut address: SocketAddr,

@@ -11,11 +11,11 @@ use keystead_server::declared::DeclaredState;
 use keystead_server::faults::Faults;
 use keystead_server::process::seal::{self, Seal};
 use keystead_server::regions::{Exchange, LocalRegionTransport};
-use keystead_server::{AuditTrail, Front, FrontOptions, Readiness, Recent, RegionServer};
+use keystead_server::{AuditTrail, Front, FrontOptions, Readiness, RecentRecords, RegionServer};
 use keystead_types::Region;
 use tokio::sync::{Mutex, watch};
 
-use super::directory::SEAL;
+use super::directory::SEAL_FILE;
 use crate::apply;
 use crate::config::ExternalConfig;
 use crate::serve::{self, Running};
@@ -34,7 +34,7 @@ pub struct DevConfig {
 /// The state that a reset replaces, so that earlier requests cannot affect the new Regions.
 pub struct Regions {
     pub running: Running,
-    pub calls: Arc<Recent>,
+    pub calls: Arc<RecentRecords>,
     pub faults: Arc<Faults>,
 }
 
@@ -45,7 +45,7 @@ impl Borrow<Running> for Regions {
 }
 
 pub struct DevNode {
-    pub plan: DevConfig,
+    pub config: DevConfig,
     pub regions: watch::Sender<Arc<Regions>>,
     /// The readiness of the current Regions.
     pub readiness: watch::Sender<Arc<Readiness>>,
@@ -53,10 +53,15 @@ pub struct DevNode {
 }
 
 impl DevNode {
-    pub async fn start(plan: DevConfig) -> Result<Self> {
-        let first = plan.start().await?;
+    pub async fn start(config: DevConfig) -> Result<Self> {
+        let first = config.start().await?;
         let readiness = watch::Sender::new(first.running.readiness.clone());
-        Ok(Self { plan, regions: watch::Sender::new(first), readiness, resetting: Mutex::new(()) })
+        Ok(Self {
+            config,
+            regions: watch::Sender::new(first),
+            readiness,
+            resetting: Mutex::new(()),
+        })
     }
 
     pub fn current(&self) -> Arc<Regions> {
@@ -66,7 +71,7 @@ impl DevNode {
     /// Replaces the Regions of an ephemeral node by new ones. Connections stay open.
     pub async fn reset(self: Arc<Self>) -> Result<()> {
         let _alone = self.resetting.lock().await;
-        let new = self.plan.start().await?;
+        let new = self.config.start().await?;
         self.readiness.send_replace(new.running.readiness.clone());
         self.regions.send_replace(new).running.discard().await
     }
@@ -84,7 +89,7 @@ impl DevConfig {
     }
 
     async fn start_all(&self, regions: &mut Vec<Arc<RegionServer>>) -> Result<Regions> {
-        let (calls, faults) = (Arc::<Recent>::default(), Arc::<Faults>::default());
+        let (calls, faults) = (Arc::<RecentRecords>::default(), Arc::<Faults>::default());
         for name in &self.regions {
             let (backends, roots) = (self.external.backends(name)?, self.external.attestation()?);
             let region = self.open(name).await.with_context(|| format!("start {name}"))?;
@@ -92,7 +97,7 @@ impl DevConfig {
             regions.push(Arc::new(region.for_development(faults.clone())));
         }
         let copies = self.folder.is_none().then(|| calls.clone());
-        let audit = Arc::new(AuditTrail::standard_error().copied_to(copies));
+        let audit = Arc::new(AuditTrail::standard_error().with_recent_records(copies));
         let exchanges = regions.iter().map(|region| Exchange::new(region.clone(), audit.clone()));
         let exchanges: Vec<_> = exchanges.collect();
         LocalRegionTransport::connect(&exchanges).await?;
@@ -116,7 +121,7 @@ impl DevConfig {
                 let created = std::fs::create_dir_all(&folder);
                 created.with_context(|| format!("create {}", folder.display()))?;
                 // A seal file beside the data is convenient, but gives no protection.
-                let path = folder.join(SEAL);
+                let path = folder.join(SEAL_FILE);
                 let seal = if path.exists() { seal::file::open } else { seal::file::create };
                 (DataLocation::Folder(folder), seal(&path)?)
             }

@@ -72,7 +72,7 @@ impl AccountSeed {
         Ok((self.id.parse()?, access_key_id.parse()?))
     }
 
-    pub fn to_new(&self) -> Result<NewAccount> {
+    pub fn to_new_account(&self) -> Result<NewAccount> {
         let (account, access_key_id) = self.check()?;
         let secret = self.secret_access_key.as_deref().unwrap_or(DEFAULT_SECRET);
         Ok(NewAccount { account, access_key_id, secret: secret.to_owned().into(), service: None })
@@ -99,13 +99,14 @@ impl Seed {
 
     /// Returns the keys to create. Keys without an account belong to `owner`.
     pub fn to_keys(&self, owner: AccountId) -> Result<Vec<NewKey>> {
-        let new = |key: &KeySeed| key.to_new(owner).with_context(|| format!("seed key {}", key.id));
+        let new =
+            |key: &KeySeed| key.to_new_key(owner).with_context(|| format!("seed key {}", key.id));
         self.keys.iter().map(new).collect()
     }
 }
 
 impl KeySeed {
-    fn to_new(&self, owner: AccountId) -> Result<NewKey> {
+    fn to_new_key(&self, owner: AccountId) -> Result<NewKey> {
         let material = self.material()?;
         let spec = material.spec();
         let usage = match (&self.usage, &material) {

@@ -13,16 +13,16 @@ use super::program::output_of;
 use crate::config::is_path;
 use crate::redact::{self, REDACTED};
 
-const LINES: usize = 1000;
+const MAX_LINES: usize = 1000;
 
 /// The prefix of the line before a panic message.
-const PANIC: &str = "thread '";
+const PANIC_PREFIX: &str = "thread '";
 
 /// Prefixes of the non-JSON lines to keep: fatal errors, panics and systemd's messages.
-const PLAIN_LINE_PREFIXES: [&str; 3] = ["keystead: ", PANIC, "keystead.service: "];
+const PLAIN_LINE_PREFIXES: [&str; 3] = ["keystead: ", PANIC_PREFIX, "keystead.service: "];
 
 /// A word of at least this length may be a secret.
-const LONG_WORD: usize = 24;
+const LONG_WORD_LEN: usize = 24;
 
 /// Reads the log from a file, or from standard input for `-`.
 pub fn from_file(path: &Path) -> Result<Value> {
@@ -37,7 +37,7 @@ pub fn from_file(path: &Path) -> Result<Value> {
 /// Reads the log from systemd's journal.
 pub async fn from_journal() -> Result<Value> {
     let mut command = Command::new("journalctl");
-    command.args(["--unit=keystead.service", "--output=cat", &format!("--lines={LINES}")]);
+    command.args(["--unit=keystead.service", "--output=cat", &format!("--lines={MAX_LINES}")]);
     let text = output_of(&mut command).await.context("run journalctl (or use --log)")?;
     Ok(last_lines(&text[..])?)
 }
@@ -55,8 +55,8 @@ fn last_lines(log: impl BufRead) -> io::Result<Value> {
         } else if after_panic || has_plain_prefix(line) {
             last.push_back(without_long_words(&redact::text(line)).into());
         }
-        after_panic = line.starts_with(PANIC);
-        if last.len() > LINES {
+        after_panic = line.starts_with(PANIC_PREFIX);
+        if last.len() > MAX_LINES {
             last.pop_front();
         }
     }
@@ -79,7 +79,7 @@ fn without_prefix(line: &str) -> &str {
 /// Redacts long words: an earlier run may have logged a secret that is no longer configured.
 fn without_long_words(line: &str) -> String {
     let is_plain = |word: &str| {
-        word.len() < LONG_WORD || word.contains(".rs:") || is_path(word.trim_end_matches(':'))
+        word.len() < LONG_WORD_LEN || word.contains(".rs:") || is_path(word.trim_end_matches(':'))
     };
     let words = line.split(' ').map(|word| if is_plain(word) { word } else { REDACTED });
     words.collect::<Vec<_>>().join(" ")

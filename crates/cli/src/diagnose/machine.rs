@@ -14,7 +14,7 @@ use crate::config::Config;
 const MAX_FILES: usize = 200;
 
 /// Describes the operating system, processors, memory and clock.
-pub fn facts() -> Value {
+pub fn system_info() -> Value {
     let after = |file: &str, start: &str| {
         let text = fs::read_to_string(file).ok()?;
         let rest = text.lines().find_map(|line| line.strip_prefix(start))?;

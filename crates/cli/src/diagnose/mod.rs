@@ -41,7 +41,7 @@ pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
         None => log::from_journal().await,
     };
     let node = match Config::load(path) {
-        Ok(config) => Ok(node(&config).await),
+        Ok(config) => Ok(node_report(&config).await),
         Err(error) => Err(error),
     };
     let (settings, redacted, log) = match Redacted::load(path) {
@@ -54,16 +54,16 @@ pub async fn run(arguments: DiagnoseArguments, version: &str) -> Result<()> {
     let mut report = json!({
         "Version": version,
         "Commit": keystead_server::build_info::commit(),
-        "Machine": machine::facts(),
-        "Settings": or_error(settings),
-        "Node": or_error(node),
-        "Log": or_error(log),
+        "Machine": machine::system_info(),
+        "Settings": value_or_error(settings),
+        "Node": value_or_error(node),
+        "Log": value_or_error(log),
     });
     scrub(&mut report, &redacted);
     output::object(true, &report)
 }
 
-async fn node(config: &Config) -> Value {
+async fn node_report(config: &Config) -> Value {
     let command_json = |command| command_json(command, &config.data_dir);
     let (status, cluster, seals, root, regions, ready, metrics) = tokio::join!(
         command_json("status"),
@@ -71,19 +71,19 @@ async fn node(config: &Config) -> Value {
         command_json("seal status"),
         command_json("root status"),
         command_json("region status"),
-        page(config.operations, "/readyz"),
-        page(config.operations, "/metrics"),
+        fetch_page(config.operations, "/readyz"),
+        fetch_page(config.operations, "/metrics"),
     );
     json!({
         "Warnings": config.warnings(),
         "Files": machine::files(config),
-        "Status": or_error(status),
-        "Cluster": or_error(cluster),
-        "Seals": or_error(seals),
-        "RootKey": or_error(root),
-        "Regions": or_error(regions),
-        "Ready": or_error(ready),
-        "Metrics": or_error(metrics),
+        "Status": value_or_error(status),
+        "Cluster": value_or_error(cluster),
+        "Seals": value_or_error(seals),
+        "RootKey": value_or_error(root),
+        "Regions": value_or_error(regions),
+        "Ready": value_or_error(ready),
+        "Metrics": value_or_error(metrics),
     })
 }
 
@@ -95,7 +95,7 @@ async fn command_json(command: &str, data_dir: &Path) -> Result<Value> {
 }
 
 /// Fetches a page from the operations port, and returns its lines without comments.
-async fn page(address: SocketAddr, path: &str) -> Result<Value> {
+async fn fetch_page(address: SocketAddr, path: &str) -> Result<Value> {
     let endpoint: Uri = format!("http://{address}").parse()?;
     let request = Request::get(path).header(header::HOST, address.to_string());
     let answer = tokio::time::timeout(TIMEOUT, exchange(&endpoint, request.body(Full::default())?));
@@ -105,7 +105,7 @@ async fn page(address: SocketAddr, path: &str) -> Result<Value> {
     Ok(text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect())
 }
 
-fn or_error(found: Result<Value>) -> Value {
+fn value_or_error(found: Result<Value>) -> Value {
     found.unwrap_or_else(|error| json!({ "Error": format!("{error:#}").lines().next() }))
 }
 

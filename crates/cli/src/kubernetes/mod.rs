@@ -66,7 +66,7 @@ pub struct KmsArguments {
 /// Runs `keystead kubernetes`.
 pub async fn run(KubernetesCommand::Kms(arguments): KubernetesCommand) -> Result<()> {
     logging::install(true);
-    let (mut signals, _ignored) = (serve::Signals::watch()?, serve::hangups()?);
+    let (mut signals, _ignored) = (serve::Signals::watch()?, serve::watch_sighup()?);
     serve::harden();
     let identity = identity(&arguments)?;
     let KmsArguments { key, endpoints, socket, cluster, timeout, .. } = arguments;

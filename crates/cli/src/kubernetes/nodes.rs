@@ -16,7 +16,7 @@ use crate::exchange::ServiceError;
 /// The delay before a hedged request to the next node. The earlier attempt keeps running.
 const HEDGE_DELAY: Duration = Duration::from_millis(400);
 /// The pause after all nodes have failed.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 pub struct Nodes {
     urls: Vec<Uri>,
@@ -65,7 +65,7 @@ impl Nodes {
                 return Err(refusal);
             }
             failures[at] = format!("{error:#}");
-            next = Instant::now() + if started % count == 0 { PAUSE } else { Duration::ZERO };
+            next = Instant::now() + if started % count == 0 { RETRY_PAUSE } else { Duration::ZERO };
         }
     }
 
@@ -82,6 +82,6 @@ impl Nodes {
 fn non_retryable_error(error: &anyhow::Error) -> Option<Status> {
     let ServiceError { code, message } = error.downcast_ref()?;
     let code = ErrorCode::ALL.iter().find(|known| known.as_str() == code && !known.retryable())?;
-    let message = if message.is_empty() { code.meaning() } else { message };
+    let message = if message.is_empty() { code.description() } else { message };
     Some(Status::new(code.grpc_code().into(), format!("{code}: {message}")))
 }

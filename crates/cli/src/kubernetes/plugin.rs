@@ -19,13 +19,13 @@ mod v2 {
 }
 
 /// Kubernetes' limit for a ciphertext and for a key id.
-const MAX_FIELD: usize = 1024;
+const MAX_FIELD_BYTES: usize = 1024;
 /// Keeps ciphertexts below `MAX_FIELD_BYTES` for every kind of key. API servers send 32 bytes.
 const MAX_PLAINTEXT: usize = 768;
 /// The size limit of a request, with room for the 32 kB of annotations that Kubernetes allows.
 const MAX_REQUEST: usize = 64 * 1024;
 /// The encryption context key that prevents the plugin from decrypting other applications' data.
-const CLUSTER: &str = "kubernetes-cluster";
+const CLUSTER_CONTEXT_KEY: &str = "kubernetes-cluster";
 /// Separates the key's ARN from the key material id in a Kubernetes key id.
 const SEPARATOR: char = '#';
 
@@ -35,13 +35,13 @@ pub struct Plugin {
     context: BTreeMap<String, String>,
     timeout: Duration,
     /// The key id of the last probe, if that succeeded.
-    healthy: Mutex<Option<String>>,
+    healthy_key_id: Mutex<Option<String>>,
 }
 
 impl Plugin {
     pub fn new(nodes: Nodes, key: String, cluster: String, timeout: Duration) -> Self {
-        let context = BTreeMap::from([(CLUSTER.to_owned(), cluster)]);
-        Self { nodes, key, context, timeout, healthy: Mutex::default() }
+        let context = BTreeMap::from([(CLUSTER_CONTEXT_KEY.to_owned(), cluster)]);
+        Self { nodes, key, context, timeout, healthy_key_id: Mutex::default() }
     }
 
     pub fn into_service(self: Arc<Self>) -> Routes {
@@ -63,11 +63,12 @@ impl Plugin {
             self.unwrap_key(request, deadline).await.map(|_| key_id)
         };
         let result = probing.await;
-        let mut healthy = self.healthy.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(key_id) = result.as_ref().ok().filter(|id| healthy.as_ref() != Some(id)) {
+        let mut healthy_key_id = self.healthy_key_id.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(key_id) = result.as_ref().ok().filter(|id| healthy_key_id.as_ref() != Some(id))
+        {
             tracing::info!(key_id, "the key works");
         }
-        *healthy = result.as_ref().ok().cloned();
+        *healthy_key_id = result.as_ref().ok().cloned();
         result
     }
 
@@ -87,12 +88,12 @@ impl Plugin {
             encryption_context: self.context.clone(),
             ..Default::default()
         };
-        let failed = |status| failed("kms:Encrypt", &self.key, &uid, &status);
+        let log_failure = |status| log_failure("kms:Encrypt", &self.key, &uid, &status);
         let output: kms::EncryptResponse =
-            self.nodes.call(&input, deadline).await.map_err(failed)?;
+            self.nodes.call(&input, deadline).await.map_err(log_failure)?;
         // The key material id comes from the ciphertext, so it is correct even during a rotation.
         let blob = ParsedBlob::parse(output.ciphertext_blob())
-            .map_err(|_| failed(Status::internal("the endpoint is not Keystead")))?;
+            .map_err(|_| log_failure(Status::internal("the endpoint is not Keystead")))?;
         let material = hex::encode(blob.material_id_prefix());
         let key_id = format!("{}{SEPARATOR}{material}", output.key_id());
         Ok(v2::EncryptResponse { ciphertext: output.ciphertext_blob().to_vec(), key_id })
@@ -105,8 +106,8 @@ impl Plugin {
         v2::DecryptRequest { ciphertext, key_id, uid }: v2::DecryptRequest,
         deadline: Instant,
     ) -> Result<v2::DecryptResponse, Status> {
-        check_length("ciphertext", ciphertext.len(), MAX_FIELD)?;
-        check_length("key id", key_id.len(), MAX_FIELD)?;
+        check_length("ciphertext", ciphertext.len(), MAX_FIELD_BYTES)?;
+        check_length("key id", key_id.len(), MAX_FIELD_BYTES)?;
         let input = kms::DecryptRequest {
             ciphertext_blob: Some(ciphertext.into()),
             encryption_context: self.context.clone(),
@@ -122,7 +123,7 @@ impl Plugin {
                 _ => status,
             });
         let output: kms::DecryptResponse =
-            output.map_err(|status| failed("kms:Decrypt", key, &uid, &status))?;
+            output.map_err(|status| log_failure("kms:Decrypt", key, &uid, &status))?;
         Ok(v2::DecryptResponse { plaintext: output.plaintext().to_vec() })
     }
 }
@@ -160,7 +161,7 @@ fn check_length(what: &str, length: usize, most: usize) -> Result<(), Status> {
 }
 
 /// Logs a failure, and returns a status that names the action and key for the API server's log.
-fn failed(action: &str, key: &str, uid: &str, cause: &Status) -> Status {
+fn log_failure(action: &str, key: &str, uid: &str, cause: &Status) -> Status {
     let hint = match cause.code() {
         Code::PermissionDenied => " (a key that does not exist gives the same error)",
         Code::Unauthenticated => " (check the credentials, AWS_REGION and the clock)",

@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 use crate::exchange::{exchange, form, text};
 use crate::output::escaped;
 
-const GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
+const DEVICE_CODE_GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:device_code";
 /// The default polling interval (RFC 8628, section 3.2), and the increase after `slow_down`
 /// (section 3.5).
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -42,7 +42,7 @@ impl Issuer {
     /// Reads the discovery document of an issuer (OpenID Connect Discovery 1.0, section 4).
     pub async fn discover(url: &str) -> Result<Self> {
         let at = format!("{}/.well-known/openid-configuration", url.trim_end_matches('/'));
-        let at = secure(&at)?;
+        let at = parse_secure_url(&at)?;
         let request = Request::get(path(&at)).header("host", host(&at)?);
         let request = request.header("accept", "application/json").body(Full::default())?;
         let (status, body) = exchange(&at, request).await?;
@@ -61,7 +61,7 @@ impl Issuer {
                     {name}"
                 );
             };
-            secure(endpoint)
+            parse_secure_url(endpoint)
         };
         Ok(Self {
             name: url.to_owned(),
@@ -84,7 +84,7 @@ impl Issuer {
         let (status, device) = post(&self.device_authorization, asked).await?;
         ensure!(status == 200, "{} refuses: {}", self.name, error_message(&device));
         let code = Zeroizing::new(required(&device, "device_code")?.to_owned());
-        announce(&device)?;
+        print_sign_in_instructions(&device)?;
         let seconds = |name: &str| device[name].as_u64().map(Duration::from_secs);
         let mut interval = seconds("interval").unwrap_or(INTERVAL);
         let until =
@@ -92,9 +92,10 @@ impl Issuer {
         loop {
             tokio::time::sleep(interval.min(MAX_INTERVAL)).await;
             ensure!(Instant::now() < until, "the sign-in timed out; run the command again");
-            let asked = client().chain([("grant_type", GRANT), ("device_code", &code)]);
+            let asked =
+                client().chain([("grant_type", DEVICE_CODE_GRANT_TYPE), ("device_code", &code)]);
             match post(&self.token, asked).await {
-                Ok((status, answer)) => match self.answer(status, &answer)? {
+                Ok((status, answer)) => match self.parse_poll_response(status, &answer)? {
                     PollResult::SignedIn(token) => return Ok(token),
                     PollResult::Pending => {}
                     PollResult::SlowDown => interval += INTERVAL,
@@ -105,7 +106,7 @@ impl Issuer {
         }
     }
 
-    fn answer(&self, status: u16, answer: &Value) -> Result<PollResult> {
+    fn parse_poll_response(&self, status: u16, answer: &Value) -> Result<PollResult> {
         if status == 200 {
             let token = required(answer, "id_token").context(
                 "the issuer returned no ID token; check that --scope contains openid and that the \
@@ -124,7 +125,7 @@ impl Issuer {
 }
 
 /// Prints the sign-in URL and the user code to standard error.
-fn announce(device: &Value) -> Result<()> {
+fn print_sign_in_instructions(device: &Value) -> Result<()> {
     let (at, code) = (required(device, "verification_uri")?, required(device, "user_code")?);
     let mut to = std::io::stderr();
     writeln!(to, "To sign in, open {} and enter the code {}.", escaped(at), escaped(code))?;
@@ -149,7 +150,7 @@ async fn post<'a>(
 }
 
 /// Parses a URL that is safe for secrets: https, or http on the loopback address.
-fn secure(url: &str) -> Result<Uri> {
+fn parse_secure_url(url: &str) -> Result<Uri> {
     match keystead_server::secure_url(url) {
         Some(url) => Ok(url),
         None => bail!("{:?} must be an https URL, or http on the loopback address", escaped(url)),

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::RegionArguments;
 use crate::output::{self, Output, line};
-use crate::secret::{can_confirm, confirmed};
+use crate::secret::{confirmed, require_terminal};
 
 /// Arguments of `keystead region fail-over`.
 #[derive(Args)]
@@ -48,7 +48,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
         show(&plan, &lost)?;
     }
     if !yes {
-        can_confirm()?;
+        require_terminal()?;
         let question = format!("Fail over from {lost}? Do so in one Region only.");
         if !confirmed(&question)? {
             bail!("nothing was changed");
@@ -60,7 +60,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
     match output {
         Output::Table if promoted == 1 => line("1 replica key was promoted to primary key"),
         Output::Table => line(&format!("{promoted} replica keys were promoted to primary keys")),
-        Output::Json => output::rows_of(output, "Keys", &COLUMNS, rows(&done)),
+        Output::Json => output::print_rows(output, "Keys", &COLUMNS, rows(&done)),
     }
 }
 
@@ -111,7 +111,9 @@ pub(super) async fn report(region: RegionArguments, format: Output) -> Result<()
     let rows = found.incidents.into_iter().map(|incident| {
         let (event, details) = match incident.what {
             Some(What::Refused(reason)) => ("replica refused", json!(reason)),
-            Some(What::GivenUp(given_up)) => ("changes given up", details(given_up, format)),
+            Some(What::GivenUp(given_up)) => {
+                ("changes given up", describe_discarded_changes(given_up, format))
+            }
             None => ("unknown", Value::Null),
         };
         json!({
@@ -123,11 +125,11 @@ pub(super) async fn report(region: RegionArguments, format: Output) -> Result<()
         })
     });
     let columns = ["KeyId", "Region", "Time", "Event", "Details"];
-    output::rows_of(format, "Events", &columns, rows.collect())
+    output::print_rows(format, "Events", &columns, rows.collect())
 }
 
 /// Describes the changes that a former primary key discarded.
-fn details(given_up: proto::GivenUp, format: Output) -> Value {
+fn describe_discarded_changes(given_up: proto::GivenUp, format: Output) -> Value {
     let proto::GivenUp { key_material_ids, rotation_period_in_days, replicas } = given_up;
     if format == Output::Json {
         return json!({

@@ -175,7 +175,7 @@ async fn list(arguments: RegionArguments, format: Output) -> Result<()> {
         })
     });
     let columns = ["Region", "ClusterId", "Endpoints", "Added"];
-    output::rows_of(format, "Peers", &columns, rows.collect())
+    output::print_rows(format, "Peers", &columns, rows.collect())
 }
 
 async fn status(arguments: RegionArguments, format: Output) -> Result<()> {
@@ -196,7 +196,7 @@ async fn status(arguments: RegionArguments, format: Output) -> Result<()> {
         })
     });
     let columns = ["Region", "Waiting", "OldestSeconds", "Heard", "State", "Since", "LastError"];
-    output::rows_of(format, "Peers", &columns, rows.collect())
+    output::print_rows(format, "Peers", &columns, rows.collect())
 }
 
 fn state(peer: &proto::RegionPeer) -> &'static str {

@@ -26,13 +26,13 @@ use super::keys::Keys;
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub struct Front {
+pub struct XksService {
     pub path: String,
     pub credentials: Credentials,
     pub keys: Keys,
 }
 
-impl Service for Front {
+impl Service for XksService {
     type ConnectionInfo = IpAddr;
 
     fn connection_info(&self, peer: IpAddr, _: Option<&ServerConnection>) -> IpAddr {
@@ -46,7 +46,8 @@ impl Service for Front {
                 return respond(200, &json!({}));
             }
             if request.method() != Method::POST {
-                let mut response = respond(405, &json!(ValidationException.because("use POST")));
+                let mut response =
+                    respond(405, &json!(ValidationException.with_message("use POST")));
                 response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
                 return response;
             }
@@ -58,7 +59,7 @@ impl Service for Front {
     }
 }
 
-impl Front {
+impl XksService {
     async fn handle(
         &self,
         mut request: Request<Incoming>,
@@ -79,16 +80,16 @@ impl Front {
         if !self.credentials.verify(&signed) {
             return Err(AuthenticationFailedException.into());
         }
-        let xks::Request { request_metadata: cause, members: () } = parse(&body)?;
-        let result = self.route(path, &cause, &body).await;
+        let xks::Request { request_metadata: metadata, members: () } = parse(&body)?;
+        let result = self.route(path, &metadata, &body).await;
         tracing::info!(
             %peer,
             path,
-            kms_request_id = cause.kms_request_id,
-            kms_operation = cause.kms_operation,
-            kms_key_arn = cause.kms_key_arn,
-            kms_via_service = cause.kms_via_service,
-            aws_principal_arn = cause.aws_principal_arn,
+            kms_request_id = metadata.kms_request_id,
+            kms_operation = metadata.kms_operation,
+            kms_key_arn = metadata.kms_key_arn,
+            kms_via_service = metadata.kms_via_service,
+            aws_principal_arn = metadata.aws_principal_arn,
             error = result.as_ref().err().map(|error| tracing::field::debug(error.error_name)),
             "XKS request"
         );
@@ -98,7 +99,7 @@ impl Front {
     async fn route(
         &self,
         path: &str,
-        cause: &xks::RequestMetadata,
+        metadata: &xks::RequestMetadata,
         body: &[u8],
     ) -> Result<Value, ErrorResponse> {
         let route = path.strip_prefix(&self.path).ok_or(InvalidUriPathException)?;
@@ -109,10 +110,10 @@ impl Front {
             }
             _ => return Err(InvalidUriPathException.into()),
         };
-        if cause.aws_principal_arn.is_none()
-            || (operation != "metadata" && cause.kms_key_arn.is_none())
+        if metadata.aws_principal_arn.is_none()
+            || (operation != "metadata" && metadata.kms_key_arn.is_none())
         {
-            return Err(ValidationException.because("awsPrincipalArn or kmsKeyArn is missing"));
+            return Err(ValidationException.with_message("awsPrincipalArn or kmsKeyArn is missing"));
         }
         let key = self.keys.find(name)?;
         Ok(match operation {
@@ -126,17 +127,16 @@ impl Front {
 async fn read(request: &mut Request<Incoming>) -> Result<Bytes, ErrorResponse> {
     body::read(request, xks::MAX_BODY, BODY_TIMEOUT).await.map_err(|error| match error {
         BodyError::NoMemory => ThrottlingException.into(),
-        _ => ValidationException.because("the body is incomplete, or longer than 64 KiB"),
+        _ => ValidationException.with_message("the body is incomplete, or longer than 64 KiB"),
     })
 }
 
 /// Parses JSON. The parser's message is not returned, because it may quote plaintext.
 fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorResponse> {
     serde_json::from_slice(body).map_err(|error| match error.is_data() {
-        true => {
-            ValidationException.because("a member is missing, or has the wrong type or encoding")
-        }
-        false => ValidationException.because("the body is not JSON"),
+        true => ValidationException
+            .with_message("a member is missing, or has the wrong type or encoding"),
+        false => ValidationException.with_message("the body is not JSON"),
     })
 }
 

@@ -18,8 +18,8 @@ use zeroize::Zeroizing;
 use super::kms::{Kms, error_name};
 use crate::exchange::text;
 
-const SPEC: &str = "HMAC_256";
-const LABEL: &[u8] = b"keystead.v1.xks\0";
+const HMAC_KEY_SPEC: &str = "HMAC_256";
+const DERIVATION_LABEL: &[u8] = b"keystead.v1.xks\0";
 /// The format version, which is the first byte of the ciphertext metadata.
 const VERSION: u8 = 1;
 
@@ -39,8 +39,8 @@ impl Keys {
         for key in self.names.values() {
             match self.describe(key).await {
                 Ok(found) => ensure!(
-                    found["KeySpec"] == SPEC,
-                    "--key {key} is a {} key; create one with the spec {SPEC} and the usage \
+                    found["KeySpec"] == HMAC_KEY_SPEC,
+                    "--key {key} is a {} key; create one with the spec {HMAC_KEY_SPEC} and the usage \
                      GENERATE_VERIFY_MAC",
                     text(&found, "KeySpec")
                 ),
@@ -78,7 +78,7 @@ impl Keys {
     pub async fn metadata(&self, key: &str) -> XksResult<xks::KeyMetadata> {
         let found = self.describe(key).await?;
         let (spec, usage) = match text(&found, "KeySpec") {
-            SPEC => (xks::AES_256, xks::USAGE.map(Into::into).into()),
+            HMAC_KEY_SPEC => (xks::AES_256, xks::USAGE.map(Into::into).into()),
             other => (other, Vec::new()),
         };
         let status = if found["Enabled"] == true { xks::ENABLED } else { "DISABLED" };
@@ -88,13 +88,14 @@ impl Keys {
     pub async fn encrypt(&self, key: &str, request: xks::Encrypt) -> XksResult<xks::Encrypted> {
         let (plaintext, aad) =
             (request.plaintext.0, request.additional_authenticated_data.unwrap_or_default().0);
-        check(&request.encryption_algorithm, &plaintext, &aad)?;
+        check_request(&request.encryption_algorithm, &plaintext, &aad)?;
         let integrity = request.ciphertext_data_integrity_value_algorithm;
         require(
             integrity.as_ref().is_none_or(|name| name == xks::SHA_256),
             "the CDIV needs SHA_256",
         )?;
-        let mut metadata = random::bytes::<{ xks::MAX_METADATA }>().or(Err(InternalException))?;
+        let mut metadata =
+            random::bytes::<{ xks::MAX_METADATA_BYTES }>().or(Err(InternalException))?;
         metadata[0] = VERSION;
         let (aes, mut text) = (self.derive(key, &metadata).await?, plaintext.clone());
         let (iv, tag) =
@@ -108,20 +109,25 @@ impl Keys {
         // Test decryption after computing the integrity value, which vouches that the data
         // decrypts.
         let integrity = integrity.map(|_| Blob(parts.integrity_value(&aad).into()));
-        open(&aes, &aad, &parts).filter(|opened| *opened == plaintext).ok_or(InternalException)?;
+        decrypt_parts(&aes, &aad, &parts)
+            .filter(|opened| *opened == plaintext)
+            .ok_or(InternalException)?;
         Ok(xks::Encrypted { parts, ciphertext_data_integrity_value: integrity })
     }
 
     pub async fn decrypt(&self, key: &str, request: xks::Decrypt) -> XksResult<xks::Decrypted> {
         let (parts, aad) =
             (request.parts, request.additional_authenticated_data.unwrap_or_default().0);
-        check(&request.encryption_algorithm, &parts.ciphertext.0, &aad)?;
+        check_request(&request.encryption_algorithm, &parts.ciphertext.0, &aad)?;
         let iv = &parts.initialization_vector.0;
         require(xks::IV_LENGTHS.contains(&iv.len()), "an IV has 12 or 16 bytes")?;
         require(parts.authentication_tag.0.len() == gcm::TAG_LEN, "a tag has 16 bytes")?;
-        require(parts.metadata().len() <= xks::MAX_METADATA, "metadata has at most 20 bytes")?;
+        require(
+            parts.metadata().len() <= xks::MAX_METADATA_BYTES,
+            "metadata has at most 20 bytes",
+        )?;
         let aes = self.derive(key, parts.metadata()).await?;
-        let plaintext = open(&aes, &aad, &parts).ok_or(InvalidCiphertextException)?;
+        let plaintext = decrypt_parts(&aes, &aad, &parts).ok_or(InvalidCiphertextException)?;
         Ok(xks::Decrypted { plaintext: Blob(plaintext) })
     }
 
@@ -132,7 +138,7 @@ impl Keys {
 
     /// Derives one message's AES key. It is never cached, so a disabled key stops working at once.
     async fn derive(&self, key: &str, metadata: &[u8]) -> XksResult<Zeroizing<Vec<u8>>> {
-        let message = Blob([LABEL, metadata].concat());
+        let message = Blob([DERIVATION_LABEL, metadata].concat());
         let input = json!({ "KeyId": key, "MacAlgorithm": "HMAC_SHA_256", "Message": message });
         let output =
             self.kms.call("GenerateMac", input).await.map_err(|error| error_name(&error))?;
@@ -141,20 +147,20 @@ impl Keys {
     }
 }
 
-fn check(algorithm: &str, text: &[u8], aad: &[u8]) -> XksResult<()> {
+fn check_request(algorithm: &str, text: &[u8], aad: &[u8]) -> XksResult<()> {
     require(algorithm == xks::AES_GCM, "encryptionAlgorithm must be AES_GCM")?;
-    if text.len() > xks::MAX_TEXT || aad.len() > xks::MAX_AAD {
+    if text.len() > xks::MAX_TEXT_BYTES || aad.len() > xks::MAX_AAD {
         let limits = "a text has at most 4300 bytes, and additional data at most 8192";
-        return Err(UnsupportedOperationException.because(limits));
+        return Err(UnsupportedOperationException.with_message(limits));
     }
     Ok(())
 }
 
 fn require(holds: bool, otherwise: &'static str) -> XksResult<()> {
-    holds.then_some(()).ok_or(ValidationException.because(otherwise))
+    holds.then_some(()).ok_or(ValidationException.with_message(otherwise))
 }
 
-fn open(aes: &[u8], aad: &[u8], parts: &xks::Ciphertext) -> Option<Vec<u8>> {
+fn decrypt_parts(aes: &[u8], aad: &[u8], parts: &xks::Ciphertext) -> Option<Vec<u8>> {
     let (iv, tag) = (&parts.initialization_vector.0, &parts.authentication_tag.0[..]);
     let aad = gcm_aad(aad, parts.metadata());
     gcm::decrypt(aes, &aad, iv, &parts.ciphertext.0, tag.try_into().ok()?).ok()

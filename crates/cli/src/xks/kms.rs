@@ -16,7 +16,7 @@ use crate::exchange::{ServiceError, tls_config};
 /// connection and credentials.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// The error codes for credentials that no longer work.
-const STALE_CREDENTIALS: [&str; 3] =
+const STALE_CREDENTIAL_ERRORS: [&str; 3] =
     ["ExpiredTokenException", "UnrecognizedClientException", "InvalidSignatureException"];
 
 pub struct Kms {
@@ -37,7 +37,8 @@ impl Kms {
             let client = self.client.lock().await.clone();
             match client.call_pooled(&self.pool, operation, &input).await {
                 Err(error)
-                    if code(&error).is_some_and(|code| STALE_CREDENTIALS.contains(&code)) => {}
+                    if code(&error).is_some_and(|code| STALE_CREDENTIAL_ERRORS.contains(&code)) => {
+                }
                 result => return result,
             }
             self.renew(&client).await?.call_pooled(&self.pool, operation, &input).await

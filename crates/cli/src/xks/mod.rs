@@ -23,7 +23,7 @@ use keystead_types::{KeyArn, KeyId};
 use crate::output::line;
 use crate::{logging, serve};
 
-const GRACE: Duration = Duration::from_secs(5);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// Arguments of `keystead xks`.
 #[derive(Args)]
@@ -57,7 +57,7 @@ pub struct XksArguments {
 /// Runs `keystead xks`.
 pub async fn run(arguments: XksArguments, version: &'static str) -> Result<()> {
     logging::install(true);
-    let (mut signals, mut hangups) = (serve::Signals::watch()?, serve::hangups()?);
+    let (mut signals, mut hangups) = (serve::Signals::watch()?, serve::watch_sighup()?);
     serve::harden();
     let listener = Listener::bind(arguments.listen, tls(&arguments)?).await?;
     let mut names = BTreeMap::new();
@@ -68,7 +68,7 @@ pub async fn run(arguments: XksArguments, version: &'static str) -> Result<()> {
     let kms = kms::Kms::new(arguments.endpoint_url).await?;
     let keys = keys::Keys { names, kms, version };
     keys.check().await?;
-    let front = Arc::new(front::Front { path: arguments.uri_path, credentials, keys });
+    let front = Arc::new(front::XksService { path: arguments.uri_path, credentials, keys });
     line(&format!("Serving the XKS proxy API on {}", listener.address()))?;
     let stop = async {
         loop {
@@ -78,7 +78,7 @@ pub async fn run(arguments: XksArguments, version: &'static str) -> Result<()> {
             }
         }
     };
-    listener.serve(front.clone(), Box::pin(stop), GRACE).await;
+    listener.serve(front.clone(), Box::pin(stop), SHUTDOWN_GRACE).await;
     Ok(())
 }
 

@@ -157,13 +157,13 @@ proptest! {
 }
 
 /// Returns a `PrivateKeyInfo` with the given second field.
-fn with(second: &[u8]) -> Vec<u8> {
+fn pkcs8_with(second: &[u8]) -> Vec<u8> {
     tlv(SEQUENCE, &[&[0x02, 1, 0], second, &[OCTET_STRING, 2, 0x30, 0]].concat())
 }
 
 #[test]
 fn malformed_ber_is_rejected() {
-    assert!(pkcs8_to_der(&with(&[0x05, 0])).is_some());
+    assert!(pkcs8_to_der(&pkcs8_with(&[0x05, 0])).is_some());
     for (what, second) in [
         ("a number in elements", &[0x22, 3, 0x02, 1, 0][..]),
         ("an open length of what has no elements", &[OCTET_STRING, 0x80, 1, 0, 0]),
@@ -180,7 +180,7 @@ fn malformed_ber_is_rejected() {
         ("a piece without its count", &[0x23, 2, 0x03, 0]),
         ("no end", &[SEQUENCE, 0x80, 0x05, 0]),
     ] {
-        assert!(pkcs8_to_der(&with(second)).is_none(), "{what}");
+        assert!(pkcs8_to_der(&pkcs8_with(second)).is_none(), "{what}");
     }
     for (what, bytes) in [
         ("nothing", &[][..]),
@@ -197,16 +197,16 @@ fn malformed_ber_is_rejected() {
 #[test]
 fn nesting_depth_and_size_are_limited() {
     let deep = |levels| (0..levels).fold(Vec::new(), |inner, _| tlv(SEQUENCE, &inner));
-    assert!(pkcs8_to_der(&with(&deep(MAX_DEPTH - 1))).is_some());
-    assert!(pkcs8_to_der(&with(&deep(MAX_DEPTH))).is_none());
+    assert!(pkcs8_to_der(&pkcs8_with(&deep(MAX_DEPTH - 1))).is_some());
+    assert!(pkcs8_to_der(&pkcs8_with(&deep(MAX_DEPTH))).is_none());
     let open = |levels| [[SEQUENCE, 0x80].repeat(levels), vec![0; 2 * levels]].concat();
-    assert!(pkcs8_to_der(&with(&open(MAX_DEPTH - 1))).is_some());
+    assert!(pkcs8_to_der(&pkcs8_with(&open(MAX_DEPTH - 1))).is_some());
     for levels in [MAX_DEPTH, 1000, 100_000] {
         assert!(pkcs8_to_der(&open(levels)).is_none());
         assert!(pkcs8_to_der(&[SEQUENCE, 0x80].repeat(levels)).is_none());
         assert!(pkcs8_to_der(&[OCTET_STRING | CONSTRUCTED, 0x80].repeat(levels)).is_none());
     }
-    let frame = with(&tlv(OCTET_STRING, &[0; 1000])).len() - 1000;
-    assert!(pkcs8_to_der(&with(&tlv(OCTET_STRING, &vec![0; MAX_LEN - frame]))).is_some());
-    assert!(pkcs8_to_der(&with(&tlv(OCTET_STRING, &vec![0; MAX_LEN - frame + 1]))).is_none());
+    let frame = pkcs8_with(&tlv(OCTET_STRING, &[0; 1000])).len() - 1000;
+    assert!(pkcs8_to_der(&pkcs8_with(&tlv(OCTET_STRING, &vec![0; MAX_LEN - frame]))).is_some());
+    assert!(pkcs8_to_der(&pkcs8_with(&tlv(OCTET_STRING, &vec![0; MAX_LEN - frame + 1]))).is_none());
 }

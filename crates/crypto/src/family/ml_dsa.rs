@@ -17,7 +17,7 @@ pub struct MlDsaKey {
     seed: Key32,
     pair: PqdsaKeyPair,
     /// The key parsed for signing a message representative (mu).
-    for_mu: OnceLock<Pkey>,
+    external_mu_key: OnceLock<Pkey>,
     public: PublicKey,
 }
 
@@ -33,7 +33,7 @@ impl MlDsaKey {
             PqdsaKeyPair::from_seed(algorithm, seed.expose()).map_err(|_| CryptoError::Library)?;
         let public = pair.public_key().as_der().map_err(|_| CryptoError::Library)?;
         let public = PublicKey::parse(spec, public.as_ref()).map_err(|_| CryptoError::Library)?;
-        Ok(Self { seed, pair, for_mu: OnceLock::new(), public })
+        Ok(Self { seed, pair, external_mu_key: OnceLock::new(), public })
     }
 
     pub(crate) fn public(&self) -> &PublicKey {
@@ -57,7 +57,7 @@ impl MlDsaKey {
                 Ok(signature)
             }
             MessageType::ExternalMu => {
-                let key = get_or_try_init(&self.for_mu, || self.parse_for_mu())?;
+                let key = get_or_try_init(&self.external_mu_key, || self.parse_for_mu())?;
                 Ok(key.sign(message, len)?)
             }
             MessageType::Digest => Err(OperationError::Unsupported),

@@ -11,7 +11,7 @@ use crate::ml_kem::{Parameters, parameters};
 use crate::public::PublicKey;
 use crate::random;
 
-pub(crate) use crate::ml_kem::SEED;
+pub(crate) use crate::ml_kem::SEED_LEN;
 
 /// An ML-KEM private key. The secret is the seed, in locked memory.
 pub struct MlKemKey {
@@ -23,19 +23,19 @@ pub struct MlKemKey {
 
 impl MlKemKey {
     pub(crate) fn generate(spec: KeySpec) -> Result<Self, MaterialError> {
-        let mut seed = LockedBytes::zeroed(SEED)?;
+        let mut seed = LockedBytes::zeroed(SEED_LEN)?;
         random::fill(seed.expose_mut())?;
         Self::from_seed(spec, seed)
     }
 
-    /// Derives the key from a seed of [`SEED`] bytes (FIPS 203, algorithm 16).
+    /// Derives the key from a seed of [`SEED_LEN`] bytes (FIPS 203, algorithm 16).
     pub(crate) fn from_seed(spec: KeySpec, seed: LockedBytes) -> Result<Self, MaterialError> {
         let parameters = parameters(spec).ok_or(MaterialError::Unsupported(spec))?;
         let seed_bytes = seed.expose().try_into().map_err(|_| MaterialError::Malformed)?;
         let algorithm = parameters.algorithm;
         let expanded = Pkey::from_pkcs8(&parameters.pkcs8(seed_bytes))?;
-        let private = expanded.raw_private(parameters.decapsulation_key)?;
-        let public = expanded.raw_public(parameters.encapsulation_key)?;
+        let private = expanded.raw_private(parameters.decapsulation_key_len)?;
+        let public = expanded.raw_public(parameters.encapsulation_key_len)?;
         let decapsulating =
             DecapsulationKey::new(algorithm, &private).map_err(|_| CryptoError::Library)?;
         let public =

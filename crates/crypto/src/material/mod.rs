@@ -159,7 +159,7 @@ impl KeyMaterial {
         let mut id = [0; 32];
         match self {
             Self::Symmetric(key) => kbkdf::derive(key.expose(), ID_LABEL, &context, &mut id)?,
-            _ => kbkdf::derive(&*self.identity(), ID_LABEL, &context, &mut id)?,
+            _ => kbkdf::derive(&*self.fingerprint(), ID_LABEL, &context, &mut id)?,
         }
         Ok(MaterialId::new(id))
     }
@@ -187,7 +187,7 @@ impl KeyMaterial {
     /// Returns a hash that identifies the key material. An asymmetric key is identified by its
     /// public key, because a private key has many encodings. An HMAC key is hashed because HMAC
     /// treats keys that differ only in trailing zeros as equal.
-    fn identity(&self) -> Zeroizing<[u8; 48]> {
+    fn fingerprint(&self) -> Zeroizing<[u8; 48]> {
         let same = match self.public_key() {
             Some(key) => Zeroizing::new([&[self.kind()], key.der()].concat()),
             None => self.encode(),

@@ -53,7 +53,7 @@ impl KeyMaterial {
         message_type: MessageType,
         message: &[u8],
     ) -> Result<Vec<u8>, OperationError> {
-        spec::of(self.spec()).accept(algorithm, message_type, message.len())?;
+        spec::of(self.spec()).check_signing_input(algorithm, message_type, message.len())?;
         match self {
             Self::Rsa(key) => key.sign(algorithm, message_type, message),
             Self::Ec(key) => key.sign(algorithm, message_type, message),

@@ -6,7 +6,7 @@ use std::fmt;
 use keystead_types::{KeySpec, MessageType, SigningAlgorithm};
 use zeroize::Zeroizing;
 
-use super::{generate, joined, public, split_prefixed};
+use super::{generate, join_prefixed, public, split_prefixed};
 use crate::digest;
 use crate::error::{CryptoError, OpenError, OperationError};
 use crate::material::KeyMaterial;
@@ -46,7 +46,7 @@ impl RegionIdentity {
     /// [`CryptoError::Library`], which does not happen: the keys are short.
     pub fn encode(&self) -> Result<Zeroizing<Vec<u8>>, CryptoError> {
         let (classical, post_quantum) = (self.classical.encode(), self.post_quantum.encode());
-        joined(&classical, &post_quantum).map(Zeroizing::new).ok_or(CryptoError::Library)
+        join_prefixed(&classical, &post_quantum).map(Zeroizing::new).ok_or(CryptoError::Library)
     }
 
     /// Decodes the output of [`encode`](Self::encode).
@@ -67,7 +67,8 @@ impl RegionIdentity {
     /// # Errors
     /// [`CryptoError::Library`], which does not happen: both keys are asymmetric and short.
     pub fn public(&self) -> Result<Vec<u8>, CryptoError> {
-        joined(public(&self.classical)?, public(&self.post_quantum)?).ok_or(CryptoError::Library)
+        join_prefixed(public(&self.classical)?, public(&self.post_quantum)?)
+            .ok_or(CryptoError::Library)
     }
 
     /// Signs `statement`, a message of type `label`. Returns `u16 length ‖ DER ECDSA signature ‖
@@ -77,12 +78,12 @@ impl RegionIdentity {
     /// # Errors
     /// [`OperationError`] if the library failed.
     pub fn sign(&self, label: &str, statement: &[u8]) -> Result<Vec<u8>, OperationError> {
-        let digest = digest::sha384(&signed(label, statement));
+        let digest = digest::sha384(&signing_input(label, statement));
         let classical =
             self.classical.sign(SigningAlgorithm::EcdsaSha384, MessageType::Digest, &digest)?;
         let post_quantum =
             self.post_quantum.sign(SigningAlgorithm::MlDsaShake256, MessageType::Raw, &digest)?;
-        joined(&classical, &post_quantum).ok_or(OperationError::Length)
+        join_prefixed(&classical, &post_quantum).ok_or(OperationError::Length)
     }
 }
 
@@ -112,7 +113,7 @@ impl RegionKeys {
     ) -> Result<(), OperationError> {
         let invalid = OperationError::InvalidSignature;
         let (classical, post_quantum) = split_prefixed(signature).ok_or(invalid)?;
-        let digest = digest::sha384(&signed(label, statement));
+        let digest = digest::sha384(&signing_input(label, statement));
         let ecdsa = SigningAlgorithm::EcdsaSha384;
         self.classical
             .verify(ecdsa, MessageType::Digest, &digest, classical)
@@ -130,6 +131,6 @@ impl fmt::Debug for RegionKeys {
     }
 }
 
-fn signed(label: &str, statement: &[u8]) -> Vec<u8> {
+fn signing_input(label: &str, statement: &[u8]) -> Vec<u8> {
     [LABEL.as_bytes(), label.as_bytes(), &[0], statement].concat()
 }

@@ -22,7 +22,7 @@ fn split_prefixed(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
 }
 
 /// Returns `u16 length ‖ first ‖ second`, the inverse of [`split_prefixed`].
-fn joined(first: &[u8], second: &[u8]) -> Option<Vec<u8>> {
+fn join_prefixed(first: &[u8], second: &[u8]) -> Option<Vec<u8>> {
     let len = u16::try_from(first.len()).ok()?;
     Some([&len.to_be_bytes(), first, second].concat())
 }

@@ -12,7 +12,7 @@ use std::fmt;
 use keystead_types::{EncapsulationAlgorithm, KeyAgreementAlgorithm, KeySpec};
 use zeroize::Zeroizing;
 
-use super::{generate, joined, public, split_prefixed};
+use super::{generate, join_prefixed, public, split_prefixed};
 use crate::error::{CryptoError, OpenError, OperationError};
 use crate::material::KeyMaterial;
 use crate::public::PublicKey;
@@ -21,10 +21,10 @@ use crate::{committing, digest, kbkdf};
 
 const KEM: KeySpec = KeySpec::MlKem1024;
 const KEM_ALGORITHM: EncapsulationAlgorithm = EncapsulationAlgorithm::MlKem;
-const KEM_CIPHERTEXT: usize = 1568;
+const KEM_CIPHERTEXT_LEN: usize = 1568;
 const CURVE: KeySpec = KeySpec::EccNistP384;
 /// The length of a P-384 SubjectPublicKeyInfo with an uncompressed point.
-const CURVE_KEY: usize = 120;
+const CURVE_KEY_LEN: usize = 120;
 
 const HEADER: [u8; 4] = [0x52, 0x01, 0, 0];
 
@@ -45,7 +45,7 @@ impl Receiver {
     /// [`CryptoError`].
     pub fn generate() -> Result<Self, CryptoError> {
         let (kem, curve) = (generate(KEM)?, generate(CURVE)?);
-        let public = joined(public(&kem)?, public(&curve)?).ok_or(CryptoError::Library)?;
+        let public = join_prefixed(public(&kem)?, public(&curve)?).ok_or(CryptoError::Library)?;
         Ok(Self { kem, curve, public })
     }
 
@@ -60,8 +60,8 @@ impl Receiver {
     /// # Errors
     /// [`OpenError`] for every failure.
     pub fn open(self, bound: &[u8], message: &[u8]) -> Result<Zeroizing<Vec<u8>>, OpenError> {
-        let (ciphertext, rest) = message.split_at_checked(KEM_CIPHERTEXT).ok_or(OpenError)?;
-        let (sender, sealed) = rest.split_at_checked(CURVE_KEY).ok_or(OpenError)?;
+        let (ciphertext, rest) = message.split_at_checked(KEM_CIPHERTEXT_LEN).ok_or(OpenError)?;
+        let (sender, sealed) = rest.split_at_checked(CURVE_KEY_LEN).ok_or(OpenError)?;
         let kem = self.kem.decapsulate(KEM_ALGORITHM, ciphertext).map_err(|_| OpenError)?;
         let agreed =
             self.curve.agree(KeyAgreementAlgorithm::Ecdh, sender).map_err(|_| OpenError)?;
@@ -104,5 +104,5 @@ pub fn seal_message(
 fn message_key(kem: &[u8], agreed: &[u8], transcript: &[&[u8]]) -> Result<Key32, CryptoError> {
     let secrets = Zeroizing::new([kem, agreed].concat());
     let transcript = digest::sha384(&transcript.concat());
-    Key32::filled_by(|key| kbkdf::derive(&secrets, KEY_LABEL, &[&transcript], key))
+    Key32::fill_with(|key| kbkdf::derive(&secrets, KEY_LABEL, &[&transcript], key))
 }

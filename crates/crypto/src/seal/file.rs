@@ -37,7 +37,7 @@ pub fn open(path: &Path) -> Result<Seal, SealError> {
     if let Some(problem) = problem_with(&metadata) {
         return Err(SealError::Refused { path: path.to_owned(), problem });
     }
-    let key = Key32::filled_by(|key| file.read_exact(key).map_err(failed))?;
+    let key = Key32::fill_with(|key| file.read_exact(key).map_err(failed))?;
     Ok(Seal::new(Kind::File, Vec::new(), key)?)
 }
 
@@ -46,9 +46,9 @@ pub fn open(path: &Path) -> Result<Seal, SealError> {
 ///
 /// # Errors
 /// As [`open`].
-pub fn adopt(path: &Path) -> Result<Seal, SealError> {
+pub fn open_for_new_seal(path: &Path) -> Result<Seal, SealError> {
     let seal = open(path)?;
-    if is_random(seal.key.expose()) {
+    if looks_random(seal.key.expose()) {
         return Ok(seal);
     }
     let problem = "must be 32 random bytes and is not; make it with `head -c 32 /dev/urandom`";
@@ -56,7 +56,7 @@ pub fn adopt(path: &Path) -> Result<Seal, SealError> {
 }
 
 /// Whether the key looks random. One random key in 10^13 fails this test.
-fn is_random(key: &[u8; 32]) -> bool {
+fn looks_random(key: &[u8; 32]) -> bool {
     let mut bytes = *key;
     bytes.sort_unstable();
     let repeated = bytes.windows(2).filter(|pair| pair[0] == pair[1]).count();

@@ -57,8 +57,8 @@ pub fn create(passphrase: &str) -> Result<Seal, SealError> {
 /// # Errors
 /// [`SealError::WrongPassphrase`], [`SealError::Damaged`] or [`SealError::Crypto`].
 pub fn open(passphrase: &str, sealed: &SealedRoot) -> Result<Seal, SealError> {
-    let (cost, salt) =
-        read(&sealed.parameters).ok_or_else(|| SealError::Damaged(sealed.seal_id.clone()))?;
+    let (cost, salt) = parse_parameters(&sealed.parameters)
+        .ok_or_else(|| SealError::Damaged(sealed.seal_id.clone()))?;
     let composed = to_nfc(passphrase);
     // Also try the passphrase as typed, because seals of the first release did not normalise it.
     let typed = (*composed != *passphrase).then_some(passphrase);
@@ -79,7 +79,7 @@ fn to_nfc(passphrase: &str) -> Zeroizing<String> {
     text
 }
 
-fn read(parameters: &[u8]) -> Option<(Cost, &[u8])> {
+fn parse_parameters(parameters: &[u8]) -> Option<(Cost, &[u8])> {
     let (&version, rest) = parameters.split_first()?;
     let (numbers, salt) = rest.split_at_checked(12)?;
     let number = |at: usize| Some(u32::from_be_bytes(numbers.get(at..at + 4)?.try_into().ok()?));
@@ -93,7 +93,7 @@ fn derive(passphrase: &str, cost: Cost, salt: &[u8]) -> Result<Key32, CryptoErro
     let failed = |_| CryptoError::Library;
     let params = Params::new(cost.memory_kib, cost.passes, cost.lanes, None).map_err(failed)?;
     let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
-    Key32::filled_by(|key| {
+    Key32::fill_with(|key| {
         argon2.hash_password_into(passphrase.as_bytes(), salt, key).map_err(failed)
     })
 }

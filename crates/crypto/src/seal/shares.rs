@@ -131,7 +131,7 @@ impl Share {
         }
         let ShareScheme { checks, .. } = ShareScheme::read(sealed)?;
         let expected = checks.chunks_exact(CHECK_LEN).nth(usize::from(number) - 1);
-        let known = verifier(number, &self.values)?;
+        let known = check_value(number, &self.values)?;
         if expected.is_some_and(|expected| constant_time_eq(expected, &known)) {
             return Ok(());
         }
@@ -182,11 +182,11 @@ pub fn create(needed: u8, count: u8) -> Result<(Seal, Vec<Share>), SealError> {
         return Err(ShareError::Numbers.into());
     }
     let coefficients = (0..needed).map(|_| Key32::generate()).collect::<Result<Vec<_>, _>>()?;
-    let values = (1..=count).map(|number| value_at(number, &coefficients));
+    let values = (1..=count).map(|number| evaluate_polynomials(number, &coefficients));
     let values = values.collect::<Result<Vec<_>, _>>()?;
     let mut parameters = vec![VERSION, needed, count];
     for (number, values) in (1..=count).zip(&values) {
-        parameters.extend_from_slice(&verifier(number, values)?);
+        parameters.extend_from_slice(&check_value(number, values)?);
     }
     let key = Key32::from_bytes(coefficients[0].expose())?;
     let seal = Seal::new(Kind::Shares, parameters, key)?;
@@ -212,7 +212,7 @@ pub fn combine(shares: &[Share], sealed: &SealedRoot) -> Result<Seal, SealError>
     if used.len() < needed {
         return Err(ShareError::TooFew { given: used.len(), needed }.into());
     }
-    let key = Key32::filled_by(|key| {
+    let key = Key32::fill_with(|key| {
         for share in &used {
             let factor = lagrange_coefficient(share.number, &used);
             for (byte, value) in key.iter_mut().zip(share.values.expose()) {
@@ -232,8 +232,8 @@ fn lagrange_coefficient(number: u8, used: &[&Share]) -> u8 {
 }
 
 /// Evaluates the 32 polynomials at `number`. Coefficient 0 comes first.
-fn value_at(number: u8, coefficients: &[Key32]) -> Result<Key32, CryptoError> {
-    Key32::filled_by(|values| {
+fn evaluate_polynomials(number: u8, coefficients: &[Key32]) -> Result<Key32, CryptoError> {
+    Key32::fill_with(|values| {
         for coefficient in coefficients.iter().rev() {
             for (value, add) in values.iter_mut().zip(coefficient.expose()) {
                 *value = multiply(*value, number) ^ add;
@@ -245,7 +245,7 @@ fn value_at(number: u8, coefficients: &[Key32]) -> Result<Key32, CryptoError> {
 
 /// Derives the check value of a share. It is useless to an attacker who cannot guess all 32 bytes
 /// of the share.
-fn verifier(number: u8, values: &Key32) -> Result<[u8; CHECK_LEN], CryptoError> {
+fn check_value(number: u8, values: &Key32) -> Result<[u8; CHECK_LEN], CryptoError> {
     let mut check = [0; CHECK_LEN];
     kbkdf::derive(values.expose(), CHECK_LABEL, &[&[number]], &mut check)?;
     Ok(check)

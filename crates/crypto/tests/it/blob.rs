@@ -16,14 +16,14 @@ const LABEL: &str = "keystead.v1.sym";
 
 const FIELDS: [Range<usize>; 6] = [4..20, 20..36, 36..60, 60..92, 92..104, 104..109];
 
-fn encrypt(with: u8, key_id: KeyId, context: &CanonicalContext, plaintext: &[u8]) -> Vec<u8> {
-    let material = material(with);
+fn encrypt(key_byte: u8, key_id: KeyId, context: &CanonicalContext, plaintext: &[u8]) -> Vec<u8> {
+    let material = material(key_byte);
     let id = material.id(&key_id, KeySpec::SymmetricDefault).unwrap();
     blob::encrypt(&material, &key_id, &id, context, plaintext).unwrap()
 }
 
-fn decrypt(with: u8, context: &CanonicalContext, bytes: &[u8]) -> Result<Vec<u8>, OpenError> {
-    let opened = blob::decrypt(&material(with), &ParsedBlob::parse(bytes)?, context)?;
+fn decrypt(key_byte: u8, context: &CanonicalContext, bytes: &[u8]) -> Result<Vec<u8>, OpenError> {
+    let opened = blob::decrypt(&material(key_byte), &ParsedBlob::parse(bytes)?, context)?;
     Ok(opened.to_vec())
 }
 
@@ -148,14 +148,15 @@ fn valid_tag_with_a_wrong_commitment_is_rejected() {
     for byte in 0..32 {
         let mut commitment = bytes[60..92].to_vec();
         commitment[byte] ^= 1;
-        assert_eq!(decrypt(1, &context, &forged.seal_claiming(&commitment)), Err(OpenError));
+        assert_eq!(decrypt(1, &context, &forged.seal_with_commitment(&commitment)), Err(OpenError));
     }
 }
 
 #[test]
 fn equal_plaintexts_give_different_ciphertexts() {
     let key_id = KeyId::new(KEY, false);
-    let [one, two] = [1, 1].map(|with| encrypt(with, key_id, &CanonicalContext::empty(), b"plain"));
+    let [one, two] =
+        [1, 1].map(|key_byte| encrypt(key_byte, key_id, &CanonicalContext::empty(), b"plain"));
     for field in FIELDS.into_iter().skip(2) {
         assert_ne!(one[field.clone()], two[field]);
     }

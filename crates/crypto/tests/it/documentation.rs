@@ -14,19 +14,19 @@ const END: &str = "<!-- End of the table. -->\n";
 
 #[test]
 fn documented_key_spec_table_matches_the_code() {
-    let (_, table, _) = parts();
+    let (_, table, _) = split_document();
     assert_eq!(table, self::table(), "write_table brings them together");
 }
 
 #[test]
 #[ignore = "writes files"]
 fn write_table() {
-    let (before, _, after) = parts();
+    let (before, _, after) = split_document();
     fs::write(DOCUMENT, [&before, BEGIN, &table(), END, &after].concat()).unwrap();
 }
 
 /// Splits the document into the text before the table, the table, and the text after it.
-fn parts() -> (String, String, String) {
+fn split_document() -> (String, String, String) {
     let document = fs::read_to_string(DOCUMENT).unwrap();
     let (before, rest) = document.split_once(BEGIN).unwrap();
     let (table, after) = rest.split_once(END).unwrap();

@@ -56,6 +56,6 @@ fn matches_the_reference_implementation_and_checks_the_commitment() {
         plaintext: b"value",
     };
     assert_eq!(hex::encode(reference.seal()), hex::encode(&sealed));
-    let forged = reference.seal_claiming(&[0; 32]);
+    let forged = reference.seal_with_commitment(&[0; 32]);
     assert!(envelope::open(Label::Value, &key(1), b"place", &forged).is_err());
 }

@@ -19,35 +19,35 @@ use crate::{context, damaged, material};
 const LABEL: &str = "keystead.v1.sym";
 const BLOBS: usize = 100;
 /// The offsets at which the header, the salt, the commitment and the IV end.
-const HEADER: usize = 36;
-const SALTED: usize = 60;
-const COMMITTED: usize = 92;
+const HEADER_END: usize = 36;
+const SALT_END: usize = 60;
+const COMMITMENT_END: usize = 92;
 const IV_END: usize = 104;
 
 /// A ciphertext with its key material and encryption context.
 struct Sealed {
-    with: u8,
+    key_byte: u8,
     context: CanonicalContext,
     bytes: Vec<u8>,
 }
 
 impl Sealed {
-    fn new(rng: &mut Rng, with: u8, len: usize) -> Self {
-        let key_id = KeyId::new([with; 16], with.is_multiple_of(2));
-        let id = material(with).id(&key_id, KeySpec::SymmetricDefault).unwrap();
+    fn new(rng: &mut Rng, key_byte: u8, len: usize) -> Self {
+        let key_id = KeyId::new([key_byte; 16], key_byte.is_multiple_of(2));
+        let id = material(key_byte).id(&key_id, KeySpec::SymmetricDefault).unwrap();
         let context = context(&[("blob", &rng.u64(..).to_string())]);
         let plaintext: Vec<u8> = std::iter::repeat_with(|| rng.u8(..)).take(len).collect();
-        let bytes = blob::encrypt(&material(with), &key_id, &id, &context, &plaintext).unwrap();
-        Self { with, context, bytes }
+        let bytes = blob::encrypt(&material(key_byte), &key_id, &id, &context, &plaintext).unwrap();
+        Self { key_byte, context, bytes }
     }
 
     /// Whether `bytes` decrypts with this ciphertext's key material and context.
     fn opens(&self, bytes: &[u8]) -> bool {
-        opens(&material(self.with), &self.context, bytes)
+        opens(&material(self.key_byte), &self.context, bytes)
     }
 
     /// Names the check that rejects `bytes` under this ciphertext's key material and context.
-    fn refused_by(&self, bytes: &[u8]) -> &'static str {
+    fn rejecting_check(&self, bytes: &[u8]) -> &'static str {
         let Ok(parsed) = ParsedBlob::parse(bytes) else { return "form" };
         let right = ParsedBlob::parse(&self.bytes).unwrap();
         if parsed.key_id() != right.key_id() {
@@ -56,10 +56,10 @@ impl Sealed {
         if parsed.material_id_prefix() != right.material_id_prefix() {
             return "another material";
         }
-        let (aes_key, commitment) = keys(self.with, &bytes[..SALTED], &self.context);
-        let aad = [&bytes[..COMMITTED], self.context.bytes()].concat();
-        let tag = gcm_opens(&aes_key, &bytes[COMMITTED..IV_END], &aad, &bytes[IV_END..]);
-        match (commitment == bytes[SALTED..COMMITTED], tag) {
+        let (aes_key, commitment) = keys(self.key_byte, &bytes[..SALT_END], &self.context);
+        let aad = [&bytes[..COMMITMENT_END], self.context.bytes()].concat();
+        let tag = gcm_opens(&aes_key, &bytes[COMMITMENT_END..IV_END], &aad, &bytes[IV_END..]);
+        match (commitment == bytes[SALT_END..COMMITMENT_END], tag) {
             (false, false) => "commitment and tag",
             (false, true) => "commitment alone",
             (true, false) => "tag alone",
@@ -72,10 +72,17 @@ fn opens(material: &KeyMaterial, context: &CanonicalContext, bytes: &[u8]) -> bo
     ParsedBlob::parse(bytes).is_ok_and(|blob| blob::decrypt(material, &blob, context).is_ok())
 }
 
-fn keys(with: u8, salted_header: &[u8], context: &CanonicalContext) -> (Vec<u8>, Vec<u8>) {
+fn keys(key_byte: u8, salted_header: &[u8], context: &CanonicalContext) -> (Vec<u8>, Vec<u8>) {
     let bound = context.bytes();
-    Message { key: &[with; 32], label: LABEL, salted_header, bound, iv: [0; 12], plaintext: &[] }
-        .keys()
+    Message {
+        key: &[key_byte; 32],
+        label: LABEL,
+        salted_header,
+        bound,
+        iv: [0; 12],
+        plaintext: &[],
+    }
+    .keys()
 }
 
 fn print_counts(what: &str, refused: &BTreeMap<&str, usize>) {
@@ -91,7 +98,7 @@ fn corrupted_ciphertexts_are_rejected() {
         assert!(sealed.opens(&sealed.bytes));
         for bytes in damaged(&sealed.bytes) {
             assert!(!sealed.opens(&bytes), "{}", hex::encode(&bytes));
-            *refused.entry(sealed.refused_by(&bytes)).or_default() += 1;
+            *refused.entry(sealed.rejecting_check(&bytes)).or_default() += 1;
         }
     }
     print_counts("flipped, shortened and lengthened", &refused);
@@ -105,7 +112,7 @@ fn ciphertexts_spliced_from_two_others_are_rejected() {
     let mut rng = Rng::with_seed(2);
     let mut refused = BTreeMap::new();
     let all: Vec<Sealed> = (0..12).map(|one| Sealed::new(&mut rng, one % 4 + 1, 32)).collect();
-    let ends = [4, 20, HEADER, SALTED, COMMITTED, IV_END, 136, 152];
+    let ends = [4, 20, HEADER_END, SALT_END, COMMITMENT_END, IV_END, 136, 152];
     for one in &all {
         for other in &all {
             for choice in 0..1u32 << ends.len() {
@@ -123,7 +130,7 @@ fn ciphertexts_spliced_from_two_others_are_rejected() {
                         continue;
                     }
                     assert!(!place.opens(&bytes));
-                    *refused.entry(place.refused_by(&bytes)).or_default() += 1;
+                    *refused.entry(place.rejecting_check(&bytes)).or_default() += 1;
                 }
             }
         }
@@ -141,11 +148,11 @@ fn commitment_rejects_gcm_ciphertexts_valid_under_two_keys() {
     let (mut under_both, mut accepted) = (0, 0);
     for number in 0..1000 {
         let first = Sealed::new(&mut rng, 1, 32);
-        let bytes = under_two_keys(&first, [1, 2]);
-        let aad = [&bytes[..COMMITTED], first.context.bytes()].concat();
-        let gcm = [1, 2].map(|with| {
-            let (aes_key, _) = keys(with, &bytes[..SALTED], &first.context);
-            gcm_opens(&aes_key, &bytes[COMMITTED..IV_END], &aad, &bytes[IV_END..])
+        let bytes = forge_for_two_keys(&first, [1, 2]);
+        let aad = [&bytes[..COMMITMENT_END], first.context.bytes()].concat();
+        let gcm = [1, 2].map(|key_byte| {
+            let (aes_key, _) = keys(key_byte, &bytes[..SALT_END], &first.context);
+            gcm_opens(&aes_key, &bytes[COMMITMENT_END..IV_END], &aad, &bytes[IV_END..])
         });
         under_both += usize::from(gcm == [true, true]);
         assert_eq!(gcm, [true, true], "number {number} is no collision");
@@ -161,26 +168,26 @@ fn commitment_rejects_gcm_ciphertexts_valid_under_two_keys() {
 
 /// Crafts a ciphertext whose tag is valid under the message keys of both key materials, and whose
 /// commitment is that of the first.
-fn under_two_keys(like: &Sealed, with: [u8; 2]) -> Vec<u8> {
+fn forge_for_two_keys(like: &Sealed, key_byte: [u8; 2]) -> Vec<u8> {
     let mut bytes = like.bytes[..IV_END].to_vec();
-    let aad = [&bytes[..COMMITTED], like.context.bytes()].concat();
-    let iv: [u8; 12] = bytes[COMMITTED..IV_END].try_into().unwrap();
+    let aad = [&bytes[..COMMITMENT_END], like.context.bytes()].concat();
+    let iv: [u8; 12] = bytes[COMMITMENT_END..IV_END].try_into().unwrap();
     let block = |at: usize| u128::from_be_bytes(like.bytes[at..at + 16].try_into().unwrap());
     let (free, lengths) = (block(IV_END), (aad.len() as u128 * 8) << 64 | 256);
     // For each key: its GHASH key, and the tag that the ciphertext has with a zero second block.
-    let [(h1, t1), (h2, t2)] = with.map(|with| {
-        let (aes_key, _) = keys(with, &bytes[..SALTED], &like.context);
+    let [(h1, t1), (h2, t2)] = key_byte.map(|key_byte| {
+        let (aes_key, _) = keys(key_byte, &bytes[..SALT_END], &like.context);
         let hash = aes(&aes_key, [0; 16]);
         let mut counter = [0; 16];
         counter[..12].copy_from_slice(&iv);
         counter[15] = 1;
         let blocks = aad.chunks(16).map(padded).chain([free, 0, lengths]);
-        let sum = blocks.fold(0, |sum, block| times(sum ^ block, hash));
+        let sum = blocks.fold(0, |sum, block| gf128_multiply(sum ^ block, hash));
         (hash, sum ^ aes(&aes_key, counter))
     });
     // t1 ^ x * h1^2 = t2 ^ x * h2^2
-    let second = times(t1 ^ t2, inverse(times(h1, h1) ^ times(h2, h2)));
-    let tag = t1 ^ times(second, times(h1, h1));
+    let second = gf128_multiply(t1 ^ t2, inverse(gf128_multiply(h1, h1) ^ gf128_multiply(h2, h2)));
+    let tag = t1 ^ gf128_multiply(second, gf128_multiply(h1, h1));
     for block in [free, second, tag] {
         bytes.extend_from_slice(&block.to_be_bytes());
     }
@@ -203,7 +210,7 @@ fn aes(key: &[u8], block: [u8; 16]) -> u128 {
 }
 
 /// Multiplies in GCM's GF(2^128) (NIST SP 800-38D, section 6.3).
-fn times(x: u128, y: u128) -> u128 {
+fn gf128_multiply(x: u128, y: u128) -> u128 {
     let (mut product, mut power) = (0, y);
     for bit in (0..128).rev() {
         if x >> bit & 1 == 1 {
@@ -219,8 +226,8 @@ fn times(x: u128, y: u128) -> u128 {
 fn inverse(x: u128) -> u128 {
     let (mut power, mut product) = (x, None);
     for _ in 1..128 {
-        power = times(power, power);
-        product = Some(product.map_or(power, |product| times(product, power)));
+        power = gf128_multiply(power, power);
+        product = Some(product.map_or(power, |product| gf128_multiply(product, power)));
     }
     product.unwrap()
 }
@@ -231,7 +238,7 @@ fn gf128_multiplication_has_identity_and_inverses() {
     let one = 1 << 127;
     for _ in 0..100 {
         let x = rng.u128(1..);
-        assert_eq!(times(x, one), x);
-        assert_eq!(times(x, inverse(x)), one);
+        assert_eq!(gf128_multiply(x, one), x);
+        assert_eq!(gf128_multiply(x, inverse(x)), one);
     }
 }

@@ -27,7 +27,7 @@ fn has_aes_key(algorithm: WrappingAlgorithm) -> bool {
     algorithm.as_str().starts_with("RSA_AES")
 }
 
-fn by_aes(key: &[u8; 32], material: &[u8]) -> Vec<u8> {
+fn aes_kwp_wrap(key: &[u8; 32], material: &[u8]) -> Vec<u8> {
     let mut wrapped = vec![0; material.len() + 16];
     let kek = AesKek::new(&AES_256, key).unwrap();
     kek.wrap_with_padding(material, &mut wrapped).unwrap().to_vec()
@@ -43,7 +43,7 @@ fn wrap(
     let public = PublicKey::parse(spec, key.public_key()).unwrap();
     let encrypt = |plaintext: &[u8]| public.encrypt(oaep(algorithm), plaintext).unwrap();
     match has_aes_key(algorithm) {
-        true => [encrypt(&[7; 32]), by_aes(&[7; 32], material)].concat(),
+        true => [encrypt(&[7; 32]), aes_kwp_wrap(&[7; 32], material)].concat(),
         false => encrypt(material),
     }
 }
@@ -157,7 +157,7 @@ fn debug_redacts_the_wrapping_key() {
 }
 
 /// The integers of an RSA private key, convertible to and from PKCS#8.
-struct Numbers(Vec<Vec<u8>>);
+struct RsaComponents(Vec<Vec<u8>>);
 
 const N: usize = 1;
 const E: usize = 2;
@@ -167,7 +167,7 @@ const Q: usize = 5;
 const DP: usize = 6;
 const QINV: usize = 8;
 
-impl Numbers {
+impl RsaComponents {
     fn of(pkcs8: &[u8]) -> Self {
         let (info, _) = contents(pkcs8);
         let (_, info) = contents(info);
@@ -220,7 +220,7 @@ fn tlv(tag: u8, contents: &[u8]) -> Vec<u8> {
 #[test]
 fn rsa_keys_with_inconsistent_components_are_rejected() {
     let pair = DataKeyPair::generate(KeySpec::Rsa2048).unwrap();
-    let good = Numbers::of(&pair.private_key);
+    let good = RsaComponents::of(&pair.private_key);
     let import = |pkcs8: &[u8]| KeyMaterial::import(KeySpec::Rsa2048, pkcs8).map(|_| ());
     assert_eq!(import(&good.pkcs8(b"")), Ok(()));
     let last = |number: &mut Vec<u8>| *number.last_mut().unwrap() ^= 2;
@@ -239,7 +239,7 @@ fn rsa_keys_with_inconsistent_components_are_rejected() {
         ("p is 1", good.with(P, |p| *p = vec![1])),
         ("another q", good.with(Q, last)),
         ("q is 0", good.with(Q, |q| *q = vec![0])),
-        ("p is q", Numbers([&good.0[..Q], &good.0[P..=P], &good.0[DP..]].concat())),
+        ("p is q", RsaComponents([&good.0[..Q], &good.0[P..=P], &good.0[DP..]].concat())),
         ("p is n, q is 1", good.with(P, |p| *p = good.0[N].clone()).with(Q, |q| *q = vec![1])),
         ("another dp", good.with(DP, last)),
         ("another inverse", good.with(QINV, last)),

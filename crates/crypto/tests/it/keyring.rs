@@ -69,7 +69,7 @@ fn newest_domain_key_wraps_and_older_ones_still_unwrap() {
     let old = keyring.wrap_material(&binding(), &material(1)).unwrap();
     add_epoch(&keyring, 9);
     add_epoch(&keyring, 4);
-    assert_eq!(keyring.current_epoch(), Some(9));
+    assert_eq!(keyring.domain_epoch(), Some(9));
     let new = keyring.wrap_material(&binding(), &material(2)).unwrap();
     assert_eq!((old[7], new[7]), (1, 9));
     assert_eq!(bytes_of(&keyring.unwrap_material(&binding(), &old).unwrap()), [1; 32]);
@@ -80,7 +80,7 @@ fn newest_domain_key_wraps_and_older_ones_still_unwrap() {
 fn wrapping_fails_without_a_domain_key() {
     let keyring = Keyring::new(&RootKey::generate().unwrap()).unwrap();
     assert_eq!(keyring.wrap_material(&binding(), &material(1)), Err(WrapError::NoDomainKey));
-    assert_eq!(keyring.current_epoch(), None);
+    assert_eq!(keyring.domain_epoch(), None);
     let wrapped = self::keyring().wrap_material(&binding(), &material(1)).unwrap();
     assert!(keyring.unwrap_material(&binding(), &wrapped).is_err());
 }
@@ -94,7 +94,7 @@ fn domain_key_with_a_wrong_epoch_or_root_key_is_rejected() {
     renumbered[7] = 3;
     assert!(keyring.add_domain_key(3, &renumbered).is_err());
     assert!(self::keyring().add_domain_key(2, &wrapped).is_err());
-    assert_eq!(keyring.current_epoch(), Some(1));
+    assert_eq!(keyring.domain_epoch(), Some(1));
 }
 
 #[test]
@@ -164,9 +164,9 @@ fn rotation_encrypts_with_the_new_root_key_and_keeps_old_data_readable() {
     let thief = Keyring::new(&RootKey::decode(&next.encode()[..32]).unwrap()).unwrap();
     assert!(thief.open_value(Purpose::StateValue, b"row", &old).is_ok());
 
-    keyring.expect_root(next, sealed.clone());
+    keyring.add_pending_root(next, sealed.clone());
     assert_eq!(keyring.root_epoch(), 0);
-    keyring.follow(&sealed, CLUSTER).unwrap();
+    keyring.switch_root(&sealed, CLUSTER).unwrap();
     assert_eq!(keyring.root_epoch(), 1);
     let new = keyring.seal_value(Purpose::StateValue, b"row", b"new").unwrap();
     for value in [&old, &new] {
@@ -185,17 +185,17 @@ fn rotation_encrypts_with_the_new_root_key_and_keeps_old_data_readable() {
 #[test]
 fn switching_to_an_unannounced_root_key_requires_its_seal() {
     let RootRotation { keyring, seal, sealed, next } = rotation();
-    assert!(keyring.follow(&sealed, CLUSTER).is_err());
+    assert!(keyring.switch_root(&sealed, CLUSTER).is_err());
     // The announced sealed root differs from the one that takes effect.
     let other = vec![Seal::in_memory().unwrap().wrap(&next, CLUSTER).unwrap()];
-    keyring.expect_root(Arc::clone(&next), other);
-    assert!(keyring.follow(&sealed, CLUSTER).is_err());
+    keyring.add_pending_root(Arc::clone(&next), other);
+    assert!(keyring.switch_root(&sealed, CLUSTER).is_err());
     assert_eq!(keyring.root_epoch(), 0);
 
     let keyring = keyring.with_seals(&[seal]).unwrap();
-    keyring.follow(&sealed, CLUSTER).unwrap();
+    keyring.switch_root(&sealed, CLUSTER).unwrap();
     assert_eq!(keyring.root_epoch(), 1);
-    keyring.follow(&sealed, CLUSTER).unwrap();
+    keyring.switch_root(&sealed, CLUSTER).unwrap();
     assert_eq!(keyring.root_epoch(), 1);
 }
 
@@ -204,10 +204,10 @@ fn two_pending_root_keys_take_effect_in_turn() {
     let RootRotation { keyring, seal, sealed, next } = rotation();
     let after = Keyring::new(&next).unwrap().next_root().unwrap();
     let sealed_after = vec![seal.wrap(&after, CLUSTER).unwrap()];
-    keyring.expect_root(next, sealed.clone());
-    keyring.expect_root(Arc::new(after), sealed_after.clone());
-    keyring.follow(&sealed, CLUSTER).unwrap();
-    keyring.follow(&sealed_after, CLUSTER).unwrap();
+    keyring.add_pending_root(next, sealed.clone());
+    keyring.add_pending_root(Arc::new(after), sealed_after.clone());
+    keyring.switch_root(&sealed, CLUSTER).unwrap();
+    keyring.switch_root(&sealed_after, CLUSTER).unwrap();
     assert_eq!(keyring.root_epoch(), 2);
 }
 
@@ -227,8 +227,8 @@ fn next_root_key_is_not_wrapped_by_removed_or_manual_seals() {
 fn root_key_that_does_not_extend_the_current_one_is_rejected() {
     let keyring = keyring();
     let stranger = rotation();
-    keyring.expect_root(stranger.next, stranger.sealed.clone());
-    assert!(keyring.follow(&stranger.sealed, CLUSTER).is_err());
+    keyring.add_pending_root(stranger.next, stranger.sealed.clone());
+    assert!(keyring.switch_root(&stranger.sealed, CLUSTER).is_err());
     assert_eq!(keyring.root_epoch(), 0);
 }
 

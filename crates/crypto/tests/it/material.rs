@@ -175,13 +175,13 @@ fn key_material_can_be_used_concurrently() {
     for material in specs.map(|spec| KeyMaterial::generate(spec).unwrap()) {
         std::thread::scope(|scope| {
             for _ in 0..4 {
-                scope.spawn(|| (0..10).for_each(|_| use_once(&material)));
+                scope.spawn(|| (0..10).for_each(|_| run_each_operation(&material)));
             }
         });
     }
 }
 
-fn use_once(material: &KeyMaterial) {
+fn run_each_operation(material: &KeyMaterial) {
     let der = material.public_key().unwrap().der();
     for entry in spec::of(material.spec()).uses {
         match entry {

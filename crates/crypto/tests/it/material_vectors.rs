@@ -8,7 +8,7 @@ use keystead_types::{ClusterId, KeyAgreementAlgorithm, KeySpec, MessageType};
 use serde_json::{Value, json};
 
 use crate::vectors::{
-    KEY_IDS, binding, counting, file_seal, key_id, keyring, list, read, text, unhex,
+    KEY_IDS, binding, file_seal, key_id, keyring, list, read, sequential_bytes, text, unhex,
 };
 
 const ECDH: KeyAgreementAlgorithm = KeyAgreementAlgorithm::Ecdh;
@@ -169,7 +169,7 @@ fn make_signatures(material: &KeyMaterial, entry: &spec::Signing) -> Vec<Value> 
 }
 
 pub(crate) fn wrapped() -> Value {
-    let seal = file_seal(&counting());
+    let seal = file_seal(&sequential_bytes());
     let cluster = ClusterId::new(*b"a vector cluster");
     let root = RootKey::generate().unwrap();
     let sealed = seal.wrap(&root, cluster).unwrap();
@@ -192,7 +192,7 @@ pub(crate) fn wrapped() -> Value {
         vector
     };
     json!({
-        "seal_key": hex::encode(counting()),
+        "seal_key": hex::encode(sequential_bytes()),
         "cluster_id": cluster.to_string(),
         "root": {
             "seal_id": sealed.seal_id,

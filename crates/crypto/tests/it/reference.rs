@@ -19,11 +19,11 @@ impl Message<'_> {
     /// Encrypts the message.
     pub fn seal(&self) -> Vec<u8> {
         let (_, commitment) = self.keys();
-        self.seal_claiming(&commitment)
+        self.seal_with_commitment(&commitment)
     }
 
     /// Encrypts the message with a valid tag but the given commitment.
-    pub fn seal_claiming(&self, commitment: &[u8]) -> Vec<u8> {
+    pub fn seal_with_commitment(&self, commitment: &[u8]) -> Vec<u8> {
         let (aes_key, _) = self.keys();
         let aad = [self.salted_header, commitment, self.bound].concat();
         let cipher = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &aes_key).unwrap());

@@ -20,7 +20,7 @@ fn seal_file(folder: &TempDir, len: usize, mode: u32) -> PathBuf {
     path
 }
 
-fn refusal(path: &Path) -> String {
+fn rejection_message(path: &Path) -> String {
     match file::open(path) {
         Err(error @ SealError::Refused { .. }) => error.to_string(),
         other => panic!("{other:?}"),
@@ -28,7 +28,7 @@ fn refusal(path: &Path) -> String {
 }
 
 /// Whether two root keys are equal, judged by the keys derived from them.
-fn same(one: &RootKey, two: &RootKey) -> bool {
+fn root_keys_equal(one: &RootKey, two: &RootKey) -> bool {
     let [one, two] = [one, two].map(|root| Keyring::new(root).unwrap());
     let sealed = one.seal_value(Purpose::StateValue, b"", b"").unwrap();
     two.open_value(Purpose::StateValue, b"", &sealed).is_ok()
@@ -46,8 +46,8 @@ fn reopened_seal_file_unwraps_the_root_key() {
     let sealed = created.wrap(&root, cluster(1)).unwrap();
     let opened = file::open(&path).unwrap();
     assert_eq!((opened.id(), opened.kind()), (created.id(), Kind::File));
-    assert!(same(&opened.unwrap(&sealed, cluster(1)).unwrap(), &root));
-    assert!(!same(&RootKey::generate().unwrap(), &root));
+    assert!(root_keys_equal(&opened.unwrap(&sealed, cluster(1)).unwrap(), &root));
+    assert!(!root_keys_equal(&RootKey::generate().unwrap(), &root));
 }
 
 #[test]
@@ -82,9 +82,12 @@ fn seal_file_must_have_mode_0400() {
 fn seal_file_must_be_a_regular_file_of_32_bytes() {
     let folder = TempDir::new().unwrap();
     for len in [0, 31, 33, 64] {
-        assert!(refusal(&seal_file(&folder, len, 0o400)).contains(&format!("has {len} bytes")));
+        assert!(
+            rejection_message(&seal_file(&folder, len, 0o400))
+                .contains(&format!("has {len} bytes"))
+        );
     }
-    assert!(refusal(folder.path()).contains("not a regular file"));
+    assert!(rejection_message(folder.path()).contains("not a regular file"));
     let missing = file::open(&folder.path().join("missing"));
     assert!(matches!(missing, Err(SealError::File { .. })));
 }
@@ -149,13 +152,13 @@ fn new_seal_file_with_a_non_random_key_is_rejected() {
         fs::set_permissions(&path, Permissions::from_mode(0o400)).unwrap();
         // `open` accepts a weak key, which may already protect a root key.
         assert!(file::open(&path).is_ok());
-        let refusal = file::adopt(&path).unwrap_err().to_string();
+        let refusal = file::open_for_new_seal(&path).unwrap_err().to_string();
         assert!(refusal.contains("must be 32 random bytes"), "{refusal}");
         fs::remove_file(&path).unwrap();
     }
     for _ in 0..1000 {
         file::create(&path).unwrap();
-        file::adopt(&path).unwrap();
+        file::open_for_new_seal(&path).unwrap();
         fs::remove_file(&path).unwrap();
     }
 }

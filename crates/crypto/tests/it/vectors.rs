@@ -141,7 +141,7 @@ fn contexts() -> Vec<Value> {
 fn material_ids() -> Vec<Value> {
     let mut vectors = Vec::new();
     for key_id in KEY_IDS {
-        for material in [[0; 32], [0xff; 32], counting()] {
+        for material in [[0; 32], [0xff; 32], sequential_bytes()] {
             let id = symmetric(&material).id(&key_id.parse().unwrap(), KeySpec::SymmetricDefault);
             vectors.push(json!({
                 "material": hex::encode(material),
@@ -159,14 +159,14 @@ fn blobs() -> Vec<Value> {
     for key_id in KEY_IDS {
         for context in CONTEXTS {
             for len in [1, 32, 100] {
-                let material = symmetric(&counting());
+                let material = symmetric(&sequential_bytes());
                 let id: KeyId = key_id.parse().unwrap();
                 let material_id = material.id(&id, KeySpec::SymmetricDefault).unwrap();
                 let plaintext = vec![0x61; len];
                 let canonical = CanonicalContext::from_map(&pairs(context)).unwrap();
                 let blob = blob::encrypt(&material, &id, &material_id, &canonical, &plaintext);
                 vectors.push(json!({
-                    "material": hex::encode(counting()),
+                    "material": hex::encode(sequential_bytes()),
                     "key_id": key_id,
                     "material_id": material_id.to_string(),
                     "context": pairs(context),
@@ -185,12 +185,12 @@ fn envelopes() -> Vec<Value> {
         for (epoch, binding, plaintext) in
             [(0, "", ""), (1, "place", "value"), (u32::MAX, "p", "v")]
         {
-            let key = Key32::from_bytes(&counting()).unwrap();
+            let key = Key32::from_bytes(&sequential_bytes()).unwrap();
             let sealed =
                 envelope::seal(label, &key, epoch, binding.as_bytes(), plaintext.as_bytes());
             vectors.push(json!({
                 "label": name,
-                "key": hex::encode(counting()),
+                "key": hex::encode(sequential_bytes()),
                 "epoch": epoch,
                 "binding": hex::encode(binding),
                 "plaintext": hex::encode(plaintext),
@@ -202,7 +202,7 @@ fn envelopes() -> Vec<Value> {
 }
 
 fn hierarchy() -> Value {
-    let seal = file_seal(&counting());
+    let seal = file_seal(&sequential_bytes());
     let cluster = ClusterId::new(*b"a vector cluster");
     let root = RootKey::generate().unwrap();
     let sealed = seal.wrap(&root, cluster).unwrap();
@@ -220,9 +220,9 @@ fn hierarchy() -> Value {
                 "spec": "SYMMETRIC_DEFAULT",
                 "usage": "ENCRYPT_DECRYPT",
                 "origin": origin,
-                "material": hex::encode(counting()),
+                "material": hex::encode(sequential_bytes()),
             });
-            let wrapped = keyring.wrap_material(&binding(&vector), &symmetric(&counting()));
+            let wrapped = keyring.wrap_material(&binding(&vector), &symmetric(&sequential_bytes()));
             vector["wrapped"] = hex::encode(wrapped.unwrap()).into();
             materials.push(vector);
         }
@@ -237,7 +237,7 @@ fn hierarchy() -> Value {
         })
     });
     json!({
-        "seal_key": hex::encode(counting()),
+        "seal_key": hex::encode(sequential_bytes()),
         "cluster_id": cluster.to_string(),
         "root": {
             "seal_id": sealed.seal_id,
@@ -268,7 +268,7 @@ pub(crate) fn write(name: &str, make: impl FnOnce() -> Vec<Value>) {
     }
 }
 
-pub(crate) fn counting() -> [u8; 32] {
+pub(crate) fn sequential_bytes() -> [u8; 32] {
     std::array::from_fn(|i| u8::try_from(i).unwrap())
 }
 

@@ -61,7 +61,7 @@ fn run(tally: &mut Tally, name: ecdh::TestName, curve: &Curve, spki: impl Fn(&[u
             let key = private_key(curve, &test.private_key);
             let secret = key.agree(KeyAgreementAlgorithm::Ecdh, &spki(&test.public_key)).ok();
             let expected = (test.result, &test.shared_secret[..]);
-            tally.judge_output(test.tc_id, expected, &test.flags, secret.as_ref().map(|s| &s[..]));
+            tally.check_output(test.tc_id, expected, &test.flags, secret.as_ref().map(|s| &s[..]));
         }
     }
 }

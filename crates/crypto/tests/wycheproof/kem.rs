@@ -27,7 +27,7 @@ fn decapsulation_from_the_seed() {
             let secret = key.and_then(|key| key.decapsulate(ML_KEM, ciphertext).ok());
             let expected = (test.result, &test.shared_secret.as_ref().unwrap()[..]);
             let secret = secret.as_ref().map(|secret| &secret[..]);
-            tally.judge_output(test.tc_id, expected, &test.flags, secret);
+            tally.check_output(test.tc_id, expected, &test.flags, secret);
         }
     }
     tally.finish((483, 120), (0, 0), &[], &[]);
@@ -45,7 +45,7 @@ fn keys_from_the_seed() {
             let key = from_seed(spec, test.seed.as_ref().unwrap()).unwrap();
             let public = test.encaps_key.as_ref().unwrap();
             let right = key.public_key().unwrap().der().ends_with(public);
-            tally.judge(test.tc_id, test.result, &test.flags, right);
+            tally.check_result(test.tc_id, test.result, &test.flags, right);
         }
     }
     tally.finish((300, 0), (0, 0), &[], &[]);
@@ -66,9 +66,11 @@ fn encapsulation() {
                 let made = made.unwrap();
                 assert_eq!(made.ciphertext.len(), test.ct.as_ref().unwrap().len());
                 assert_ne!(made.ciphertext[..], test.ct.as_ref().unwrap()[..]);
-                tally.in_part("the key is taken; the ciphertext is made with randomness of ours");
+                tally.partly_checked(
+                    "the key is taken; the ciphertext is made with randomness of ours",
+                );
             } else {
-                tally.judge(test.tc_id, test.result, &test.flags, made.is_ok());
+                tally.check_result(test.tc_id, test.result, &test.flags, made.is_ok());
             }
         }
     }
@@ -89,7 +91,7 @@ fn decapsulation_from_the_expanded_key() {
         TestName::MlKem1024SemiExpandedDecaps,
     ] {
         for _ in 0..TestSet::load(name).unwrap().number_of_tests {
-            tally.left_out("expanded private keys are not read");
+            tally.skipped("expanded private keys are not read");
         }
     }
     tally.finish((0, 0), (0, 0), &[], &[("expanded private keys are not read", 27)]);

@@ -35,7 +35,7 @@ fn pkcs1_v1_5_signatures() {
             let key = PublicKey::parse(spec, &group.der).unwrap();
             for test in &group.tests {
                 let verified = key.verify(algorithm, MessageType::Raw, &test.msg, &test.sig);
-                tally.judge(test.tc_id, test.result, &test.flags, verified.is_ok());
+                tally.check_result(test.tc_id, test.result, &test.flags, verified.is_ok());
             }
         }
     }
@@ -64,7 +64,7 @@ fn pss_signatures() {
             let key = PublicKey::parse(spec, &group.der).unwrap();
             for test in &group.tests {
                 let verified = key.verify(algorithm, MessageType::Raw, &test.msg, &test.sig);
-                tally.judge(test.tc_id, test.result, &test.flags, verified.is_ok());
+                tally.check_result(test.tc_id, test.result, &test.flags, verified.is_ok());
             }
         }
     }
@@ -91,10 +91,10 @@ fn oaep() {
                 if test.label.is_empty() {
                     let expected = (test.result, &test.pt[..]);
                     let plaintext = plaintext.as_ref().map(|plaintext| &plaintext[..]);
-                    tally.judge_output(test.tc_id, expected, &test.flags, plaintext);
+                    tally.check_output(test.tc_id, expected, &test.flags, plaintext);
                 } else {
                     assert!(plaintext.is_none(), "{}", test.tc_id);
-                    tally.in_part("AWS KMS has no labels: refused, valid or not");
+                    tally.partly_checked("AWS KMS has no labels: refused, valid or not");
                 }
             }
         }

@@ -20,19 +20,19 @@ fn hmac() {
     ] {
         for test in mac::TestSet::load(name).unwrap().test_groups.iter().flat_map(|g| &g.tests) {
             let Ok(key) = KeyMaterial::import(spec, &test.key) else {
-                tally.left_out("AWS KMS has no keys shorter than the hash or above 128 bytes");
+                tally.skipped("AWS KMS has no keys shorter than the hash or above 128 bytes");
                 continue;
             };
             let verified = key.verify_mac(algorithm, &test.msg, &test.tag).is_ok();
             let full = key.mac(algorithm, &test.msg).unwrap();
             if test.tag.len() == full.len() {
                 assert_eq!(test.result == TestResult::Valid, full[..] == test.tag[..]);
-                tally.judge(test.tc_id, test.result, &test.flags, verified);
+                tally.check_result(test.tc_id, test.result, &test.flags, verified);
             } else {
                 // Even a valid truncated MAC is rejected, so compare it with the full MAC.
                 assert!(!verified);
                 assert_eq!(test.result == TestResult::Valid, full.starts_with(&test.tag));
-                tally.in_part("a part of a MAC: refused, valid or not");
+                tally.partly_checked("a part of a MAC: refused, valid or not");
             }
         }
     }
@@ -50,17 +50,17 @@ fn aes_key_wrapping() {
     let padded = keywrap::TestSet::load(keywrap::TestName::AesKeyWrapWithPadding).unwrap();
     for test in padded.test_groups.iter().flat_map(|group| &group.tests) {
         let Ok(key) = test.key[..].try_into() else {
-            tally.left_out("AWS KMS unwraps with 256-bit keys only");
+            tally.skipped("AWS KMS unwraps with 256-bit keys only");
             continue;
         };
         let unwrapped = wrap::unwrap_padded(key, &test.ct).ok();
         let expected = (test.result, &test.pt[..]);
         let unwrapped = unwrapped.as_ref().map(|unwrapped| &unwrapped[..]);
-        tally.judge_output(test.tc_id, expected, &test.flags, unwrapped);
+        tally.check_output(test.tc_id, expected, &test.flags, unwrapped);
     }
     let unpadded = keywrap::TestSet::load(keywrap::TestName::AesKeyWrap).unwrap();
     for _ in 0..unpadded.number_of_tests {
-        tally.left_out("AWS KMS has no key wrapping without padding");
+        tally.skipped("AWS KMS has no key wrapping without padding");
     }
     tally.finish(
         (25, 69),
@@ -82,18 +82,18 @@ fn aes_gcm_in_aws_lc() {
     for group in set.test_groups {
         for test in &group.tests {
             if group.key_size != 256 {
-                tally.left_out("AES keys here have 256 bits");
+                tally.skipped("AES keys here have 256 bits");
                 continue;
             }
             let Ok(nonce) = Nonce::try_assume_unique_for_key(&test.nonce) else {
-                tally.left_out("IVs here have 96 bits");
+                tally.skipped("IVs here have 96 bits");
                 continue;
             };
             let key = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &test.key).unwrap());
             let mut sealed = [&test.ct[..], &test.tag].concat();
             let opened = key.open_in_place(nonce, Aad::from(&test.aad[..]), &mut sealed).ok();
             let expected = (test.result, &test.pt[..]);
-            tally.judge_output(test.tc_id, expected, &test.flags, opened.as_deref());
+            tally.check_output(test.tc_id, expected, &test.flags, opened.as_deref());
         }
     }
     tally.finish(

@@ -11,28 +11,28 @@ pub(crate) struct Tally {
     accepted: usize,
     refused: usize,
     acceptable: BTreeMap<String, (usize, usize)>,
-    in_part: BTreeMap<&'static str, usize>,
-    left_out: BTreeMap<&'static str, usize>,
+    partly_checked: BTreeMap<&'static str, usize>,
+    skipped: BTreeMap<&'static str, usize>,
 }
 
 impl Tally {
     pub(crate) fn new(name: &'static str) -> Self {
-        let [in_part, left_out] = [BTreeMap::new(), BTreeMap::new()];
-        Self { name, accepted: 0, refused: 0, acceptable: BTreeMap::new(), in_part, left_out }
+        let [partly_checked, skipped] = [BTreeMap::new(), BTreeMap::new()];
+        Self { name, accepted: 0, refused: 0, acceptable: BTreeMap::new(), partly_checked, skipped }
     }
 
     /// Counts a vector that is checked only in part.
-    pub(crate) fn in_part(&mut self, what: &'static str) {
-        *self.in_part.entry(what).or_default() += 1;
+    pub(crate) fn partly_checked(&mut self, what: &'static str) {
+        *self.partly_checked.entry(what).or_default() += 1;
     }
 
     /// Counts a vector that is skipped, by reason.
-    pub(crate) fn left_out(&mut self, reason: &'static str) {
-        *self.left_out.entry(reason).or_default() += 1;
+    pub(crate) fn skipped(&mut self, reason: &'static str) {
+        *self.skipped.entry(reason).or_default() += 1;
     }
 
     /// Checks that a vector was accepted or rejected as expected.
-    pub(crate) fn judge(
+    pub(crate) fn check_result(
         &mut self,
         id: usize,
         expected: TestResult,
@@ -55,7 +55,7 @@ impl Tally {
 
     /// Checks a vector's output, if there is one. An unexpected output fails the test even if the
     /// vector may be either accepted or rejected.
-    pub(crate) fn judge_output(
+    pub(crate) fn check_output(
         &mut self,
         id: usize,
         expected: (TestResult, &[u8]),
@@ -65,7 +65,7 @@ impl Tally {
         if let (TestResult::Valid | TestResult::Acceptable, Some(output)) = (expected.0, output) {
             assert_eq!(output, expected.1, "{} {id} {flags:?}", self.name);
         }
-        self.judge(id, expected.0, flags, output.is_some());
+        self.check_result(id, expected.0, flags, output.is_some());
     }
 
     /// Prints the counts and compares them with the expected ones: "acceptable" vectors as
@@ -75,22 +75,27 @@ impl Tally {
         self,
         run: (usize, usize),
         acceptable: (usize, usize),
-        in_part: &[(&str, usize)],
-        left_out: &[(&str, usize)],
+        partly_checked: &[(&str, usize)],
+        skipped: &[(&str, usize)],
     ) {
         let sum = self.acceptable.values().fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
         let list = |of: &BTreeMap<_, _>| of.iter().map(|(&k, &v)| (k, v)).collect::<Vec<_>>();
-        let part: usize = self.in_part.values().sum();
-        let out: usize = self.left_out.values().sum();
+        let part: usize = self.partly_checked.values().sum();
+        let out: usize = self.skipped.values().sum();
         let all = self.accepted + self.refused + sum.0 + sum.1 + part + out;
         println!(
             "{}: {all} vectors; {} valid accepted, {} invalid refused, acceptable {sum:?} {:?}, \
              in part {:?}, left out {:?}",
-            self.name, self.accepted, self.refused, self.acceptable, self.in_part, self.left_out
+            self.name,
+            self.accepted,
+            self.refused,
+            self.acceptable,
+            self.partly_checked,
+            self.skipped
         );
         assert_eq!((self.accepted, self.refused), run, "valid accepted, invalid refused");
         assert_eq!(sum, acceptable, "acceptable accepted and refused");
-        assert_eq!(list(&self.in_part), in_part, "run in part");
-        assert_eq!(list(&self.left_out), left_out, "left out");
+        assert_eq!(list(&self.partly_checked), partly_checked, "run in part");
+        assert_eq!(list(&self.skipped), skipped, "left out");
     }
 }

@@ -24,12 +24,12 @@ pub(crate) fn done(kind: Kind, invoked: u64, returned: u64) -> Operation {
 }
 
 /// Returns an operation whose outcome is unknown.
-pub(crate) fn lost(kind: Kind, invoked: u64) -> Operation {
+pub(crate) fn unknown_outcome(kind: Kind, invoked: u64) -> Operation {
     operation(kind, invoked, invoked + 1, Observed::Nothing)
 }
 
 /// Returns an operation whose response reported the key's state.
-pub(crate) fn saw(kind: Kind, invoked: u64, returned: u64, state: KeyState) -> Operation {
+pub(crate) fn saw_state(kind: Kind, invoked: u64, returned: u64, state: KeyState) -> Operation {
     operation(kind, invoked, returned, Observed::State(state))
 }
 

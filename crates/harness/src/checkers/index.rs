@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{GreatestBefore, Verdict};
+use super::{PrefixMax, Verdict};
 use crate::history::Operation;
 
 /// Checks that each response's log index is at least that of every mutation acknowledged before the
@@ -11,14 +11,14 @@ use crate::history::Operation;
 pub fn check(history: &[Operation]) -> Verdict {
     let mut verdict = Verdict::default();
     let mutations = history.iter().filter(|operation| operation.effect().is_some());
-    let acknowledged = GreatestBefore::new(
+    let acknowledged = PrefixMax::new(
         mutations.filter_map(|operation| Some((operation.returned, operation.index?))),
     );
     let mut sessions = BTreeMap::<usize, Vec<(&Operation, u64)>>::new();
     for operation in history {
         let Some(index) = operation.index else { continue };
         let least = acknowledged.at(operation.invoked).unwrap_or(0);
-        verdict.judge(index >= least, || {
+        verdict.check_case(index >= least, || {
             format!("{operation}, though index {least} had been acknowledged before")
         });
         sessions.entry(operation.client).or_default().push((operation, index));
@@ -27,7 +27,7 @@ pub fn check(history: &[Operation]) -> Verdict {
         session.sort_by_key(|(operation, _)| operation.invoked);
         let mut least = 0;
         for (operation, index) in session {
-            verdict.judge(*index >= least, || {
+            verdict.check_case(*index >= least, || {
                 format!("{operation}, though the client had been told index {least} before")
             });
             least = least.max(*index);
@@ -38,7 +38,7 @@ pub fn check(history: &[Operation]) -> Verdict {
 
 #[cfg(test)]
 mod tests {
-    use super::super::example::{done, saw};
+    use super::super::example::{done, saw_state};
     use super::*;
     use crate::history::{KeyState, Kind};
 
@@ -57,13 +57,13 @@ mod tests {
         assert_eq!(violations(&[disabled.clone(), encrypted(7, 21)]), 0);
         assert_eq!(violations(&[disabled.clone(), encrypted(6, 20)]), 0, "at the same time");
         assert_eq!(violations(&[disabled.clone(), encrypted(6, 21)]), 1);
-        let refused = at(2, 6, saw(Kind::Encrypt, 21, 50, KeyState::Disabled));
+        let refused = at(2, 6, saw_state(Kind::Encrypt, 21, 50, KeyState::Disabled));
         assert_eq!(violations(&[disabled, refused]), 1, "an error has an index, too");
     }
 
     #[test]
     fn other_clients_reads_and_unacknowledged_writes_are_ignored() {
-        let lost = at(1, 7, super::super::example::lost(Kind::Disable, 10));
+        let lost = at(1, 7, super::super::example::unknown_outcome(Kind::Disable, 10));
         let read = at(1, 7, done(Kind::Encrypt, 10, 20));
         let encrypted = at(2, 6, done(Kind::Encrypt, 30, 40));
         assert_eq!(violations(&[lost, encrypted.clone()]), 0);

@@ -3,11 +3,11 @@
 //! A checker sees only the history and knows nothing of the service. The checkers overlap on
 //! purpose: the simple ones never give up, and [`linearisability`] trusts only the responses.
 
+pub mod durability;
 pub mod index;
-pub mod linear;
+pub mod linearisability;
 pub mod race;
 pub mod revocation;
-pub mod survival;
 
 #[cfg(test)]
 pub(crate) mod example;
@@ -16,14 +16,14 @@ pub(crate) mod example;
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Verdict {
     /// The number of cases checked. If it is zero, the verdict proves nothing.
-    pub judged: usize,
+    pub checked: usize,
     /// Descriptions of the incorrect behaviour that was found.
     pub violations: Vec<String>,
 }
 
 impl Verdict {
-    fn judge(&mut self, holds: bool, violation: impl FnOnce() -> String) {
-        self.judged += 1;
+    fn check_case(&mut self, holds: bool, violation: impl FnOnce() -> String) {
+        self.checked += 1;
         if !holds {
             self.violations.push(violation());
         }
@@ -31,9 +31,9 @@ impl Verdict {
 }
 
 /// A lookup table for the greatest value recorded before a given time.
-struct GreatestBefore(Vec<(u64, u64)>);
+struct PrefixMax(Vec<(u64, u64)>);
 
-impl GreatestBefore {
+impl PrefixMax {
     /// Builds the table from `(time, value)` pairs.
     fn new(pairs: impl Iterator<Item = (u64, u64)>) -> Self {
         let mut pairs: Vec<_> = pairs.collect();
@@ -58,7 +58,7 @@ mod tests {
 
     #[test]
     fn lookup_returns_the_maximum_of_all_earlier_values() {
-        let greatest = GreatestBefore::new([(30, 1), (10, 5), (20, 2), (40, 9)].into_iter());
+        let greatest = PrefixMax::new([(30, 1), (10, 5), (20, 2), (40, 9)].into_iter());
         let at = [10, 11, 21, 31, 40, 41].map(|time| greatest.at(time));
         assert_eq!(at, [None, Some(5), Some(5), Some(5), Some(5), Some(9)]);
     }

@@ -139,8 +139,8 @@ impl Findings {
 
     /// Turns unexplained suspects into violations and returns the number of explained ones.
     pub fn resolve(&mut self, explained: impl Fn(&Suspect) -> bool) -> usize {
-        let (open, guilty): (Vec<_>, Vec<_>) = self.suspects.drain(..).partition(explained);
-        self.violations.extend(guilty.into_iter().map(|suspect| suspect.text));
+        let (open, unexplained): (Vec<_>, Vec<_>) = self.suspects.drain(..).partition(explained);
+        self.violations.extend(unexplained.into_iter().map(|suspect| suspect.text));
         open.len()
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{GreatestBefore, Verdict};
+use super::{PrefixMax, Verdict};
 use crate::history::{KeyState, Kind, Observed, Operation};
 
 /// Checks every successful use that follows an acknowledged DisableKey.
@@ -21,14 +21,14 @@ pub fn check(history: &[Operation]) -> Verdict {
 
 fn check_key(operations: &[&Operation], verdict: &mut Verdict) {
     // For each moment, the latest invocation of a DisableKey that had been acknowledged by then.
-    let disabled = GreatestBefore::new(
+    let disabled = PrefixMax::new(
         operations
             .iter()
             .filter(|operation| operation.effect() == Some(KeyState::Disabled))
             .map(|operation| (operation.returned, operation.invoked)),
     );
     // For each moment, the latest time at which an EnableKey invoked by then can take effect.
-    let enabled = GreatestBefore::new(
+    let enabled = PrefixMax::new(
         operations
             .iter()
             .filter(|operation| operation.kind == Kind::Enable)
@@ -42,7 +42,7 @@ fn check_key(operations: &[&Operation], verdict: &mut Verdict) {
         let Some(disabling) = disabled.at(operation.invoked) else { continue };
         // An EnableKey that overlaps the DisableKey may take effect after it.
         let enabled_since = enabled.at(operation.returned).is_some_and(|latest| latest > disabling);
-        verdict.judge(enabled_since, || {
+        verdict.check_case(enabled_since, || {
             format!("{operation}, though the key was disabled and not enabled again")
         });
     }
@@ -50,7 +50,7 @@ fn check_key(operations: &[&Operation], verdict: &mut Verdict) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::example::{done, history, lost, saw};
+    use super::super::example::{done, history, saw_state, unknown_outcome};
     use super::*;
     use crate::history::Kind::{Decrypt, Disable, Enable, Encrypt};
 
@@ -69,9 +69,9 @@ mod tests {
     #[test]
     fn concurrent_or_rejected_use_is_not_a_violation() {
         assert_eq!(violations(&[done(Disable, 10, 20), done(Encrypt, 20, 30)]), 0);
-        assert_eq!(violations(&[lost(Disable, 10), done(Encrypt, 21, 30)]), 0);
+        assert_eq!(violations(&[unknown_outcome(Disable, 10), done(Encrypt, 21, 30)]), 0);
         assert_eq!(
-            violations(&[done(Disable, 10, 20), saw(Encrypt, 21, 30, KeyState::Disabled)]),
+            violations(&[done(Disable, 10, 20), saw_state(Encrypt, 21, 30, KeyState::Disabled)]),
             0
         );
     }
@@ -81,12 +81,12 @@ mod tests {
         let with = |enable| violations(&[done(Disable, 10, 20), enable, done(Encrypt, 40, 50)]);
         assert_eq!(with(done(Enable, 25, 30)), 0);
         assert_eq!(with(done(Enable, 45, 60)), 0);
-        assert_eq!(with(lost(Enable, 45)), 0);
-        assert_eq!(with(lost(Enable, 5)), 0, "it may take effect at any time");
+        assert_eq!(with(unknown_outcome(Enable, 45)), 0);
+        assert_eq!(with(unknown_outcome(Enable, 5)), 0, "it may take effect at any time");
         assert_eq!(with(done(Enable, 5, 11)), 0, "it overlaps the DisableKey");
         assert_eq!(with(done(Enable, 5, 9)), 1, "it is older");
         assert_eq!(with(done(Enable, 51, 60)), 1, "it is younger than the use");
-        assert_eq!(with(saw(Enable, 25, 30, KeyState::Absent)), 1, "it was refused");
+        assert_eq!(with(saw_state(Enable, 25, 30, KeyState::Absent)), 1, "it was refused");
     }
 
     #[test]

@@ -62,20 +62,20 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     node.kill()?;
 
     let scanner = scanner_for(&node, &seen)?;
-    let trail = Trail::read(&node.audit(), &scanner)?;
-    outcome.figures = format!(
+    let trail = AuditTrail::read(&node.audit(), &scanner)?;
+    outcome.summary = format!(
         "{} replies, {kills} kills, {} requests cut off; {} audit lines, {} cut short; {} secrets \
          searched for; {} data keys; {} aliases and {} ciphertexts kept",
-        seen.replies.len(),
-        seen.cut_off,
+        seen.request_ids.len(),
+        seen.interrupted_requests,
         trail.lines,
-        trail.broken,
+        trail.truncated_lines,
         scanner.count(),
         seen.data_keys,
         seen.aliases.len(),
         seen.ciphertexts.len(),
     );
-    trail.judge(&seen, &mut outcome);
+    trail.report_violations(&seen, &mut outcome);
     outcome.require(kills > 0, || "the node was never killed; ask for more requests".into());
     Ok(outcome)
 }
@@ -112,8 +112,8 @@ async fn kill_at_random(node: &mut Node, options: &Options, progress: &Progress)
 /// The responses and secrets that one or more workers collected.
 #[derive(Default)]
 struct Observations {
-    replies: Vec<String>,
-    cut_off: usize,
+    request_ids: Vec<String>,
+    interrupted_requests: usize,
     secrets: Vec<Vec<u8>>,
     data_keys: usize,
     aliases: Vec<String>,
@@ -123,8 +123,8 @@ struct Observations {
 
 impl Observations {
     fn add(&mut self, other: Self) {
-        self.replies.extend(other.replies);
-        self.cut_off += other.cut_off;
+        self.request_ids.extend(other.request_ids);
+        self.interrupted_requests += other.interrupted_requests;
         self.secrets.extend(other.secrets);
         self.data_keys += other.data_keys;
         self.aliases.extend(other.aliases);
@@ -138,14 +138,14 @@ struct Worker {
     number: usize,
     progress: Arc<Progress>,
     key: String,
-    names: usize,
+    alias_count: usize,
     seen: Observations,
 }
 
 impl Worker {
     fn new(target: Target, rng: Rng, number: usize, progress: Arc<Progress>) -> Self {
         let (client, key, seen) = (Client::new(target), String::new(), Observations::default());
-        Self { client, rng, number, progress, key, names: 0, seen }
+        Self { client, rng, number, progress, key, alias_count: 0, seen }
     }
 
     async fn run(mut self, requests: usize) -> Result<Observations> {
@@ -232,11 +232,11 @@ impl Worker {
     }
 
     async fn alias(&mut self) -> Result<()> {
-        if self.names % ALIASES_PER_KEY == ALIASES_PER_KEY - 1 {
+        if self.alias_count % ALIASES_PER_KEY == ALIASES_PER_KEY - 1 {
             self.new_key().await?;
         }
-        self.names += 1;
-        let name = format!("alias/worker-{}/{}", self.number, self.names);
+        self.alias_count += 1;
+        let name = format!("alias/worker-{}/{}", self.number, self.alias_count);
         let input = json!({ "AliasName": name, "TargetKeyId": self.key });
         if let Some(reply) = self.call("CreateAlias", input).await? {
             reply.ok()?;
@@ -251,12 +251,12 @@ impl Worker {
         match self.client.call(operation, &input).await {
             Ok(reply) => {
                 let id = reply.request_id().context("a reply without its id")?.to_owned();
-                self.seen.replies.push(id);
+                self.seen.request_ids.push(id);
                 self.progress.replies.fetch_add(1, Ordering::Relaxed);
                 Ok(Some(reply))
             }
             Err(_) => {
-                self.seen.cut_off += 1;
+                self.seen.interrupted_requests += 1;
                 let address = self.client.target().address;
                 while tokio::net::TcpStream::connect(address).await.is_err() {
                     if Instant::now() > deadline {
@@ -311,16 +311,17 @@ fn scanner_for(node: &Node, seen: &Observations) -> Result<SecretScanner> {
 }
 
 /// A summary of the audit trail.
-struct Trail {
+struct AuditTrail {
     lines: usize,
-    broken: usize,
+    truncated_lines: usize,
     requests: HashMap<String, usize>,
     leaks: Vec<String>,
 }
 
-impl Trail {
+impl AuditTrail {
     fn read(path: &Path, scanner: &SecretScanner) -> Result<Self> {
-        let mut trail = Self { lines: 0, broken: 0, requests: HashMap::new(), leaks: Vec::new() };
+        let mut trail =
+            Self { lines: 0, truncated_lines: 0, requests: HashMap::new(), leaks: Vec::new() };
         let file = std::fs::File::open(path).context("open the audit trail")?;
         for line in BufReader::new(file).split(b'\n') {
             let line = line?;
@@ -333,15 +334,15 @@ impl Trail {
                     let id = record["requestID"].as_str().unwrap_or_default().to_owned();
                     *trail.requests.entry(id).or_default() += 1;
                 }
-                Err(_) => trail.broken += 1,
+                Err(_) => trail.truncated_lines += 1,
             }
         }
         Ok(trail)
     }
 
-    fn judge(&self, seen: &Observations, outcome: &mut Outcome) {
+    fn report_violations(&self, seen: &Observations, outcome: &mut Outcome) {
         let count = |id: &String| self.requests.get(id).copied().unwrap_or_default();
-        let wrong: Vec<_> = seen.replies.iter().filter(|id| count(id) != 1).collect();
+        let wrong: Vec<_> = seen.request_ids.iter().filter(|id| count(id) != 1).collect();
         for id in wrong.iter().take(MAX_SHOWN) {
             outcome.violation(format!("the reply {id} has {} audit lines", count(id)));
         }
@@ -350,7 +351,8 @@ impl Trail {
         for line in self.leaks.iter().take(MAX_SHOWN) {
             outcome.violation(format!("an audit line holds a secret: {line}"));
         }
-        let distinct: HashSet<_> = seen.replies.iter().collect();
-        outcome.require(distinct.len() == seen.replies.len(), || "two replies share an id".into());
+        let distinct: HashSet<_> = seen.request_ids.iter().collect();
+        outcome
+            .require(distinct.len() == seen.request_ids.len(), || "two replies share an id".into());
     }
 }

@@ -27,7 +27,7 @@ use super::{Common, Outcome, decision};
 use crate::client::{self, Client, Reply, Target};
 use crate::node::{Mode, Node};
 
-const PLAINTEXT: usize = 32;
+const PLAINTEXT_LEN: usize = 32;
 const GRPC_PATH: &str = "/keystead.kms.v1.KeyManagementService/Encrypt";
 
 /// Arguments of `bench`.
@@ -72,16 +72,16 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     for _ in 0..options.rounds {
         let request = encrypt.request()?;
         rounds.push(Round {
-            bare: http(bare.address, &request, options).await.context("the bare server")?,
-            json: http(node.target().address, &request, options).await.context("AWS JSON")?,
-            grpc: grpc(&encrypt, options).await.context("gRPC")?,
+            bare: http_rate(bare.address, &request, options).await.context("the bare server")?,
+            json: http_rate(node.target().address, &request, options).await.context("AWS JSON")?,
+            grpc: grpc_rate(&encrypt, options).await.context("gRPC")?,
         });
     }
-    let authorisation = authorisation(&node, &encrypt, options).await?;
+    let authorisation = measure_policy_cost(&node, &encrypt, options).await?;
     let json = median(rounds.iter().map(|round| round.json / round.bare));
     let grpc = median(rounds.iter().map(|round| round.grpc / round.bare));
     let rate = |of: fn(&Round) -> f64| median(rounds.iter().map(of)).round();
-    let figures = format!(
+    let summary = format!(
         "Encrypt per second at {} connections, medians of {} rounds of {} s: bare hyper {}, AWS \
          JSON {} (ratio {json:.2}), gRPC {} (ratio {grpc:.2}); {authorisation}",
         options.connections,
@@ -91,23 +91,23 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         rate(|round| round.json),
         rate(|round| round.grpc),
     );
-    let mut outcome = Outcome { figures, violations: Vec::new() };
+    let mut outcome = Outcome { summary, violations: Vec::new() };
     outcome.require(json >= options.least, || format!("AWS JSON is below {}", options.least));
     Ok(outcome)
 }
 
 /// Measures the cost of a key policy of ten conditional statements against the default policy.
-async fn authorisation(node: &Node, plain: &Encrypt, options: &Options) -> Result<String> {
+async fn measure_policy_cost(node: &Node, plain: &Encrypt, options: &Options) -> Result<String> {
     let guarded = Encrypt::prepare(node.target()).await?;
     let account = guarded.key.split(':').nth(4).context("a key without an account")?;
-    let decision = decision::nanoseconds(account)?;
-    let policy = decision::ten_statements(account).to_string();
+    let decision = decision::nanoseconds_per_decision(account)?;
+    let policy = decision::ten_statement_policy(account).to_string();
     let input = json!({ "KeyId": guarded.key, "Policy": policy });
     Client::new(node.target().clone()).ok("PutKeyPolicy", &input).await?;
     let (mut with, mut without) = (Vec::new(), Vec::new());
     for _ in 0..options.rounds {
-        with.push(processor_time(node, &guarded, options).await?);
-        without.push(processor_time(node, plain, options).await?);
+        with.push(cpu_time_per_call(node, &guarded, options).await?);
+        without.push(cpu_time_per_call(node, plain, options).await?);
     }
     let (with, without) = (median(with.into_iter()), median(without.into_iter()));
     let share = 100.0 * (with - without + decision / 1000.0).max(0.0) / with;
@@ -119,9 +119,9 @@ async fn authorisation(node: &Node, plain: &Encrypt, options: &Options) -> Resul
 }
 
 /// Returns the node's CPU time per Encrypt, in microseconds.
-async fn processor_time(node: &Node, encrypt: &Encrypt, options: &Options) -> Result<f64> {
+async fn cpu_time_per_call(node: &Node, encrypt: &Encrypt, options: &Options) -> Result<f64> {
     let before = node.cpu_seconds()?;
-    let rate = http(node.target().address, &encrypt.request()?, options).await?;
+    let rate = http_rate(node.target().address, &encrypt.request()?, options).await?;
     let used = node.cpu_seconds()? - before;
     Ok(used * 1e6 / (rate * options.seconds as f64))
 }
@@ -187,7 +187,7 @@ impl Encrypt {
 
 fn base64_plaintext() -> String {
     use base64::Engine;
-    base64::engine::general_purpose::STANDARD.encode([7; PLAINTEXT])
+    base64::engine::general_purpose::STANDARD.encode([7; PLAINTEXT_LEN])
 }
 
 /// The bare server. Like the node, it runs in a separate process.
@@ -227,7 +227,7 @@ impl Drop for BareServer {
     }
 }
 
-async fn http(
+async fn http_rate(
     address: SocketAddr,
     request: &Request<Full<Bytes>>,
     options: &Options,
@@ -251,16 +251,16 @@ async fn http(
             })
         })
         .collect();
-    total(workers, start).await
+    total_rate(workers, start).await
 }
 
-async fn grpc(encrypt: &Encrypt, options: &Options) -> Result<f64> {
+async fn grpc_rate(encrypt: &Encrypt, options: &Options) -> Result<f64> {
     let target = &encrypt.target;
     let endpoint = Endpoint::from_shared(format!("http://{}", target.address))?;
     let token = format!("Bearer {}:{}", target.access_key_id, target.secret_access_key);
     let message = kms::EncryptRequest {
         key_id: Some(encrypt.key.clone()),
-        plaintext: Some(vec![7; PLAINTEXT].into()),
+        plaintext: Some(vec![7; PLAINTEXT_LEN].into()),
         ..Default::default()
     };
     let deadline = Instant::now() + Duration::from_secs(options.seconds);
@@ -284,10 +284,13 @@ async fn grpc(encrypt: &Encrypt, options: &Options) -> Result<f64> {
             })
         })
         .collect();
-    total(workers, start).await
+    total_rate(workers, start).await
 }
 
-async fn total(workers: Vec<tokio::task::JoinHandle<Result<u32>>>, start: Instant) -> Result<f64> {
+async fn total_rate(
+    workers: Vec<tokio::task::JoinHandle<Result<u32>>>,
+    start: Instant,
+) -> Result<f64> {
     let mut count = 0;
     for worker in workers {
         count += worker.await??;

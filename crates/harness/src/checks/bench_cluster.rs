@@ -5,9 +5,9 @@
 
 mod disk;
 mod etcd;
-mod figures;
 mod keystead;
 mod load;
+mod measurements;
 
 use std::fs;
 use std::io::Write;
@@ -19,9 +19,9 @@ use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
 use etcd::Etcd;
 use fastrand::Rng;
-use figures::{Latency, Measurements};
 use keystead::Keystead;
 use load::{LoadClient, LoadRun};
+use measurements::{Latency, Measurements};
 use tempfile::TempDir;
 
 use super::{Common, Outcome, worker_rng};
@@ -31,7 +31,7 @@ use crate::process::{Process, idle_seconds, own_cpu_seconds};
 use crate::tls::{Authority, Identity, Tls};
 
 /// How long to measure the latency of the read barrier (ReadIndex).
-const BARRIER_DURATION: Duration = Duration::from_secs(5);
+const READ_BARRIER_BENCH_TIME: Duration = Duration::from_secs(5);
 const NODES: usize = 3;
 /// How long a cluster may take to become ready.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
@@ -70,12 +70,12 @@ pub struct Options {
     etcd: PathBuf,
     /// Measure only this system.
     #[arg(long)]
-    only: Option<Side>,
+    only: Option<System>,
 }
 
 /// The system that is measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
-enum Side {
+enum System {
     Keystead,
     Etcd,
 }
@@ -107,7 +107,7 @@ trait Cluster {
 /// client CA, and the client's identity.
 struct Fixture {
     root: TempDir,
-    servers: Authority,
+    server_ca: Authority,
     client: Identity,
 }
 
@@ -125,33 +125,33 @@ struct Bench<'a> {
 pub async fn run(options: &Options) -> Result<Outcome> {
     let fixture = Fixture::new(&options.folder)?;
     let keystead = match options.only {
-        Some(Side::Etcd) => None,
+        Some(System::Etcd) => None,
         _ => {
             let started = Keystead::start(&options.common.binary, &fixture, options.writers).await;
             Some(started.context("Keystead")?)
         }
     };
     let etcd = match options.only {
-        Some(Side::Keystead) => None,
+        Some(System::Keystead) => None,
         _ => Some(Etcd::start(&options.etcd, &fixture).await.context("etcd")?),
     };
     let time = Duration::from_secs(options.seconds);
     let (measured, outcome) = (Measurements::default(), Outcome::default());
     let mut bench = Bench { options, time, measured, outcome };
     if let Some(cluster) = &keystead {
-        let (confirm, read_index) = cluster.barrier(BARRIER_DURATION).await?;
+        let (confirm, read_index) = cluster.read_barrier_latency(READ_BARRIER_BENCH_TIME).await?;
         print_progress(&format!(
             "barrier at p50, idle: leader {confirm:.3} ms, follower {read_index:.3} ms"
         ));
-        bench.measured.barrier(confirm, read_index);
+        bench.measured.record_read_barrier(confirm, read_index);
     }
     for round in 1..=options.rounds {
         print_progress(&format!("round {round} of {}", options.rounds));
         bench.round(&fixture, keystead.as_ref(), etcd.as_ref()).await?;
     }
     let Bench { measured, mut outcome, .. } = bench;
-    outcome.figures = measured.figures(options, etcd.as_ref().map(|etcd| etcd.version.as_str()));
-    measured.judge(options, &mut outcome);
+    outcome.summary = measured.summary(options, etcd.as_ref().map(|etcd| etcd.version.as_str()));
+    measured.report_violations(options, &mut outcome);
     Ok(outcome)
 }
 
@@ -167,10 +167,10 @@ impl Bench<'_> {
         self.measured.sync(took);
         for route in WriteRoute::ALL {
             if let Some(cluster) = keystead {
-                self.write(Side::Keystead, cluster, route).await?;
+                self.write(System::Keystead, cluster, route).await?;
             }
             if let Some(cluster) = etcd {
-                self.write(Side::Etcd, cluster, route).await?;
+                self.write(System::Etcd, cluster, route).await?;
             }
         }
         if let Some(cluster) = keystead {
@@ -180,14 +180,23 @@ impl Bench<'_> {
         Ok(())
     }
 
-    async fn write(&mut self, side: Side, cluster: &impl Cluster, route: WriteRoute) -> Result<()> {
+    async fn write(
+        &mut self,
+        side: System,
+        cluster: &impl Cluster,
+        route: WriteRoute,
+    ) -> Result<()> {
         let what = format!("{} through {}", side.name(), route.name());
         let leader = cluster.leader().await?;
         let before = cpu_time(cluster.processes())?;
         let load = LoadRun::run(self.writers(cluster, leader, route), self.time).await?;
         let cpu = cpu_time(cluster.processes())?.since(&before);
-        print_progress(&format!("{what}: {:.0} mutations/s; {}", load.rate(), cpu.per(self.time)));
-        self.judge(&what, cluster, leader, &load).await?;
+        print_progress(&format!(
+            "{what}: {:.0} mutations/s; {}",
+            load.rate(),
+            cpu.format_usage(self.time)
+        ));
+        self.report_violations(&what, cluster, leader, &load).await?;
         self.measured.rate(side, route, load.rate());
         Ok(())
     }
@@ -203,7 +212,7 @@ impl Bench<'_> {
             let writers = LoadRun::run(self.writers(cluster, leader, WriteRoute::All), self.time);
             let (load, writes) = tokio::try_join!(encrypts, writers)?;
             print_progress(&format!("beside Encrypt: {:.0} mutations/s", writes.rate()));
-            self.judge("the writers beside Encrypt", cluster, leader, &writes).await?;
+            self.report_violations("the writers beside Encrypt", cluster, leader, &writes).await?;
             load
         } else {
             encrypts.await?
@@ -213,9 +222,9 @@ impl Bench<'_> {
         print_progress(&format!(
             "{what}: {:.0}/s, {latency} ms; {}",
             load.rate(),
-            cpu.per(self.time)
+            cpu.format_usage(self.time)
         ));
-        self.judge(what, cluster, leader, &load).await?;
+        self.report_violations(what, cluster, leader, &load).await?;
         self.measured.latency(busy, latency);
         Ok(())
     }
@@ -228,7 +237,7 @@ impl Bench<'_> {
     }
 
     /// Adds a violation if calls failed or the leader changed: either invalidates the measurement.
-    async fn judge(
+    async fn report_violations(
         &mut self,
         what: &str,
         cluster: &impl Cluster,
@@ -244,7 +253,7 @@ impl Bench<'_> {
     }
 }
 
-impl Side {
+impl System {
     fn name(self) -> &'static str {
         match self {
             Self::Keystead => "Keystead",
@@ -279,11 +288,11 @@ impl Fixture {
         fs::create_dir_all(parent)?;
         let parent = parent.canonicalize()?;
         let root = tempfile::Builder::new().prefix("cluster-").tempdir_in(parent)?;
-        let (servers, clients) = (Authority::new("servers")?, Authority::new("clients")?);
+        let (server_ca, clients) = (Authority::new("servers")?, Authority::new("clients")?);
         let client = clients.client(&format!("arn:aws:iam::{ACCOUNT}:root"))?;
-        let fixture = Self { root, servers, client };
+        let fixture = Self { root, server_ca, client };
         fs::write(fixture.file("clients.crt"), clients.pem())?;
-        write(&fixture.servers.server([Ipv4Addr::LOCALHOST.into()])?, &fixture.file("tls"))?;
+        write(&fixture.server_ca.server([Ipv4Addr::LOCALHOST.into()])?, &fixture.file("tls"))?;
         Ok(fixture)
     }
 
@@ -301,7 +310,7 @@ impl Fixture {
     /// Returns the target for calling the node at `address`.
     fn target(&self, address: SocketAddr) -> Result<Target> {
         // Use one TLS config per node: sessions are cached by IP, and a node resumes only its own.
-        let tls = Tls::new(&self.servers, "h2", Some(&self.client))?;
+        let tls = Tls::new(&self.server_ca, "h2", Some(&self.client))?;
         Ok(Target {
             address,
             region: REGION.into(),
@@ -332,14 +341,14 @@ impl CpuTime {
         Self(std::array::from_fn(|index| self.0[index] - before.0[index]))
     }
 
-    fn per(&self, time: Duration) -> String {
+    fn format_usage(&self, time: Duration) -> String {
         let [nodes, client, idle] = self.0.map(|used| used / time.as_secs_f64());
         format!("processors: nodes {nodes:.2}, client {client:.2}, idle {idle:.2}")
     }
 }
 
 /// Returns a random value of the maximum length for a tag value.
-fn value(rng: &mut Rng) -> String {
+fn random_value(rng: &mut Rng) -> String {
     std::iter::repeat_with(|| rng.alphanumeric()).take(VALUE_LEN).collect()
 }
 

@@ -19,7 +19,7 @@ use self::nemesis::{Nemesis, Report};
 use self::recording_client::ClientLog;
 use self::workload::{CLIENTS, Workload};
 use super::{Common, Outcome};
-use crate::checkers::{Verdict, index, linear, revocation, survival};
+use crate::checkers::{Verdict, durability, index, linearisability, revocation};
 use crate::cluster::{Cluster, NODES};
 use crate::history::{self, Observed};
 
@@ -63,20 +63,20 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let time = Duration::from_secs(options.minutes * 60);
     let report =
         if options.calm { nemesis.watch(time).await } else { nemesis.inject_faults(time).await };
-    let seen = workload.finish().await?;
+    let log = workload.finish().await?;
 
     let (restart_time, final_check) = match kill_all(&mut cluster).await {
         Ok(restart_time) => {
-            let reckoner = FinalChecker { cluster: &cluster, began, next: CLIENTS };
-            (Ok(restart_time), reckoner.run(&seen).await?)
+            let checker = FinalChecker { cluster: &cluster, began, next_client: CLIENTS };
+            (Ok(restart_time), checker.run(&log).await?)
         }
         Err(error) => (Err(error), FinalCheck::default()),
     };
     let (panics, alarms) = (cluster.panics()?, cluster.divergence_alarms()?);
-    let end = ChaosRun { seen, report, restart_time, final_check, panics, alarms };
+    let end = ChaosRun { log, report, restart_time, final_check, panics, alarms };
     drop(cluster);
     history::write(&folder.path().join("history.jsonl"), &end.history())?;
-    let outcome = end.judge(options);
+    let outcome = end.evaluate(options);
     Ok(keep_folder_if_needed(outcome, folder, options.keep))
 }
 
@@ -101,7 +101,7 @@ fn keep_folder_if_needed(mut outcome: Outcome, folder: TempDir, keep: bool) -> O
     }
     let text = format!("history and logs are in {}", folder.keep().display());
     if clean {
-        outcome.figures += &format!("; {text}");
+        outcome.summary += &format!("; {text}");
     } else {
         outcome.violation(text);
     }
@@ -110,7 +110,7 @@ fn keep_folder_if_needed(mut outcome: Outcome, folder: TempDir, keep: bool) -> O
 
 /// Everything that a chaos run recorded.
 struct ChaosRun {
-    seen: ClientLog,
+    log: ClientLog,
     report: Report,
     /// How long the nodes took to serve again after the last kill.
     restart_time: Result<Duration>,
@@ -122,24 +122,27 @@ struct ChaosRun {
 
 impl ChaosRun {
     fn history(&self) -> Vec<history::Operation> {
-        [&self.seen.history[..], &self.final_check.seen.history].concat()
+        [&self.log.history[..], &self.final_check.log.history].concat()
     }
 
-    fn judge(&self, options: &Options) -> Outcome {
+    fn evaluate(&self, options: &Options) -> Outcome {
         let history = self.history();
         let verdicts = [
             ("index", index::check(&history)),
             ("revocation", revocation::check(&history)),
-            ("linearizability", linear::check(&history)),
-            ("survival", survival::check(&self.seen.history, &self.final_check.last, NODES)),
+            ("linearizability", linearisability::check(&history)),
+            (
+                "survival",
+                durability::check(&self.log.history, &self.final_check.final_reads, NODES),
+            ),
         ];
-        let mut outcome = Outcome { figures: self.figures(&verdicts), ..Outcome::default() };
+        let mut outcome = Outcome { summary: self.summary(&verdicts), ..Outcome::default() };
         if options.expect_caught {
             let caught = verdicts.iter().filter(|(_, verdict)| !verdict.violations.is_empty());
             let caught: Vec<_> =
                 caught.map(|(by, found)| format!("{by} {}", found.violations.len())).collect();
             outcome.require(!caught.is_empty(), || "a broken build was not caught".into());
-            outcome.figures += &format!("; violations: {}", caught.join(", "));
+            outcome.summary += &format!("; violations: {}", caught.join(", "));
             return outcome;
         }
         for (by, what) in self.violations_by_source(&verdicts) {
@@ -148,7 +151,7 @@ impl ChaosRun {
             }
             outcome.require(what.len() <= MAX_SHOWN, || format!("{by}: {} in all", what.len()));
         }
-        self.judge_run(options, &verdicts, &mut outcome);
+        self.check_liveness_and_coverage(options, &verdicts, &mut outcome);
         outcome
     }
 
@@ -158,7 +161,7 @@ impl ChaosRun {
         verdicts: &[(&'static str, Verdict)],
     ) -> Vec<(&str, Vec<String>)> {
         let mut unexpected = BTreeMap::<&str, usize>::new();
-        for (what, times) in self.seen.unexpected.iter().chain(&self.final_check.seen.unexpected) {
+        for (what, times) in self.log.unexpected.iter().chain(&self.final_check.log.unexpected) {
             *unexpected.entry(what).or_default() += times;
         }
         let unexpected = unexpected.iter().map(|(what, times)| format!("{what}, {times} times"));
@@ -172,7 +175,12 @@ impl ChaosRun {
     }
 
     /// Checks that the cluster stayed alive and that the run had enough coverage.
-    fn judge_run(&self, options: &Options, verdicts: &[(&str, Verdict)], outcome: &mut Outcome) {
+    fn check_liveness_and_coverage(
+        &self,
+        options: &Options,
+        verdicts: &[(&str, Verdict)],
+        outcome: &mut Outcome,
+    ) {
         for panic in &self.panics {
             outcome.violation(format!("a panic: {panic}"));
         }
@@ -183,7 +191,7 @@ impl ChaosRun {
             outcome.violation(format!("liveness, after all nodes were killed: {error:#}"));
         }
         for (by, verdict) in verdicts {
-            outcome.require(verdict.judged > 0, || format!("{by}: there was nothing to judge"));
+            outcome.require(verdict.checked > 0, || format!("{by}: there was nothing to judge"));
         }
         if options.calm {
             let elections = self.report.elections;
@@ -195,11 +203,11 @@ impl ChaosRun {
         }
     }
 
-    fn figures(&self, verdicts: &[(&str, Verdict)]) -> String {
-        let all = &self.seen.history;
+    fn summary(&self, verdicts: &[(&str, Verdict)]) -> String {
+        let all = &self.log.history;
         let count = |of: fn(&history::Operation) -> bool| all.iter().filter(|op| of(op)).count();
-        let judged: Vec<_> =
-            verdicts.iter().map(|(by, verdict)| format!("{by} {}", verdict.judged)).collect();
+        let checked: Vec<_> =
+            verdicts.iter().map(|(by, verdict)| format!("{by} {}", verdict.checked)).collect();
         let restart_time = match &self.restart_time {
             Ok(restart_time) => {
                 format!("all killed at once served again after {:.2} s", restart_time.as_secs_f64())
@@ -216,9 +224,9 @@ impl ChaosRun {
             count(|operation| operation.attempts > 1),
             self.report,
             self.final_check.keys,
-            self.seen.encrypted.len(),
+            self.log.encrypted.len(),
             self.final_check.decrypted,
-            judged.join(", "),
+            checked.join(", "),
         )
     }
 }

@@ -41,11 +41,11 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let lasts = Duration::from_secs(options.seconds);
     let mut rounds = Vec::new();
     for _ in 0..options.rounds {
-        let alone = changes(node.target(), key, 1, lasts).await?;
-        rounds.push((alone, changes(node.target(), key, options.callers, lasts).await?));
+        let alone = mutation_rate(node.target(), key, 1, lasts).await?;
+        rounds.push((alone, mutation_rate(node.target(), key, options.callers, lasts).await?));
     }
     let ratio = median(rounds.iter().map(|(alone, together)| together / alone));
-    let figures = format!(
+    let summary = format!(
         "changes of one key per second, medians of {} rounds: {:.0} by one caller, {:.0} by {} \
          together (ratio {ratio:.2})",
         options.rounds,
@@ -53,13 +53,13 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         median(rounds.iter().map(|(_, together)| *together)),
         options.callers,
     );
-    let mut outcome = Outcome { figures, violations: Vec::new() };
+    let mut outcome = Outcome { summary, violations: Vec::new() };
     outcome.require(ratio >= options.least, || format!("the ratio is below {}", options.least));
     Ok(outcome)
 }
 
 /// Returns the total mutations per second of `callers` clients that each call sequentially.
-async fn changes(target: &Target, key: &str, callers: usize, lasts: Duration) -> Result<f64> {
+async fn mutation_rate(target: &Target, key: &str, callers: usize, lasts: Duration) -> Result<f64> {
     let until = Instant::now() + lasts;
     let callers: Vec<_> = (0..callers)
         .map(|caller| {

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 const DECISIONS: u32 = 200_000;
 
 /// Returns a policy of ten similar statements, of which only the last matches the request.
-pub(super) fn ten_statements(account: &str) -> Value {
+pub(super) fn ten_statement_policy(account: &str) -> Value {
     let root = format!("arn:aws:iam::{account}:root");
     let statement = |number: usize, sources: &str| {
         json!({
@@ -34,8 +34,8 @@ pub(super) fn ten_statements(account: &str) -> Value {
 ///
 /// # Errors
 /// The policy is invalid or does not allow the request.
-pub(super) fn nanoseconds(account: &str) -> Result<f64> {
-    let document = Document::parse(Kind::Key, &ten_statements(account).to_string())?;
+pub(super) fn nanoseconds_per_decision(account: &str) -> Result<f64> {
+    let document = Document::parse(Kind::Key, &ten_statement_policy(account).to_string())?;
     let owner = account.parse().ok().context("no account")?;
     let caller = Caller::root(owner);
     let mut context = Context::new();

@@ -19,7 +19,7 @@ use crate::node::Node;
 const CONNECTIONS: u32 = 16;
 const ROUNDS: usize = 3;
 /// The account that exceeds its quota.
-const GREEDY: &str = "444455556666";
+const GREEDY_ACCOUNT: &str = "444455556666";
 
 /// Arguments of `fairness`.
 #[derive(Debug, Args)]
@@ -49,26 +49,28 @@ pub struct Options {
 /// A call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let (quota, asked) = (options.quota, options.quota * options.times);
-    let extra_config = format!("[[request_quota]]\naccount = {GREEDY:?}\nsymmetric = {quota}\n");
+    let extra_config =
+        format!("[[request_quota]]\naccount = {GREEDY_ACCOUNT:?}\nsymmetric = {quota}\n");
     let node = Node::start_with_config(&options.common.binary, &extra_config).await?;
     let modest = FixedRateLoad::prepare(node.target(), options.rate, options.seconds).await?;
     let greedy =
-        FixedRateLoad::prepare(&node.create_account(GREEDY)?, asked, options.seconds).await?;
+        FixedRateLoad::prepare(&node.create_account(GREEDY_ACCOUNT)?, asked, options.seconds)
+            .await?;
     modest.run().await?;
     let (mut alone, mut beside) = (Vec::new(), Vec::new());
     let (mut done, mut refused) = (0, 0);
     for _ in 0..ROUNDS {
         alone.push(modest.run().await?.p99);
-        let (measured, crowd) = tokio::try_join!(modest.run(), greedy.run())?;
+        let (measured, greedy_stats) = tokio::try_join!(modest.run(), greedy.run())?;
         beside.push(measured.p99);
-        (done, refused) = (done + crowd.done, refused + crowd.refused);
+        (done, refused) = (done + greedy_stats.done, refused + greedy_stats.refused);
         if measured.refused > 0 {
             bail!("{} requests of the modest account were refused", measured.refused);
         }
     }
     let middle = |of: &[f64]| median(of.iter().copied());
     let ratio = middle(&beside) / middle(&alone);
-    let figures = format!(
+    let summary = format!(
         "Encrypt at {}/s, medians of {ROUNDS} rounds: p99 {:.2} ms alone, {:.2} ms while another \
          account asked {asked}/s with a quota of {quota}/s (ratio {ratio:.2}); of its requests \
          {done} done, {refused} refused",
@@ -76,7 +78,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         middle(&alone),
         middle(&beside),
     );
-    let mut outcome = Outcome { figures, violations: Vec::new() };
+    let mut outcome = Outcome { summary, violations: Vec::new() };
     let rounds = u64::try_from(ROUNDS)?;
     // Allow a burst of one second's quota, then the refill, plus slack for a busy machine.
     let allowed = rounds * u64::from(quota) * u64::from(options.seconds + 3);

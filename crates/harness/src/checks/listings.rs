@@ -39,17 +39,19 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let begun = Instant::now();
     node.restart().await?;
     let (started_empty, empty) = (begun.elapsed().as_secs_f64(), node.resident_bytes()?);
-    let made = seed(node.target(), options.keys).await?;
+    let made = create_keys(node.target(), options.keys).await?;
 
-    let over = Arc::new(AtomicBool::new(false));
-    let others = tokio::spawn(churn(node.target().clone(), over.clone()));
+    let stop = Arc::new(AtomicBool::new(false));
+    let others = tokio::spawn(churn(node.target().clone(), stop.clone()));
     let mut outcome = Outcome::default();
-    let keys = walk(node.target(), "ListKeys", "Keys", "KeyId", &json!({})).await?;
-    let aliases = walk(node.target(), "ListAliases", "Aliases", "TargetKeyId", &json!({})).await?;
+    let keys = list_all(node.target(), "ListKeys", "Keys", "KeyId", &json!({})).await?;
+    let aliases =
+        list_all(node.target(), "ListAliases", "Aliases", "TargetKeyId", &json!({})).await?;
     let root = format!("arn:aws:iam::{ACCOUNT}:root");
     let retired = json!({ "RetiringPrincipal": root });
-    let grants = walk(node.target(), "ListRetirableGrants", "Grants", "KeyId", &retired).await?;
-    over.store(true, Ordering::Relaxed);
+    let grants =
+        list_all(node.target(), "ListRetirableGrants", "Grants", "KeyId", &retired).await?;
+    stop.store(true, Ordering::Relaxed);
     let churned = others.await??;
 
     for (list, seen) in [("keys", &keys), ("aliases", &aliases), ("grants", &grants)] {
@@ -71,7 +73,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         "the keys are gone after the start".into()
     });
     let per_key = resident.saturating_sub(empty) / options.keys.max(1) as u64;
-    outcome.figures = format!(
+    outcome.summary = format!(
         "{} keys with an alias, a tag and a grant each: listed {} keys, {} aliases, {} grants, each \
          once, while {churned} others came and went; {per_key} bytes per key, results for retries \
          included, {:.0} MiB at a million; started again in {started:.2} s, {:.1} s at a million",
@@ -86,7 +88,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 }
 
 /// Creates keys with an alias, a tag and a grant each.
-async fn seed(target: &Target, count: usize) -> Result<BTreeSet<String>> {
+async fn create_keys(target: &Target, count: usize) -> Result<BTreeSet<String>> {
     let left = Arc::new(AtomicUsize::new(count));
     let mut workers = JoinSet::new();
     for _ in 0..CONNECTIONS {
@@ -95,7 +97,10 @@ async fn seed(target: &Target, count: usize) -> Result<BTreeSet<String>> {
             let mut made = Vec::new();
             let take = |left: usize| left.checked_sub(1);
             while let Ok(number) = left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take) {
-                made.push(make(&mut client, &format!("alias/stays-{number}")).await?);
+                made.push(
+                    create_key_with_alias_and_grant(&mut client, &format!("alias/stays-{number}"))
+                        .await?,
+                );
             }
             anyhow::Ok(made)
         });
@@ -104,7 +109,7 @@ async fn seed(target: &Target, count: usize) -> Result<BTreeSet<String>> {
     Ok(made?.into_iter().flatten().collect())
 }
 
-async fn make(client: &mut Client, alias: &str) -> Result<String> {
+async fn create_key_with_alias_and_grant(client: &mut Client, alias: &str) -> Result<String> {
     let tags = json!({ "Tags": [{ "TagKey": "name", "TagValue": alias }] });
     let created = client.ok("CreateKey", &tags).await?;
     let key = created["KeyMetadata"]["KeyId"].as_str().context("a key without id")?.to_owned();
@@ -118,11 +123,11 @@ async fn make(client: &mut Client, alias: &str) -> Result<String> {
 }
 
 /// Creates keys and deletes their aliases and grants. Deleting a key itself would take days.
-async fn churn(target: Target, over: Arc<AtomicBool>) -> Result<usize> {
+async fn churn(target: Target, stop: Arc<AtomicBool>) -> Result<usize> {
     let (mut client, mut churned) = (Client::new(target), 0);
-    while !over.load(Ordering::Relaxed) {
+    while !stop.load(Ordering::Relaxed) {
         let alias = format!("alias/{}-passes-{churned}", if churned % 2 == 0 { "a" } else { "z" });
-        let key = make(&mut client, &alias).await?;
+        let key = create_key_with_alias_and_grant(&mut client, &alias).await?;
         let grants = client.ok("ListGrants", &json!({ "KeyId": key })).await?;
         let grant = grants["Grants"][0]["GrantId"].as_str().context("a grant without id")?;
         client.ok("RevokeGrant", &json!({ "KeyId": key, "GrantId": grant })).await?;
@@ -133,7 +138,7 @@ async fn churn(target: Target, over: Arc<AtomicBool>) -> Result<usize> {
 }
 
 /// Returns `member` of every listed item, following the pagination markers.
-async fn walk(
+async fn list_all(
     target: &Target,
     operation: &str,
     items: &str,

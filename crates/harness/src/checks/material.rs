@@ -24,7 +24,7 @@ use keystead_crypto::public::PublicKey;
 use keystead_types::{KeySpec, MessageType};
 use serde_json::{Value, json};
 
-const KEPT_KEYS: usize = 8;
+const MAX_CACHED_KEYS: usize = 8;
 
 /// Answers requests from standard input until it ends.
 ///
@@ -32,10 +32,10 @@ const KEPT_KEYS: usize = 8;
 /// A line is malformed. An error from the crypto crate is returned as a `refused` response.
 pub fn run() -> Result<()> {
     let mut output = io::stdout().lock();
-    let mut keys = Keys::default();
+    let mut keys = KeyCache::default();
     for line in io::stdin().lock().lines() {
         let request = serde_json::from_str(&line?)?;
-        let answer = match keys.of(&request)? {
+        let answer = match keys.get_or_parse(&request)? {
             Ok(key) => key.answer(&request)?,
             Err(reason) => json!({ "refused": reason }),
         };
@@ -47,15 +47,15 @@ pub fn run() -> Result<()> {
 
 /// A cache of the last few keys, because parsing a key takes longer than using it.
 #[derive(Default)]
-struct Keys(VecDeque<(String, Key)>);
+struct KeyCache(VecDeque<(String, Key)>);
 
 enum Key {
     Material(Box<KeyMaterial>),
     Public(Box<PublicKey>),
 }
 
-impl Keys {
-    fn of(&mut self, request: &Value) -> Result<Result<&Key, String>> {
+impl KeyCache {
+    fn get_or_parse(&mut self, request: &Value) -> Result<Result<&Key, String>> {
         let name = format!("{} {} {}", request["spec"], request["imported"], request["public"]);
         if let Some(at) = self.0.iter().position(|(known, _)| *known == name) {
             return Ok(Ok(&self.0[at].1));
@@ -63,7 +63,7 @@ impl Keys {
         match Key::parse(request)? {
             Ok(key) => {
                 self.0.push_front((name, key));
-                self.0.truncate(KEPT_KEYS);
+                self.0.truncate(MAX_CACHED_KEYS);
                 Ok(Ok(&self.0[0].1))
             }
             Err(reason) => Ok(Err(reason)),
@@ -73,7 +73,7 @@ impl Keys {
 
 impl Key {
     fn parse(request: &Value) -> Result<Result<Self, String>> {
-        let spec: KeySpec = name(request, "spec")?;
+        let spec: KeySpec = parse_member(request, "spec")?;
         if request.get("public").is_some() {
             let parsed = PublicKey::parse(spec, &bytes(request, "public")?);
             return Ok(parsed.map(|key| Self::Public(key.into())).map_err(|e| e.to_string()));
@@ -84,25 +84,27 @@ impl Key {
 
     fn answer(&self, request: &Value) -> Result<Value> {
         let done = match text(request, "do")? {
-            "public_key" => Ok(made(self.public().context("it has no public key")?.der())),
+            "public_key" => {
+                Ok(bytes_response(self.public().context("it has no public key")?.der()))
+            }
             "mac" => self
                 .material()?
-                .mac(name(request, "algorithm")?, &bytes(request, "message")?)
-                .map(|mac| made(&mac)),
-            "verify_mac" => valid(self.material()?.verify_mac(
-                name(request, "algorithm")?,
+                .mac(parse_member(request, "algorithm")?, &bytes(request, "message")?)
+                .map(|mac| bytes_response(&mac)),
+            "verify_mac" => verify_response(self.material()?.verify_mac(
+                parse_member(request, "algorithm")?,
                 &bytes(request, "message")?,
                 &bytes(request, "proof")?,
             )),
             "sign" => self
                 .material()?
                 .sign(
-                    name(request, "algorithm")?,
+                    parse_member(request, "algorithm")?,
                     message_type(request)?,
                     &bytes(request, "message")?,
                 )
-                .map(|signature| made(&signature)),
-            "verify" => valid(self.verify(request)?),
+                .map(|signature| bytes_response(&signature)),
+            "verify" => verify_response(self.verify(request)?),
             other => bail!("there is no `{other}`"),
         };
         Ok(done.unwrap_or_else(|error| json!({ "refused": error.to_string() })))
@@ -123,7 +125,8 @@ impl Key {
     }
 
     fn verify(&self, request: &Value) -> Result<Result<(), OperationError>> {
-        let (algorithm, message_type) = (name(request, "algorithm")?, message_type(request)?);
+        let (algorithm, message_type) =
+            (parse_member(request, "algorithm")?, message_type(request)?);
         let (message, signature) = (bytes(request, "message")?, bytes(request, "proof")?);
         Ok(match self {
             Self::Material(key) => key.verify(algorithm, message_type, &message, &signature),
@@ -132,12 +135,12 @@ impl Key {
     }
 }
 
-fn made(bytes: &[u8]) -> Value {
+fn bytes_response(bytes: &[u8]) -> Value {
     json!({ "made": hex::encode(bytes) })
 }
 
 /// Maps an invalid MAC or signature to `valid: false`. Other errors remain errors.
-fn valid(verdict: Result<(), OperationError>) -> Result<Value, OperationError> {
+fn verify_response(verdict: Result<(), OperationError>) -> Result<Value, OperationError> {
     match verdict {
         Ok(()) => Ok(json!({ "valid": true })),
         Err(OperationError::InvalidMac | OperationError::InvalidSignature) => {
@@ -148,10 +151,10 @@ fn valid(verdict: Result<(), OperationError>) -> Result<Value, OperationError> {
 }
 
 fn message_type(request: &Value) -> Result<MessageType> {
-    name(request, "message_type")
+    parse_member(request, "message_type")
 }
 
-fn name<T: FromStr>(request: &Value, member: &str) -> Result<T> {
+fn parse_member<T: FromStr>(request: &Value, member: &str) -> Result<T> {
     let text = text(request, member)?;
     text.parse().ok().with_context(|| format!("`{text}` is no {member}"))
 }

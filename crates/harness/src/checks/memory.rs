@@ -51,7 +51,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let keys = (options.to - options.from) as u64;
     let slope = |few: u64, many: u64| many.saturating_sub(few) / keys;
     let (started, running) = (slope(few.started, many.started), slope(few.started, many.running));
-    let figures = format!(
+    let summary = format!(
         "{started} bytes per key in a node started with its keys, {running} in the node that made \
          them; results for retries {}; {} keys: {} MiB, {} keys: {} MiB, after making them {} MiB",
         if options.settle > 600 { "forgotten" } else { "included" },
@@ -61,7 +61,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         many.started >> 20,
         many.running >> 20,
     );
-    let mut outcome = Outcome { figures, violations: Vec::new() };
+    let mut outcome = Outcome { summary, violations: Vec::new() };
     outcome.require(started <= options.most, || format!("more than {} bytes", options.most));
     Ok(outcome)
 }

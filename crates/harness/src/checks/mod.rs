@@ -45,7 +45,7 @@ pub struct Common {
 #[derive(Debug, Default)]
 pub struct Outcome {
     /// A one-line summary of the counts and measurements.
-    pub figures: String,
+    pub summary: String,
     /// Descriptions of the incorrect behaviour that was found.
     pub violations: Vec<String>,
 }

@@ -19,7 +19,7 @@ use serde_json::json;
 
 use super::{Common, Outcome};
 use crate::client::{Client, Reply, Target};
-use crate::inputs::{Catalogue, KnownResources};
+use crate::inputs::{KnownResources, OperationCatalogue};
 use crate::mutate::{self, proto};
 use crate::node::{Mode, Node};
 use crate::{damage, grpc};
@@ -51,8 +51,8 @@ pub struct Options {
 pub async fn run(options: &Options) -> Result<Outcome> {
     // Only this mode accepts gRPC tokens without a client certificate.
     let mut node = Node::start(&options.common.binary, Mode::Ephemeral).await?;
-    let known = known(node.target()).await?;
-    let catalogue = Catalogue::new()?;
+    let known = create_resources(node.target()).await?;
+    let catalogue = OperationCatalogue::new()?;
     let seed = options.common.seed;
     let job = Arc::new(Job { target: node.target().clone(), known, catalogue, seed });
     let flooded = flood_all(&node, &job, options.requests).await;
@@ -67,21 +67,21 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         // A panic shows up as a missing response. The node's log was added to the outcome above.
         Err(error) => {
             outcome.violation(format!("a request had no reply: {error:#}"));
-            outcome.figures = "cut short".into();
+            outcome.summary = "cut short".into();
             return Ok(outcome);
         }
     };
     let after = node.resident_bytes()?;
     let grown = after.saturating_sub(before) / MEBIBYTE;
     outcome.require(grown < options.growth, || format!("the node grew by {grown} MiB"));
-    counts.judge(&job.catalogue.names(), &mut outcome);
+    counts.report_violations(&job.catalogue.names(), &mut outcome);
     Client::new(node.target().clone())
         .ok("ListKeys", &json!({}))
         .await
         .context("the node does not work any more")?;
-    outcome.figures = format!(
+    outcome.summary = format!(
         "{}; memory {} MiB after a tenth, {} MiB at the end",
-        counts.figures(),
+        counts.summary(),
         before / MEBIBYTE,
         after / MEBIBYTE
     );
@@ -91,11 +91,11 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 struct Job {
     target: Target,
     known: KnownResources,
-    catalogue: Catalogue,
+    catalogue: OperationCatalogue,
     seed: u64,
 }
 
-async fn known(target: &Target) -> Result<KnownResources> {
+async fn create_resources(target: &Target) -> Result<KnownResources> {
     let mut client = Client::new(target.clone());
     let mut known = KnownResources::default();
     for number in 0..2 * KEYS {
@@ -107,10 +107,10 @@ async fn known(target: &Target) -> Result<KnownResources> {
             known.aliases.push(alias);
             known.keys.push(key);
         } else {
-            known.victims.push(key);
+            known.disposable_keys.push(key);
         }
     }
-    for (spec, usage) in OTHER_KINDS {
+    for (spec, usage) in EXTRA_KEY_SPECS {
         let input = json!({ "KeySpec": spec, "KeyUsage": usage });
         let output = client.ok("CreateKey", &input).await?;
         let key = output["KeyMetadata"]["KeyId"].as_str().context("a key without id")?;
@@ -125,7 +125,7 @@ async fn known(target: &Target) -> Result<KnownResources> {
 }
 
 /// The specs and usages of the additional keys, chosen to cover every key usage.
-const OTHER_KINDS: [(&str, &str); 8] = [
+const EXTRA_KEY_SPECS: [(&str, &str); 8] = [
     ("RSA_2048", "ENCRYPT_DECRYPT"),
     ("RSA_2048", "SIGN_VERIFY"),
     ("ECC_NIST_P256", "SIGN_VERIFY"),
@@ -176,15 +176,15 @@ impl Job {
             // A request depends only on the seed and its number, not on the worker that sends it.
             let mut rng = Rng::with_seed(self.seed ^ (number as u64).rotate_left(32));
             match number % 4 {
-                0 => self.mutated(&mut json, &mut rng, operation, &mut counts).await?,
+                0 => self.send_mutated(&mut json, &mut rng, operation, &mut counts).await?,
                 1 => self.damaged(&mut rng, operation, &mut counts).await?,
-                2 => self.mutated_grpc(&mut grpc, &mut rng, operation, &mut counts).await?,
-                _ => self.damaged_grpc(&mut rng, operation, &mut counts).await?,
+                2 => self.send_mutated_grpc(&mut grpc, &mut rng, operation, &mut counts).await?,
+                _ => self.send_damaged_grpc(&mut rng, operation, &mut counts).await?,
             }
         }
     }
 
-    async fn mutated(
+    async fn send_mutated(
         &self,
         client: &mut Client,
         rng: &mut Rng,
@@ -237,7 +237,7 @@ impl Job {
         Ok(())
     }
 
-    async fn mutated_grpc(
+    async fn send_mutated_grpc(
         &self,
         client: &mut grpc::Client,
         rng: &mut Rng,
@@ -249,7 +249,7 @@ impl Job {
         let other_input = self.catalogue.input(rng, other.name, &self.known);
         let other = proto::encode((other.input)(), &other_input);
         let body = proto::body(rng, (operation.input)(), input, &other);
-        let described = || format!("{} {}", operation.name, hex::encode(shown(&body)));
+        let described = || format!("{} {}", operation.name, hex::encode(truncated(&body)));
         let call = calls::call(rng, &self.target, operation.name, body.clone())?;
         let mut answer = client.send(call.request.clone()).await;
         for _ in 1..ATTEMPTS {
@@ -261,7 +261,7 @@ impl Job {
         Ok(())
     }
 
-    async fn damaged_grpc(
+    async fn send_damaged_grpc(
         &self,
         rng: &mut Rng,
         operation: &OperationShape,
@@ -280,9 +280,9 @@ impl Job {
 }
 
 fn described(operation: &str, bytes: &[u8]) -> String {
-    format!("{operation}: {}", String::from_utf8_lossy(shown(bytes)).escape_debug())
+    format!("{operation}: {}", String::from_utf8_lossy(truncated(bytes)).escape_debug())
 }
 
-fn shown(bytes: &[u8]) -> &[u8] {
+fn truncated(bytes: &[u8]) -> &[u8] {
     &bytes[..bytes.len().min(500)]
 }

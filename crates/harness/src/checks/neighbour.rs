@@ -17,7 +17,7 @@ use crate::client::{Client, Target};
 use crate::node::Node;
 
 /// The account that sends the heavy loads.
-const GREEDY: &str = "444455556666";
+const GREEDY_ACCOUNT: &str = "444455556666";
 
 /// Arguments of `neighbour`.
 #[derive(Debug, Args)]
@@ -58,7 +58,12 @@ fn heavy_loads(key: &str) -> [HeavyLoad; 5] {
         ("slow", 16, "GenerateDataKeyPair", pair),
         ("many", 64, "Encrypt", json!({ "KeyId": key, "Plaintext": "AAAA" })),
         ("changes", 64, "UpdateKeyDescription", json!({ "KeyId": key, "Description": text })),
-        ("denied", 64, "DescribeKey", json!({ "KeyId": key.replace(GREEDY, "000000000000") })),
+        (
+            "denied",
+            64,
+            "DescribeKey",
+            json!({ "KeyId": key.replace(GREEDY_ACCOUNT, "000000000000") }),
+        ),
     ]
     .map(|(name, connections, operation, input)| HeavyLoad {
         name,
@@ -85,7 +90,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
             format!("beside {name} requests the ratio is {ratio:.1}, above {}", options.most)
         });
     }
-    outcome.figures = format!("Encrypt at {}/s; {}", options.rate, summaries.join("; "));
+    outcome.summary = format!("Encrypt at {}/s; {}", options.rate, summaries.join("; "));
     Ok(outcome)
 }
 
@@ -98,7 +103,7 @@ async fn measure(
 ) -> Result<(&'static str, f64, f64, f64)> {
     let node = Node::start_with_config(binary, "").await?;
     let modest = FixedRateLoad::prepare(node.target(), options.rate, options.seconds).await?;
-    let greedy = node.create_account(GREEDY)?;
+    let greedy = node.create_account(GREEDY_ACCOUNT)?;
     let created = Client::new(greedy.clone()).ok("CreateKey", &json!({})).await?;
     let key = created["KeyMetadata"]["Arn"].as_str().context("a key without ARN")?;
     let load = heavy_loads(key).into_iter().nth(number).context("there are five kinds")?;
@@ -106,10 +111,10 @@ async fn measure(
     let (mut alone, mut beside, mut answered) = (Vec::new(), Vec::new(), 0);
     for _ in 0..options.rounds {
         alone.push(modest.run().await?.p99);
-        let (over, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-        let pressing = flood(&greedy, &load, &over, &count);
+        let (stop, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let pressing = flood(&greedy, &load, &stop, &count);
         let measured = modest.run().await;
-        over.store(true, Ordering::Relaxed);
+        stop.store(true, Ordering::Relaxed);
         let pressed = tokio::task::spawn_blocking(|| pressing.join()).await?;
         pressed.map_err(|_| anyhow!("the greedy account's thread panicked"))??;
         beside.push(measured?.p99);
@@ -127,15 +132,15 @@ async fn measure(
 fn flood(
     target: &Target,
     load: &HeavyLoad,
-    over: &Arc<AtomicBool>,
+    stop: &Arc<AtomicBool>,
     count: &Arc<AtomicU64>,
 ) -> JoinHandle<Result<()>> {
     let workers: Vec<_> = (0..load.connections)
         .map(|_| {
             let (mut client, input) = (Client::new(target.clone()), load.input.clone());
-            let (operation, over, count) = (load.operation, over.clone(), count.clone());
+            let (operation, stop, count) = (load.operation, stop.clone(), count.clone());
             async move {
-                while !over.load(Ordering::Relaxed) {
+                while !stop.load(Ordering::Relaxed) {
                     client.call(operation, &input).await?;
                     count.fetch_add(1, Ordering::Relaxed);
                 }

@@ -53,14 +53,14 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     }
     let listed = list_keys(&mut Client::new(node.target().clone())).await?;
 
-    let figures = format!(
+    let summary = format!(
         "{} calls, {attempts} attempts, {} replies dropped; {} keys told, {} keys there",
         options.calls,
         proxy.dropped(),
         returned.len(),
         listed.len(),
     );
-    let mut outcome = Outcome { figures, violations: Vec::new() };
+    let mut outcome = Outcome { summary, violations: Vec::new() };
     outcome.require(proxy.dropped() == options.calls, || "not every first reply was lost".into());
     outcome.require(returned.len() == options.calls, || "two calls were told of one key".into());
     outcome.require(listed == returned, || "the keys there are not the keys told of".into());

@@ -26,7 +26,7 @@ use tokio::task::JoinHandle;
 
 use self::clock::Clock;
 use self::lane::{Lane, Results};
-use self::leaders::{Changes, LeaderDisruptor};
+use self::leaders::{LeaderChanges, LeaderDisruptor};
 use self::right::KINDS;
 use super::{Common, Outcome};
 use crate::checkers::race::{Counts, Suspect};
@@ -79,7 +79,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let disruptor = LeaderDisruptor { cluster: &mut cluster, clock, rng };
     let (results, changes) = tokio::join!(finish(lanes, over), disruptor.run(over_rx));
     let end = RevocationRun { results: results?, changes, seconds: clock.seconds() };
-    let outcome = end.judge(options, &cluster.panics()?);
+    let outcome = end.evaluate(options, &cluster.panics()?);
     drop(cluster);
     Ok(keep_folder_if_needed(outcome, folder, options.keep))
 }
@@ -103,7 +103,7 @@ fn keep_folder_if_needed(mut outcome: Outcome, folder: TempDir, keep: bool) -> O
     if keep || !outcome.violations.is_empty() {
         let text = format!("the nodes' folders are in {}", folder.keep().display());
         if outcome.violations.is_empty() {
-            outcome.figures += &format!("; {text}");
+            outcome.summary += &format!("; {text}");
         } else {
             outcome.violation(text);
         }
@@ -114,24 +114,24 @@ fn keep_folder_if_needed(mut outcome: Outcome, folder: TempDir, keep: bool) -> O
 /// Everything that a revocation run recorded.
 struct RevocationRun {
     results: Results,
-    changes: Changes,
+    changes: LeaderChanges,
     seconds: f64,
 }
 
 impl RevocationRun {
-    fn judge(mut self, options: &Options, panics: &[String]) -> Outcome {
+    fn evaluate(mut self, options: &Options, panics: &[String]) -> Outcome {
         let changes = &self.changes;
         let explained = |suspect: &Suspect| {
             let Suspect { invoked, returned, .. } = *suspect;
             changes.overlaps(invoked, returned) || returned.saturating_sub(invoked) >= RESEND_AFTER
         };
         let open = self.results.found.resolve(explained);
-        let mut outcome = Outcome { figures: self.figures(open), ..Outcome::default() };
+        let mut outcome = Outcome { summary: self.summary(open), ..Outcome::default() };
         let caught = &self.results.found.violations;
         if options.expect_caught {
             let outlived = self.results.found.counts.after_done > 0;
             outcome.require(outlived, || "no right outlived its revocation".into());
-            outcome.figures += &format!("; violations: {}", caught.len());
+            outcome.summary += &format!("; violations: {}", caught.len());
             return outcome;
         }
         let unexpected = self.results.unexpected.iter();
@@ -151,12 +151,12 @@ impl RevocationRun {
         if let Some(failure) = &self.changes.failure {
             outcome.violation(format!("liveness: {failure}"));
         }
-        self.judge_coverage(options.races, &mut outcome);
+        self.check_coverage(options.races, &mut outcome);
         outcome
     }
 
     /// Checks that the run had enough races, overlaps and leader changes to prove something.
-    fn judge_coverage(&self, races: usize, outcome: &mut Outcome) {
+    fn check_coverage(&self, races: usize, outcome: &mut Outcome) {
         let Counts { overlapping, after_refused, mutations_done, mutations_refused, .. } =
             self.results.found.counts;
         for kind in KINDS {
@@ -181,8 +181,8 @@ impl RevocationRun {
         }
     }
 
-    fn figures(&self, open: usize) -> String {
-        let Results { races, found, gone, .. } = &self.results;
+    fn summary(&self, open: usize) -> String {
+        let Results { races, found, already_deleted, .. } = &self.results;
         let counts = &found.counts;
         let mut text = format!("{} races in {:.0} s", races.values().sum::<usize>(), self.seconds);
         for (at, (kind, times)) in races.iter().enumerate() {
@@ -194,7 +194,7 @@ impl RevocationRun {
             "); {} uses invoked before an acknowledgement, {} of them during the revocation ({} \
              refused), {} after it: {} refused, {} without a reply that tells, {} done; mutations \
              done {}, refused {}, possibly sent to two leaders {open}; found gone by a second attempt \
-             {gone}; leadership taken {} times",
+             {already_deleted}; leadership taken {} times",
             counts.before,
             counts.overlapping,
             counts.overlapping_refused,

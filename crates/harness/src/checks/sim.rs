@@ -13,7 +13,7 @@ use super::Outcome;
 use crate::sim::{self, Report};
 
 /// The events that a run of many seeds must include; otherwise it proves nothing.
-const REQUIRED: [&str; 18] = [
+const REQUIRED_EVENTS: [&str; 18] = [
     "clocks attacked",
     "commands acknowledged",
     "crashes",
@@ -60,7 +60,7 @@ pub struct Options {
 /// A simulation could not be run.
 pub fn run(options: &Options) -> Result<Outcome> {
     let began = Instant::now();
-    let reports = all(options)?;
+    let reports = run_all_seeds(options)?;
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
     let mut outcome = Outcome::default();
     for report in &reports {
@@ -75,21 +75,21 @@ pub fn run(options: &Options) -> Result<Outcome> {
             ));
         }
     }
-    for what in REQUIRED.into_iter().filter(|_| options.seeds >= MIN_SEEDS_FOR_COVERAGE) {
+    for what in REQUIRED_EVENTS.into_iter().filter(|_| options.seeds >= MIN_SEEDS_FOR_COVERAGE) {
         outcome.require(counts.get(what) > Some(&0), || format!("nothing shown: no {what}"));
     }
     let summaries: Vec<String> =
         counts.iter().map(|(what, count)| format!("{count} {what}")).collect();
     let (seeds, took) = (options.seeds, began.elapsed().as_secs());
-    outcome.figures = format!("{seeds} seeds in {took} s: {}", summaries.join(", "));
+    outcome.summary = format!("{seeds} seeds in {took} s: {}", summaries.join(", "));
     Ok(outcome)
 }
 
-fn all(options: &Options) -> Result<Vec<Report>> {
+fn run_all_seeds(options: &Options) -> Result<Vec<Report>> {
     let next = AtomicU64::new(0);
     let work = || {
         let take = || Some(next.fetch_add(1, Ordering::Relaxed)).filter(|at| *at < options.seeds);
-        let run = |at| one(options.seed.wrapping_add(at), options);
+        let run = |at| run_seed(options.seed.wrapping_add(at), options);
         std::iter::from_fn(take).map(run).collect::<Result<Vec<_>>>()
     };
     let threads = thread::available_parallelism().map_or(1, usize::from);
@@ -105,7 +105,7 @@ fn all(options: &Options) -> Result<Vec<Report>> {
     Ok(reports)
 }
 
-fn one(seed: u64, options: &Options) -> Result<Report> {
+fn run_seed(seed: u64, options: &Options) -> Result<Report> {
     let report = sim::run(seed, options.steps)?;
     if options.trace {
         let mut output = io::stdout().lock();

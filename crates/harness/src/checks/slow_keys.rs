@@ -56,7 +56,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     }
     let middle = |of: fn(&(Latencies, Latencies)) -> f64| median(rounds.iter().map(of));
     let ratio = middle(|(alone, beside)| beside.p99 / alone.p99);
-    let figures = format!(
+    let summary = format!(
         "Encrypt at {}/s, medians of {} rounds of {} calls each: p50/p99 {:.2}/{:.2} ms alone, \
          {:.2}/{:.2} ms while {created} {} keys were created without a pause (ratio of the p99 \
          {ratio:.2})",
@@ -69,7 +69,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         middle(|(_, beside)| beside.p99),
         options.spec,
     );
-    let mut outcome = Outcome { figures, violations: Vec::new() };
+    let mut outcome = Outcome { summary, violations: Vec::new() };
     outcome.require(created > 0, || "no key was created".into());
     outcome.require(ratio <= options.most, || format!("the ratio is above {}", options.most));
     Ok(outcome)
@@ -78,31 +78,31 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 /// Callers that create keys back to back.
 struct Creators {
     tasks: JoinSet<Result<u64>>,
-    over: Arc<AtomicBool>,
+    stop: Arc<AtomicBool>,
 }
 
 impl Creators {
     fn start(target: &Target, spec: &str) -> Self {
-        let over = Arc::new(AtomicBool::new(false));
+        let stop = Arc::new(AtomicBool::new(false));
         let mut tasks = JoinSet::new();
         for _ in 0..CREATORS {
-            let (mut client, over) = (Client::new(target.clone()), Arc::clone(&over));
+            let (mut client, stop) = (Client::new(target.clone()), Arc::clone(&stop));
             let input = json!({ "KeySpec": spec, "KeyUsage": "SIGN_VERIFY" });
             tasks.spawn(async move {
                 let mut created = 0;
-                while !over.load(Ordering::Relaxed) {
+                while !stop.load(Ordering::Relaxed) {
                     client.ok("CreateKey", &input).await?;
                     created += 1;
                 }
                 Ok(created)
             });
         }
-        Self { tasks, over }
+        Self { tasks, stop }
     }
 
     /// Stops the callers and returns the number of keys created.
     async fn end(self) -> Result<u64> {
-        self.over.store(true, Ordering::Relaxed);
+        self.stop.store(true, Ordering::Relaxed);
         let created: Result<Vec<u64>> = self.tasks.join_all().await.into_iter().collect();
         Ok(created?.into_iter().sum())
     }

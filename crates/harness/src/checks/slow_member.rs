@@ -48,7 +48,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let after = load.measure(options.healthy).await?;
     let healthy = f64::midpoint(before.p99, after.p99);
     let ratio = without.p99 / healthy;
-    let figures = format!(
+    let summary = format!(
         "Encrypt at {}/s through two nodes, p50/p99: {:.2}/{:.2} ms with three members, {:.2}/{:.2} \
          ms while the third was stopped for {} s, {:.2}/{:.2} ms afterwards (ratio of the p99 \
          {ratio:.2})",
@@ -61,7 +61,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         after.p50,
         after.p99,
     );
-    let mut outcome = Outcome { figures, violations: Vec::new() };
+    let mut outcome = Outcome { summary, violations: Vec::new() };
     outcome.require(ratio <= options.most, || format!("the ratio is above {}", options.most));
     Ok(outcome)
 }

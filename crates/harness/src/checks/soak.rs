@@ -18,7 +18,7 @@ const CALLERS: u32 = 12;
 /// The number of periods. Memory varies with flushes and snapshots, so their peaks are compared.
 const PERIODS: usize = 6;
 /// The number of rounds after which a caller opens a new connection.
-const ROUNDS: usize = 10;
+const ROUNDS_PER_CONNECTION: usize = 10;
 
 /// Arguments of `soak`.
 #[derive(Debug, Args)]
@@ -66,12 +66,12 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 
     let ratio = peaks.iter().map(growth).fold(0.0, f64::max);
     let shown = peaks.map(|peaks| peaks.map(|peak| peak.to_string()).join(", ")).join("; ");
-    let figures = format!(
+    let summary = format!(
         "{calls} calls in {} minutes; peak MiB of each node in {PERIODS} periods: {shown} (greatest \
          ratio of the last third to the time before {ratio:.2})",
         options.minutes
     );
-    let mut outcome = Outcome { figures, violations: Vec::new() };
+    let mut outcome = Outcome { summary, violations: Vec::new() };
     outcome.require(ratio <= options.most, || format!("the ratio is above {}", options.most));
     Ok(outcome)
 }
@@ -89,7 +89,7 @@ async fn call_until(end: Instant, target: Target, pace: Interval) -> Result<u64>
     let key = created["KeyMetadata"]["KeyId"].as_str().context("a key without id")?;
     while Instant::now() < end {
         caller.client = Client::new(target.clone());
-        for _ in 0..ROUNDS {
+        for _ in 0..ROUNDS_PER_CONNECTION {
             caller.round(key).await?;
         }
     }

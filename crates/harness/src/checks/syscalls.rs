@@ -13,8 +13,8 @@ use crate::client::{Client, Reply};
 use crate::node::{Mode, Node};
 use crate::strace::{self, Call};
 
-const TRACE: &str = "trace";
-const TRACED: &str = "trace=write,writev,pwrite64,fsync,fdatasync,sendto,sendmsg";
+const TRACE_FILE: &str = "trace";
+const TRACED_SYSCALLS: &str = "trace=write,writev,pwrite64,fsync,fdatasync,sendto,sendmsg";
 /// The bytes traced per system call: enough for a whole log record, or a response's headers.
 const MAX_TRACED_BYTES: &str = "8192";
 
@@ -44,9 +44,9 @@ struct Acknowledged {
 pub async fn run(options: &Options) -> Result<Outcome> {
     let mut node = Node::start_wrapped(&options.common.binary, Mode::Server, tracer).await?;
     let mut client = Client::new(node.target().clone());
-    let acknowledged = drive(&mut client, options).await?;
+    let acknowledged = run_workload(&mut client, options).await?;
     node.kill()?;
-    let calls = strace::parse(&finished_trace(&node.path(TRACE)).await?);
+    let calls = strace::parse(&finished_trace(&node.path(TRACE_FILE)).await?);
     let audit = node.audit().display().to_string();
 
     let mut outcome = Outcome::default();
@@ -61,7 +61,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         }
     }
     let syncs = calls.iter().filter(|call| is_sync(call)).count();
-    outcome.figures = format!(
+    outcome.summary = format!(
         "{} mutations: {synced} with log write, then sync, then reply; {unsynced} replied before \
          a sync; {} reads; {} calls traced, {syncs} syncs",
         acknowledged.len(),
@@ -78,14 +78,15 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 
 /// Returns the `strace` command. `-D` detaches the tracer, so that the node is the direct child.
 fn tracer(folder: &Path) -> Vec<OsString> {
-    let argv = ["strace", "-D", "-f", "-y", "-x", "-s", MAX_TRACED_BYTES, "-e", TRACED, "-o"];
+    let argv =
+        ["strace", "-D", "-f", "-y", "-x", "-s", MAX_TRACED_BYTES, "-e", TRACED_SYSCALLS, "-o"];
     let mut argv: Vec<OsString> = argv.map(OsString::from).into();
-    argv.push(folder.join(TRACE).into());
+    argv.push(folder.join(TRACE_FILE).into());
     argv
 }
 
 /// Alternates mutations and reads on one connection.
-async fn drive(client: &mut Client, options: &Options) -> Result<Vec<Acknowledged>> {
+async fn run_workload(client: &mut Client, options: &Options) -> Result<Vec<Acknowledged>> {
     let mut rng = fastrand::Rng::with_seed(options.common.seed);
     let mut acknowledged = Vec::new();
     let created = client.ok("CreateKey", &json!({})).await?;

@@ -19,9 +19,9 @@ use keystead_types::{KeyId, KeySpec};
 
 use super::Outcome;
 
-const PLAINTEXT: usize = 64;
+const PLAINTEXT_LEN: usize = 64;
 /// The offset of the commitment in a ciphertext.
-const COMMITMENT: usize = 60;
+const COMMITMENT_OFFSET: usize = 60;
 const COMMITMENT_LEN: usize = 32;
 const TAG_LEN: usize = 16;
 
@@ -55,7 +55,7 @@ const CLASSES: [Corruption; 3] = [Corruption::Commitment, Corruption::Tag, Corru
 /// A ciphertext could not be created, or was not rejected.
 pub fn run(options: &Options) -> Result<Outcome> {
     let mut rng = Rng::with_seed(options.seed);
-    let subject = Subject::new()?;
+    let subject = Fixture::new()?;
     let mut times: [Vec<f64>; 3] = Default::default();
     let mut order: Vec<usize> = (0..options.samples * CLASSES.len()).map(|at| at % 3).collect();
     rng.shuffle(&mut order);
@@ -74,7 +74,7 @@ pub fn run(options: &Options) -> Result<Outcome> {
         outcome.require(t.abs() < options.most, || format!("|t| of {pair}: the time tells"));
         summaries.push(pair);
     }
-    outcome.figures = format!(
+    outcome.summary = format!(
         "refusals of {} ns to {} ns on average, {} of each class: t of {}",
         samples.iter().map(|sample| sample.mean).fold(f64::INFINITY, f64::min).round(),
         samples.iter().map(|sample| sample.mean).fold(0.0, f64::max).round(),
@@ -85,14 +85,14 @@ pub fn run(options: &Options) -> Result<Outcome> {
 }
 
 /// A ciphertext, its key material, and a right and a wrong encryption context.
-struct Subject {
+struct Fixture {
     material: KeyMaterial,
     blob: Vec<u8>,
     right: CanonicalContext,
     wrong: CanonicalContext,
 }
 
-impl Subject {
+impl Fixture {
     fn new() -> Result<Self> {
         let (material, key) =
             (KeyMaterial::Symmetric(Key32::generate()?), KeyId::new([7; 16], false));
@@ -101,7 +101,7 @@ impl Subject {
         };
         let (right, wrong) = (context("right")?, context("wrong")?);
         let id = material.id(&key, KeySpec::SymmetricDefault)?;
-        let blob = blob::encrypt(&material, &key, &id, &right, &[7; PLAINTEXT])?;
+        let blob = blob::encrypt(&material, &key, &id, &right, &[7; PLAINTEXT_LEN])?;
         Ok(Self { material, blob, right, wrong })
     }
 
@@ -109,7 +109,7 @@ impl Subject {
     /// prepared by the same code, so that caches and branch predictors treat them alike.
     fn time_rejection(&self, wrong: Corruption, rng: &mut Rng) -> Result<f64> {
         let mut bytes = self.blob.clone();
-        let commitment = COMMITMENT + rng.usize(..COMMITMENT_LEN);
+        let commitment = COMMITMENT_OFFSET + rng.usize(..COMMITMENT_LEN);
         let tag = bytes.len() - 1 - rng.usize(..TAG_LEN);
         let flip = 1 << rng.u32(..8);
         bytes[commitment] ^= flip * u8::from(wrong == Corruption::Commitment);

@@ -16,7 +16,7 @@ use tokio_rustls::TlsConnector;
 use super::Outcome;
 
 /// The hybrid key exchange, which is secure as long as either of its two parts is.
-const WANTED: NamedGroup = NamedGroup::X25519MLKEM768;
+const EXPECTED_GROUP: NamedGroup = NamedGroup::X25519MLKEM768;
 
 /// Arguments of `tls-group`.
 #[derive(Debug, Args)]
@@ -44,8 +44,10 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let (_, session) = stream.get_ref();
     let version = session.protocol_version().context("no version")?;
     let group = session.negotiated_key_exchange_group().context("no key exchange")?.name();
-    let mut outcome = Outcome { figures: format!("{version:?}, {group:?}"), violations: vec![] };
-    outcome.require(group == WANTED, || format!("{group:?} was chosen where {WANTED:?} could be"));
+    let mut outcome = Outcome { summary: format!("{version:?}, {group:?}"), violations: vec![] };
+    outcome.require(group == EXPECTED_GROUP, || {
+        format!("{group:?} was chosen where {EXPECTED_GROUP:?} could be")
+    });
     Ok(outcome)
 }
 

@@ -27,11 +27,11 @@ use crate::node::{Mode, Node};
 /// The number of callers. Two keep the node busy while the other two wait for wrapping keys.
 const CALLERS: usize = 4;
 /// `--keys` samples from the keys that have fewer vectors than this.
-const FEW: usize = 5;
-const WRAPPING: KeySpec = KeySpec::Rsa2048;
+const MIN_VECTORS: usize = 5;
+const WRAPPING_KEY_SPEC: KeySpec = KeySpec::Rsa2048;
 
 /// The error codes with which an operation may reject a vector.
-const REFUSALS: [&str; 3] =
+const REJECTION_CODES: [&str; 3] =
     ["ValidationException", "InvalidCiphertextException", "KMSInvalidMacException"];
 
 /// Arguments of `wycheproof`.
@@ -52,7 +52,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let started = Instant::now();
     let mut plan = Plan::new()?;
     if let Some(keys) = options.keys {
-        plan.choose(keys, FEW, &mut fastrand::Rng::with_seed(options.common.seed));
+        plan.sample_keys(keys, MIN_VECTORS, &mut fastrand::Rng::with_seed(options.common.seed));
     }
     let keys = plan.jobs.len();
     let expected = plan.jobs.iter().map(|job| job.vectors.len()).sum();
@@ -67,17 +67,17 @@ pub async fn run(options: &Options) -> Result<Outcome> {
         tally.add(done??);
     }
     let mut outcome = Outcome::default();
-    tally.judge(expected, &mut outcome);
-    let left_out: Vec<String> = plan
-        .left_out
+    tally.report_violations(expected, &mut outcome);
+    let skipped: Vec<String> = plan
+        .skipped
         .iter()
         .map(|((suite, reason), count)| format!("{suite} {count} ({reason})"))
         .collect();
-    outcome.figures = format!(
+    outcome.summary = format!(
         "{expected} vectors of {keys} imported keys in {} s: {}; left out: {}",
         started.elapsed().as_secs(),
         tally.summary(),
-        left_out.join(", ")
+        skipped.join(", ")
     );
     Ok(outcome)
 }
@@ -100,7 +100,7 @@ async fn work(target: Target, jobs: Arc<Mutex<std::vec::IntoIter<Job>>>) -> Resu
         }
         for vector in &job.vectors {
             let accepted = run_vector(&mut client, &key, vector, &mut tally).await?;
-            tally.take(job.suite, vector, accepted);
+            tally.record(job.suite, vector, accepted);
         }
     }
 }
@@ -120,11 +120,12 @@ async fn import(client: &mut Client, key: &str, material: &[u8]) -> Result<Reply
     let input = json!({
         "KeyId": key,
         "WrappingAlgorithm": algorithm.as_str(),
-        "WrappingKeySpec": WRAPPING.as_str(),
+        "WrappingKeySpec": WRAPPING_KEY_SPEC.as_str(),
     });
     let given = client.ok("GetParametersForImport", &input).await?;
     let public = STANDARD.decode(given["PublicKey"].as_str().context("no public key")?)?;
-    let wrapped = import::wrap(&PublicKey::parse(WRAPPING, &public)?, algorithm, material)?;
+    let wrapped =
+        import::wrap(&PublicKey::parse(WRAPPING_KEY_SPEC, &public)?, algorithm, material)?;
     let input = json!({
         "KeyId": key,
         "ImportToken": given["ImportToken"],
@@ -162,7 +163,7 @@ async fn run_vector(
 fn verdict(call: &Call, reply: &Reply) -> Result<bool, String> {
     let code = reply.code();
     if code != "OK" {
-        let fine = reply.status == 400 && REFUSALS.contains(&code.as_str());
+        let fine = reply.status == 400 && REJECTION_CODES.contains(&code.as_str());
         let refusable = matches!(call.assertion, Assertion::Success(_));
         return if fine && refusable { Ok(false) } else { Err(code) };
     }
@@ -197,7 +198,7 @@ impl Tally {
         }
     }
 
-    fn take(&mut self, suite: &'static str, vector: &Vector, accepted: bool) {
+    fn record(&mut self, suite: &'static str, vector: &Vector, accepted: bool) {
         let what = if accepted { "accepted" } else { "refused" };
         let (kind, right) = match vector.expected {
             Expected::Result(TestResult::Valid) => ("valid", accepted),
@@ -217,7 +218,7 @@ impl Tally {
     }
 
     /// Checks that all vectors ran, and that each suite had accepted and rejected ones.
-    fn judge(&self, expected: usize, outcome: &mut Outcome) {
+    fn report_violations(&self, expected: usize, outcome: &mut Outcome) {
         outcome.violations.clone_from(&self.violations);
         let counted = self.counts.values().sum::<usize>();
         outcome

@@ -145,8 +145,8 @@ impl Cluster {
     ///
     /// # Errors
     /// The node neither becomes ready nor exits within `limit`.
-    pub async fn revive(&mut self, number: usize, limit: Duration) -> Result<()> {
-        let (deadline, operations) = (Instant::now() + limit, operations(number));
+    pub async fn restart_after_damage(&mut self, number: usize, limit: Duration) -> Result<()> {
+        let (deadline, operations) = (Instant::now() + limit, operations_address(number));
         self.start(number)?;
         while !matches!(timeout(STATUS_TIMEOUT, node::is_ready(operations)).await, Ok(Ok(true))) {
             let Node { data, process, .. } = &mut self.nodes[number];
@@ -220,7 +220,7 @@ impl Cluster {
     pub async fn wait_for_leader(&mut self, limit: Duration) -> Result<Leadership> {
         let deadline = Instant::now() + limit;
         loop {
-            if let Some(leadership) = self.agreement().await {
+            if let Some(leadership) = self.agreed_leader().await {
                 return Ok(leadership);
             }
             for (number, node) in self.nodes.iter_mut().enumerate() {
@@ -280,10 +280,10 @@ impl Cluster {
         Ok(lines.collect::<Result<Vec<_>>>()?.concat())
     }
 
-    async fn agreement(&self) -> Option<Leadership> {
+    async fn agreed_leader(&self) -> Option<Leadership> {
         let (mut leaders, mut views) = (Vec::new(), Vec::new());
         for (number, node) in self.nodes.iter().enumerate() {
-            let ready = timeout(STATUS_TIMEOUT, node::is_ready(operations(number))).await;
+            let ready = timeout(STATUS_TIMEOUT, node::is_ready(operations_address(number))).await;
             if !matches!(ready, Ok(Ok(true))) {
                 return None;
             }
@@ -361,7 +361,7 @@ impl Clients {
     }
 }
 
-fn operations(number: usize) -> SocketAddr {
+fn operations_address(number: usize) -> SocketAddr {
     SocketAddr::new(Network::address(number), OPERATIONS_PORT)
 }
 

@@ -12,7 +12,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 const BRIDGE: &str = "keystead0";
-const PORT: &str = "eth0";
+const INTERFACE: &str = "eth0";
 const OWN_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 99, 0, 254);
 /// An unused MAC address. Packets to a neighbour that is mapped to it are dropped silently, in that
 /// direction only.
@@ -45,12 +45,12 @@ impl Network {
             let name = &name(node);
             let address = format!("{}/24", Self::address(node));
             ip(&["netns", "add", name])?;
-            let pair = ["type", "veth", "peer", "name", PORT, "netns", name];
+            let pair = ["type", "veth", "peer", "name", INTERFACE, "netns", name];
             ip(&[&["link", "add", name][..], &pair].concat())?;
             ip(&["link", "set", name, "master", BRIDGE, "up"])?;
             ip(&["-netns", name, "link", "set", "lo", "up"])?;
-            ip(&["-netns", name, "address", "add", &address, "dev", PORT])?;
-            ip(&["-netns", name, "link", "set", PORT, "up"])?;
+            ip(&["-netns", name, "address", "add", &address, "dev", INTERFACE])?;
+            ip(&["-netns", name, "link", "set", INTERFACE, "up"])?;
         }
         Ok(Self { nodes, cuts: Vec::new(), unplugged: Vec::new() })
     }
@@ -73,7 +73,8 @@ impl Network {
         self.cuts.push((from, to));
         let address = Self::address(to).to_string();
         let name = name(from);
-        let neighbour = ["neighbour", "replace", &address, "lladdr", BLACKHOLE_MAC, "dev", PORT];
+        let neighbour =
+            ["neighbour", "replace", &address, "lladdr", BLACKHOLE_MAC, "dev", INTERFACE];
         ip(&[&["-netns", &name][..], &neighbour, &["nud", "permanent"]].concat())?;
         Ok(())
     }
@@ -102,7 +103,7 @@ impl Network {
         }
         for (from, to) in self.cuts.drain(..) {
             let (name, address) = (name(from), Self::address(to).to_string());
-            ip(&["-netns", &name, "neighbour", "delete", &address, "dev", PORT])?;
+            ip(&["-netns", &name, "neighbour", "delete", &address, "dev", INTERFACE])?;
         }
         Ok(())
     }

@@ -14,9 +14,9 @@ use tokio::net::TcpStream;
 use super::HTTP2_PREFACE;
 
 /// How long the server may be silent before the client closes its sending side.
-const QUIET: Duration = Duration::from_millis(20);
-const HEADER: usize = 9;
-const LARGEST: usize = 16_384;
+const IDLE_TIMEOUT: Duration = Duration::from_millis(20);
+const FRAME_HEADER_LEN: usize = 9;
+const MAX_FRAME_SIZE: usize = 16_384;
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
@@ -52,7 +52,7 @@ pub fn damaged(rng: &mut Rng, request: &Request<Full<Bytes>>, body: &[u8]) -> Ve
         0 | 1 => break_frame(rng, &mut frames),
         2 => {
             let at = rng.usize(..=frames.len());
-            frames.insert(at, odd_frame(rng));
+            frames.insert(at, unexpected_frame(rng));
         }
         3 => {
             let at = rng.usize(..frames.len());
@@ -96,7 +96,7 @@ pub async fn send(address: SocketAddr, bytes: &[u8]) -> Result<Vec<u8>> {
         }
         let mut chunk = vec![0; 8192];
         while !is_answered(&answer) {
-            match tokio::time::timeout(QUIET, stream.read(&mut chunk)).await {
+            match tokio::time::timeout(IDLE_TIMEOUT, stream.read(&mut chunk)).await {
                 Ok(Ok(0) | Err(_)) => return Ok(answer),
                 Ok(Ok(length)) => answer.extend_from_slice(&chunk[..length]),
                 Err(_) => break,
@@ -111,7 +111,7 @@ pub async fn send(address: SocketAddr, bytes: &[u8]) -> Result<Vec<u8>> {
 }
 
 /// Describes a server's frames by their HTTP status or, if there is none, their final error.
-pub fn kind(answer: &[u8]) -> Option<String> {
+pub fn classify(answer: &[u8]) -> Option<String> {
     let mut said = None;
     for (kind, _, payload) in split(answer) {
         let code = |at: usize| payload.get(at + 3).map_or("?", |code| error(*code));
@@ -147,7 +147,7 @@ fn encode_request(request: &Request<Full<Bytes>>, body: &[u8]) -> Vec<Vec<u8>> {
     }
     let mut frames = vec![HTTP2_PREFACE.to_vec(), frame(SETTINGS, 0, 0, &[])];
     frames.push(frame(HEADERS, END_HEADERS, 1, &block));
-    frames.extend(body.chunks(LARGEST).map(|part| frame(DATA, 0, 1, part)));
+    frames.extend(body.chunks(MAX_FRAME_SIZE).map(|part| frame(DATA, 0, 1, part)));
     frames.push(frame(DATA, END_STREAM, 1, &[]));
     frames
 }
@@ -182,7 +182,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 /// Corrupts the header of a random frame.
 fn break_frame(rng: &mut Rng, frames: &mut [Vec<u8>]) {
     let at = rng.usize(1..frames.len());
-    let Some(header) = frames[at].get_mut(..HEADER) else { return };
+    let Some(header) = frames[at].get_mut(..FRAME_HEADER_LEN) else { return };
     match rng.u8(..5) {
         0 => header[..3].copy_from_slice(&rng.u32(..).to_be_bytes()[1..]),
         1 => header[2] = header[2].wrapping_add(rng.u8(1..)),
@@ -193,7 +193,7 @@ fn break_frame(rng: &mut Rng, frames: &mut [Vec<u8>]) {
 }
 
 /// Returns an unexpected frame: one of a random type, or with extreme contents.
-fn odd_frame(rng: &mut Rng) -> Vec<u8> {
+fn unexpected_frame(rng: &mut Rng) -> Vec<u8> {
     let setting = |rng: &mut Rng| {
         let value = *rng.choice(&[0, 1, 0x7fff_ffff, u32::MAX]).unwrap_or(&0);
         [&rng.u16(..10).to_be_bytes()[..], &value.to_be_bytes()].concat()
@@ -206,7 +206,7 @@ fn odd_frame(rng: &mut Rng) -> Vec<u8> {
         1 => frame(RST_STREAM, 0, rng.u32(..4), &rng.u32(..16).to_be_bytes()),
         2 => frame(CONTINUATION, rng.u8(..8), rng.u32(..4), &garbage(rng, 0..200)),
         3 => frame(HEADERS, rng.u8(..64), rng.u32(..8), &garbage(rng, 0..200)),
-        4 => vec![0; rng.usize(1..HEADER)],
+        4 => vec![0; rng.usize(1..FRAME_HEADER_LEN)],
         _ => frame(rng.u8(..), rng.u8(..), rng.u32(..4), &garbage(rng, 0..64)),
     }
 }
@@ -225,10 +225,10 @@ fn is_answered(answer: &[u8]) -> bool {
 /// Returns the type, flags and payload of each complete frame in `bytes`.
 fn split(mut bytes: &[u8]) -> impl Iterator<Item = (u8, u8, &[u8])> {
     std::iter::from_fn(move || {
-        let header = bytes.get(..HEADER)?;
+        let header = bytes.get(..FRAME_HEADER_LEN)?;
         let length = u32::from_be_bytes([0, header[0], header[1], header[2]]);
-        let end = HEADER + usize::try_from(length).ok()?;
-        let found = (header[3], header[4], bytes.get(HEADER..end)?);
+        let end = FRAME_HEADER_LEN + usize::try_from(length).ok()?;
+        let found = (header[3], header[4], bytes.get(FRAME_HEADER_LEN..end)?);
         bytes = &bytes[end..];
         Some(found)
     })
@@ -240,7 +240,7 @@ mod tests {
 
     fn call() -> (Request<Full<Bytes>>, Vec<u8>) {
         let request = Request::post("http://127.0.0.1:1/a.B/C").header("long", "x".repeat(300));
-        (request.body(Full::default()).unwrap(), vec![7; LARGEST + 1])
+        (request.body(Full::default()).unwrap(), vec![7; MAX_FRAME_SIZE + 1])
     }
 
     #[test]
@@ -251,7 +251,10 @@ mod tests {
         let bytes = frames[1..].concat();
         let kinds: Vec<_> = split(&bytes).map(|(kind, ..)| kind).collect();
         assert_eq!(kinds, [SETTINGS, HEADERS, DATA, DATA, DATA]);
-        assert_eq!(split(&bytes).map(|(.., part)| part.len() + HEADER).sum::<usize>(), bytes.len());
+        assert_eq!(
+            split(&bytes).map(|(.., part)| part.len() + FRAME_HEADER_LEN).sum::<usize>(),
+            bytes.len()
+        );
     }
 
     #[test]
@@ -266,7 +269,7 @@ mod tests {
     #[test]
     fn responses_are_classified_by_status_or_error() {
         let settings = frame(SETTINGS, 0, 0, &[]);
-        let said = |last: Vec<u8>| kind(&[settings.clone(), last].concat()).unwrap();
+        let said = |last: Vec<u8>| classify(&[settings.clone(), last].concat()).unwrap();
         assert_eq!(said(frame(HEADERS, END_HEADERS, 1, &[0x88])), "HTTP/2 200");
         assert_eq!(said(frame(HEADERS, END_HEADERS, 1, &[0x8e])), "HTTP/2 500");
         let away = frame(GOAWAY, 0, 0, &[0, 0, 0, 0, 0, 0, 0, 1]);
@@ -276,6 +279,6 @@ mod tests {
             "HTTP/2 RST_STREAM INTERNAL_ERROR"
         );
         assert_eq!(said(Vec::new()), "HTTP/2 settings only");
-        assert_eq!(kind(b"HTTP/1.1 200 OK"), None);
+        assert_eq!(classify(b"HTTP/1.1 200 OK"), None);
     }
 }

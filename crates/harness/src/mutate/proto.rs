@@ -15,7 +15,7 @@ const START_GROUP: u8 = 3;
 const UNKNOWN_NUMBERS: &[u64] = &[0, 99, 18_999, 19_500, 536_870_911, 536_870_912, u64::MAX >> 3];
 
 /// Lengths that no field can have.
-const HUGE: &[u64] =
+const HUGE_LENGTHS: &[u64] =
     &[1 << 20, 0x7fff_ffff, 0x8000_0000, u32::MAX as u64, i64::MAX as u64, u64::MAX];
 
 /// A message size above the service's limit, in bytes.
@@ -210,7 +210,7 @@ fn break_message(rng: &mut Rng, message: &mut Vec<u8>, other: &[u8]) {
         10 => retype_field(rng, message),
         11 => {
             put_tag(message, rng.u64(1..20), BYTES);
-            put_varint(message, rng.choice(HUGE).copied().unwrap_or(u64::MAX));
+            put_varint(message, rng.choice(HUGE_LENGTHS).copied().unwrap_or(u64::MAX));
         }
         12 => {
             put_tag(message, rng.u64(1..20), VARINT);
@@ -299,14 +299,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::inputs::{Catalogue, KnownResources};
+    use crate::inputs::{KnownResources, OperationCatalogue};
 
     fn shape(operation: &str) -> &'static MessageShape {
         let found = operations().iter().find(|shape| shape.name == operation).unwrap();
         (found.input)()
     }
 
-    fn both<M: Message + PartialEq>(operation: &str, input: &Value) -> M {
+    fn decode_proto_and_json<M: Message + PartialEq>(operation: &str, input: &Value) -> M {
         let message = decode::<M>(Wire::Proto, &encode(shape(operation), input)).unwrap();
         let json = decode::<M>(Wire::AwsJson, input.to_string().as_bytes()).unwrap();
         assert_eq!(message, json);
@@ -319,17 +319,20 @@ mod tests {
             "KeyId": "x", "Plaintext": "AAEC", "EncryptionContext": {"a": "1", "b": "2"},
             "GrantTokens": ["t", "u"], "EncryptionAlgorithm": "SYMMETRIC_DEFAULT", "DryRun": true,
         });
-        let encrypt: EncryptRequest = both("Encrypt", &input);
+        let encrypt: EncryptRequest = decode_proto_and_json("Encrypt", &input);
         assert_eq!(encrypt.encryption_context.len(), 2);
         let input = json!({
             "KeySpec": "RSA_2048", "Tags": [{"TagKey": "a", "TagValue": "b"}], "Policy": "{}",
         });
-        assert_eq!(both::<CreateKeyRequest>("CreateKey", &input).key_spec(), KeySpec::Rsa2048);
+        assert_eq!(
+            decode_proto_and_json::<CreateKeyRequest>("CreateKey", &input).key_spec(),
+            KeySpec::Rsa2048
+        );
     }
 
     #[test]
     fn every_input_member_is_encoded_as_a_protobuf_field() {
-        let catalogue = Catalogue::new().unwrap();
+        let catalogue = OperationCatalogue::new().unwrap();
         for name in catalogue.names() {
             let input = catalogue.input(&mut Rng::with_seed(3), name, &KnownResources::default());
             let message = encode(shape(name), &input);

@@ -17,7 +17,7 @@ const WRITERS: u64 = 5;
 const READERS: u64 = 8;
 /// The number of attempts after which a writer gives up and leaves the outcome unknown.
 const ATTEMPTS: u32 = 6;
-const READ_LIMIT: Duration = Duration::from_secs(2);
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// The size of each writer's own range of account numbers.
 const ACCOUNTS_PER_WRITER: u64 = 1_000_000;
 
@@ -62,7 +62,7 @@ async fn create(world: &World, number: u64, rng: &mut Rng) -> bool {
 
 /// Proposes a command once through this node. Returns whether it was acknowledged.
 pub(super) async fn propose(world: &World, number: u64, running: &RunningNode) -> bool {
-    let fresh = world.is_calm().then(|| world.now());
+    let proposed_at = world.is_calm().then(|| world.now());
     let proposed = running.call(running.node.propose(create_account(number))).await;
     let Some(Ok((outcome, index))) = proposed else { return false };
     let mut ledger = world.ledger();
@@ -72,7 +72,7 @@ pub(super) async fn propose(world: &World, number: u64, running: &RunningNode) -
              twice"
         ));
     }
-    ledger.acknowledge(number, index, &running.node.view(), fresh);
+    ledger.acknowledge(number, index, &running.node.view(), proposed_at);
     true
 }
 
@@ -84,7 +84,7 @@ async fn read(world: Arc<World>, mut rng: Rng) {
         }
         let Some((host, running)) = world.random_running(&mut rng) else { continue };
         let before = world.ledger().read_floor();
-        let deadline = Instant::now() + READ_LIMIT;
+        let deadline = Instant::now() + READ_TIMEOUT;
         match running.call(running.node.barrier(deadline)).await {
             Some(Ok(view)) => {
                 world.count("reads");

@@ -8,36 +8,36 @@ use keystead_types::UnixMillis;
 use tokio::time::Instant;
 
 /// The true time at the start of the simulation.
-const BEGINNING: UnixMillis = UnixMillis(1_800_000_000_000);
+const START_TIME: UnixMillis = UnixMillis(1_800_000_000_000);
 
 /// Returns the true time.
 pub(super) fn true_time(began: Instant) -> UnixMillis {
     let passed = began.elapsed().as_millis();
-    BEGINNING.plus(u64::try_from(passed).unwrap_or(u64::MAX))
+    START_TIME.plus(u64::try_from(passed).unwrap_or(u64::MAX))
 }
 
 /// The clock of a host.
 #[derive(Debug, Clone)]
 pub(super) struct HostClock {
     began: Instant,
-    off_ms: Arc<AtomicI64>,
+    offset_ms: Arc<AtomicI64>,
 }
 
 impl HostClock {
     /// Creates a clock that shows the true time.
     pub(super) fn new(began: Instant) -> Self {
-        Self { began, off_ms: Arc::default() }
+        Self { began, offset_ms: Arc::default() }
     }
 
     /// Sets the clock's offset from the true time, in milliseconds.
     pub(super) fn set_offset(&self, by_ms: i64) {
-        self.off_ms.store(by_ms, Ordering::Relaxed);
+        self.offset_ms.store(by_ms, Ordering::Relaxed);
     }
 }
 
 impl Clock for HostClock {
     fn unix_millis(&self) -> UnixMillis {
-        let off = self.off_ms.load(Ordering::Relaxed);
+        let off = self.offset_ms.load(Ordering::Relaxed);
         UnixMillis(true_time(self.began).0.saturating_add_signed(off))
     }
 }

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 /// The upper bound on the number of batches that a damaged disk loses.
 const MAX_LOST_BATCHES: usize = 32;
-const SLOWEST_SYNC: Duration = Duration::from_millis(8);
+const MAX_SYNC_DELAY: Duration = Duration::from_millis(8);
 
 /// A [`SimStore`] whose syncs take simulated time. One sync serves all waiting callers.
 pub(super) struct Disk {
@@ -56,7 +56,7 @@ async fn sync_all(
         while let Ok(next) = arrivals.try_recv() {
             waiting.push(next);
         }
-        sleep(SLOWEST_SYNC.mul_f64(rng.f64().powi(3))).await;
+        sleep(MAX_SYNC_DELAY.mul_f64(rng.f64().powi(3))).await;
         let failure = store.sync().err().map(|error| (error.kind(), error.to_string()));
         for done in waiting {
             done(match &failure {

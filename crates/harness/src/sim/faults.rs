@@ -9,20 +9,20 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::network::HostId;
-use super::plan::{Fault, GUEST, Step, Target};
+use super::plan::{Fault, Step, TEMPORARY_HOST, Target};
 use super::world::World;
 
 /// How long to wait after a clock skew: slightly longer than the other nodes remember the skew.
 const CLOCK_SETTLE_TIME: Duration = Duration::from_secs(4);
 /// How long a membership change is retried.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
-const TRY_AGAIN: Duration = Duration::from_millis(300);
+const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Injects the planned faults and returns their tasks, some of which may still be running.
 pub(super) async fn execute_plan(world: &Arc<World>, plan: Vec<Step>) -> Vec<JoinHandle<()>> {
     let mut tasks = Vec::new();
     for step in plan {
-        sleep(step.after).await;
+        sleep(step.delay).await;
         if !world.ledger().violations().is_empty() {
             break;
         }
@@ -32,35 +32,35 @@ pub(super) async fn execute_plan(world: &Arc<World>, plan: Vec<Step>) -> Vec<Joi
 }
 
 async fn inject(world: Arc<World>, step: Step) {
-    let Step { fault, lasts, .. } = step;
+    let Step { fault, duration, .. } = step;
     world.event(step.to_string());
     match fault {
-        Fault::Crash(target) => crash(&world, target, lasts).await,
-        Fault::PowerFailure => power_failure(&world, lasts).await,
-        Fault::FailDisk(target) => fail_disk(&world, target, lasts).await,
-        Fault::DamageDisk(target) => damage_disk(&world, target, lasts).await,
-        Fault::LoseDisk(target) => lose_disk(&world, target, lasts).await,
-        Fault::Isolate(target) => cut(&world, target, lasts, true, true).await,
-        Fault::Deafen(target) => cut(&world, target, lasts, true, false).await,
-        Fault::Mute(target) => cut(&world, target, lasts, false, true).await,
-        Fault::CutOneWay(from, to) => cut_one_way(&world, from, to, lasts).await,
-        Fault::Storm => storm(&world, lasts).await,
-        Fault::SetClock(target, by) => set_clock(&world, target, by, lasts).await,
+        Fault::Crash(target) => crash(&world, target, duration).await,
+        Fault::PowerFailure => power_failure(&world, duration).await,
+        Fault::FailDisk(target) => fail_disk(&world, target, duration).await,
+        Fault::DamageDisk(target) => damage_disk(&world, target, duration).await,
+        Fault::LoseDisk(target) => lose_disk(&world, target, duration).await,
+        Fault::Isolate(target) => cut(&world, target, duration, true, true).await,
+        Fault::Deafen(target) => cut(&world, target, duration, true, false).await,
+        Fault::Mute(target) => cut(&world, target, duration, false, true).await,
+        Fault::CutOneWay(from, to) => cut_one_way(&world, from, to, duration).await,
+        Fault::Storm => storm(&world, duration).await,
+        Fault::SetClock(target, by) => set_clock(&world, target, by, duration).await,
         Fault::TransferLeader(to) => transfer_leader(&world, to).await,
         Fault::Snapshot(target) => snapshot(&world, target).await,
-        Fault::Guest => guest(&world, lasts).await,
+        Fault::Guest => add_and_remove_member(&world, duration).await,
     }
 }
 
-async fn crash(world: &World, target: Target, lasts: Duration) {
+async fn crash(world: &World, target: Target, duration: Duration) {
     let Some(host) = world.resolve(target) else { return };
     world.crash(host);
-    sleep(lasts).await;
+    sleep(duration).await;
     world.start(host).await;
 }
 
 /// Crashes all hosts at once and restarts them one by one.
-pub(super) async fn power_failure(world: &World, lasts: Duration) {
+pub(super) async fn power_failure(world: &World, duration: Duration) {
     world.count("power failures");
     let runs = |host: &HostId| world.hosts[*host].running().is_some();
     let hosts: Vec<HostId> = (0..world.hosts.len()).filter(runs).collect();
@@ -68,32 +68,32 @@ pub(super) async fn power_failure(world: &World, lasts: Duration) {
         world.crash(*host);
     }
     for host in hosts {
-        sleep(lasts / 4).await;
+        sleep(duration / 4).await;
         world.start(host).await;
     }
 }
 
-async fn fail_disk(world: &World, target: Target, lasts: Duration) {
+async fn fail_disk(world: &World, target: Target, duration: Duration) {
     let Some(host) = world.resolve(target) else { return };
     if !world.hosts[host].fail_disk() {
         return;
     }
-    sleep(lasts).await;
+    sleep(duration).await;
     // Crash the node explicitly: if it never synced, it has not hit the failure and still runs.
     world.crash(host);
     world.start(host).await;
 }
 
 /// Erases a host's disk. A new node with the same name replaces the dead one.
-async fn lose_disk(world: &World, target: Target, lasts: Duration) {
+async fn lose_disk(world: &World, target: Target, duration: Duration) {
     let Ok(_turn) = world.replacing.try_lock() else { return };
     let Some(host) = replaceable(world, target) else { return };
-    replace(world, host, lasts).await;
+    replace(world, host, duration).await;
 }
 
 /// Returns the host that a fault hits, unless it is the temporary member, which is never replaced.
 fn replaceable(world: &World, target: Target) -> Option<HostId> {
-    world.resolve(target).filter(|host| *host != GUEST)
+    world.resolve(target).filter(|host| *host != TEMPORARY_HOST)
 }
 
 /// Replaces a host's node by a new one with an empty disk. Returns whether that happened.
@@ -111,23 +111,23 @@ async fn replace(world: &World, host: HostId, after: Duration) -> bool {
 }
 
 /// Drops synced writes. The node may keep its disk if it had acknowledged none of those writes.
-async fn damage_disk(world: &World, target: Target, lasts: Duration) {
+async fn damage_disk(world: &World, target: Target, duration: Duration) {
     let Ok(_turn) = world.replacing.try_lock() else { return };
     let Some(host) = replaceable(world, target) else { return };
     world.event(format!("host {host}'s disk loses what it had synced"));
     world.damage_disk(host);
-    sleep(lasts).await;
+    sleep(duration).await;
     world.start(host).await;
     while world.hosts[host].is_damaged() {
         // Retry, because another task may be starting the node.
         if replace(world, host, Duration::ZERO).await {
             return world.count("damaged disks found out");
         }
-        sleep(TRY_AGAIN).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }
 
-async fn cut(world: &World, target: Target, lasts: Duration, inward: bool, outward: bool) {
+async fn cut(world: &World, target: Target, duration: Duration, inward: bool, outward: bool) {
     let Some(host) = world.resolve(target) else { return };
     let others = || (0..world.hosts.len()).filter(|other| *other != host);
     let inward = others().filter(|_| inward).map(|other| (other, host));
@@ -138,34 +138,34 @@ async fn cut(world: &World, target: Target, lasts: Duration, inward: bool, outwa
         world.count("cuts of a leader");
     }
     cuts.iter().for_each(|(from, to)| world.network.cut(*from, *to));
-    sleep(lasts).await;
+    sleep(duration).await;
     cuts.iter().for_each(|(from, to)| world.network.uncut(*from, *to));
 }
 
-async fn cut_one_way(world: &World, from: Target, to: HostId, lasts: Duration) {
+async fn cut_one_way(world: &World, from: Target, to: HostId, duration: Duration) {
     let Some(from) = world.resolve(from).filter(|from| *from != to) else { return };
     world.count("one-way cuts");
     world.network.cut(from, to);
-    sleep(lasts).await;
+    sleep(duration).await;
     world.network.uncut(from, to);
 }
 
-async fn storm(world: &World, lasts: Duration) {
+async fn storm(world: &World, duration: Duration) {
     world.count("storms");
     world.network.begin_storm();
-    sleep(lasts).await;
+    sleep(duration).await;
     world.network.end_storm();
 }
 
 /// Skews one clock by `by` milliseconds, then by `-by`, then resets it.
-pub(super) async fn set_clock(world: &World, target: Target, by: i64, lasts: Duration) {
+pub(super) async fn set_clock(world: &World, target: Target, by: i64, duration: Duration) {
     let Ok(_turn) = world.skewing.try_lock() else { return };
     let Some(host) = world.resolve(target) else { return };
     world.count("clocks attacked");
     for off in [by, -by, 0] {
         world.event(format!("host {host}'s clock is off by {off} ms"));
         world.hosts[host].clock.set_offset(off);
-        sleep(if off == 0 { CLOCK_SETTLE_TIME } else { lasts }).await;
+        sleep(if off == 0 { CLOCK_SETTLE_TIME } else { duration }).await;
     }
 }
 
@@ -188,24 +188,24 @@ async fn snapshot(world: &World, target: Target) {
 
 /// Adds a fourth node, promotes it and removes it. Its disk is erased only after a leader confirms
 /// the removal, because a node that may still be a voter must not lose its disk.
-async fn guest(world: &World, lasts: Duration) {
-    let Ok(_turn) = world.hosting.try_lock() else { return };
-    if world.hosts[GUEST].running().is_some() {
+async fn add_and_remove_member(world: &World, duration: Duration) {
+    let Ok(_turn) = world.temporary_member.try_lock() else { return };
+    if world.hosts[TEMPORARY_HOST].running().is_some() {
         return;
     }
-    world.start(GUEST).await;
-    world.enrol(GUEST, Standing::Learner).await;
-    let id = world.hosts[GUEST].node_id();
+    world.start(TEMPORARY_HOST).await;
+    world.enrol(TEMPORARY_HOST, Standing::Learner).await;
+    let id = world.hosts[TEMPORARY_HOST].node_id();
     if !change(world, Change::Promote(id), Standing::Voter).await {
         return;
     }
     world.count("guests with a vote");
     world.event(format!("guest {id} has a vote"));
-    sleep(lasts).await;
+    sleep(duration).await;
     if change(world, Change::Remove(id), Standing::Absent).await {
         world.count("guests removed");
         world.event(format!("guest {id} is removed"));
-        world.hosts[GUEST].lose_disk();
+        world.hosts[TEMPORARY_HOST].lose_disk();
     }
 }
 
@@ -221,10 +221,10 @@ async fn change(world: &World, change: Change, becomes: Standing) -> bool {
                 return;
             }
             // A leader does not remove itself.
-            if world.leader() == Some(GUEST) {
+            if world.leader() == Some(TEMPORARY_HOST) {
                 transfer_leader(world, None).await;
             }
-            sleep(TRY_AGAIN).await;
+            sleep(RETRY_INTERVAL).await;
         }
     };
     timeout(CHANGE_TIMEOUT, trying).await.is_ok()

@@ -48,7 +48,7 @@ pub(super) struct RunningNode {
     pub(super) node: Arc<Node>,
     pub(super) boot_id: BootId,
     // Resolves when the host drops the sender, which it does when the node crashes.
-    over: Shared<oneshot::Receiver<()>>,
+    crashed: Shared<oneshot::Receiver<()>>,
 }
 
 impl RunningNode {
@@ -56,12 +56,12 @@ impl RunningNode {
     pub(super) async fn call<T>(&self, call: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
-            _ = self.over.clone() => None,
+            _ = self.crashed.clone() => None,
             answer = call => Some(answer),
         }
     }
 
-    pub(super) fn leads(&self) -> bool {
+    pub(super) fn is_leader(&self) -> bool {
         self.node.status().role == Role::Leader
     }
 }
@@ -118,8 +118,8 @@ impl Host {
         let node = Arc::new(started?);
         state.damaged = false;
         self.network.listen(self.id, node.inbox());
-        let (end, over) = oneshot::channel();
-        let running = RunningNode { node, boot_id, over: over.shared() };
+        let (end, crashed) = oneshot::channel();
+        let running = RunningNode { node, boot_id, crashed: crashed.shared() };
         state.running = Some((running.clone(), end));
         Ok(Some(running))
     }
@@ -198,7 +198,7 @@ impl Host {
         };
         let store: Arc<dyn Store> = Arc::<Disk>::clone(&state.disk);
         let keyring = Arc::clone(&self.cluster.keyring);
-        let alone = NodeOptions::alone(format, store, snapshots, keyring);
+        let alone = NodeOptions::single_node(format, store, snapshots, keyring);
         let clock: Arc<dyn Clock> = Arc::new(self.clock.clone());
         let transport = SimTransport {
             network: Arc::clone(&self.network),
@@ -225,6 +225,6 @@ fn empty_disk(rng: &mut Rng) -> Arc<Disk> {
 }
 
 /// Returns the reason why a node has stopped itself, if it has.
-pub(super) fn failure(running: &RunningNode) -> Option<String> {
+pub(super) fn stop_reason(running: &RunningNode) -> Option<String> {
     running.node.stopped().now_or_never()
 }

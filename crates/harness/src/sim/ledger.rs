@@ -11,10 +11,10 @@ use super::commands::created_at;
 use super::network::{BootId, HostId};
 
 /// The interval between state digests, in log entries. Short, so that hosts digest equal indexes.
-const COMPARED_EVERY: u64 = 32;
+const DIGEST_INTERVAL: u64 = 32;
 /// The number of recent acknowledgements that each read is checked against. [`Ledger::check_all`]
 /// periodically checks all of them.
-const RECENT: usize = 20;
+const RECENT_ACKS: usize = 20;
 /// How far the replicated clock may differ from the true time.
 const CLOCK_BOUND_MS: u64 = 2000;
 
@@ -31,7 +31,7 @@ pub(super) struct Ledger {
     // The indexes at which a host compared its state with that of another.
     compared: BTreeSet<(HostId, u64)>,
     terms: BTreeSet<u64>,
-    followed: BTreeMap<HostId, (BootId, Vote)>,
+    last_votes: BTreeMap<HostId, (BootId, Vote)>,
     observations: BTreeMap<HostId, Observation>,
     violations: Vec<String>,
 }
@@ -97,13 +97,13 @@ impl Ledger {
         number: u64,
         index: u64,
         view: &View,
-        fresh: Option<UnixMillis>,
+        proposed_at: Option<UnixMillis>,
     ) {
         let acknowledged = Acknowledged { number, index };
         self.acknowledged.push(acknowledged);
         self.highest_seen = self.highest_seen.max(index);
         self.check_one(acknowledged, view, "its own node, at once");
-        if let Some(at) = fresh
+        if let Some(at) = proposed_at
             && view.clock().plus(CLOCK_BOUND_MS) < at
         {
             let late = at.0 - view.clock().0;
@@ -124,7 +124,7 @@ impl Ledger {
                 "a stale read: host {host} gave index {applied} after {highest_seen} was known"
             ));
         }
-        for at in before.acknowledged.saturating_sub(RECENT)..before.acknowledged {
+        for at in before.acknowledged.saturating_sub(RECENT_ACKS)..before.acknowledged {
             self.check_one(self.acknowledged[at], view, "a read");
         }
         self.highest_seen = self.highest_seen.max(view.applied());
@@ -166,7 +166,7 @@ impl Ledger {
             let early = view.clock().0 - now.0;
             self.violation(format!("host {host}'s replicated clock is {early} ms early"));
         }
-        if view.applied().is_multiple_of(COMPARED_EVERY) {
+        if view.applied().is_multiple_of(DIGEST_INTERVAL) {
             self.compare(host, view);
         }
     }
@@ -216,7 +216,7 @@ impl Ledger {
         let Some(leader) = status.leader else { return };
         let vote = (status.term, leader);
         self.terms.insert(status.term);
-        if let Some((of, last)) = self.followed.insert(host, (boot_id, vote))
+        if let Some((of, last)) = self.last_votes.insert(host, (boot_id, vote))
             && of == boot_id
             && last > vote
         {

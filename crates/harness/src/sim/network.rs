@@ -43,21 +43,21 @@ pub(super) struct Delivery {
 
 /// The reason why a message did not arrive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Lost {
+pub(super) enum DeliveryError {
     /// The node is not listening. The sender finds out at once.
     Refused,
     /// The message was dropped. The sender finds out by a timeout.
-    Silently,
+    Dropped,
 }
 
 struct LinkQuality {
-    slowest: Duration,
+    max_delay: Duration,
     loss: f64,
 }
 
-const CALM: LinkQuality = LinkQuality { slowest: Duration::from_millis(8), loss: 0.002 };
-const STORM: LinkQuality = LinkQuality { slowest: Duration::from_millis(120), loss: 0.1 };
-const QUICKEST: Duration = Duration::from_micros(200);
+const NORMAL_LINK: LinkQuality = LinkQuality { max_delay: Duration::from_millis(8), loss: 0.002 };
+const LOSSY_LINK: LinkQuality = LinkQuality { max_delay: Duration::from_millis(120), loss: 0.1 };
+const MIN_DELAY: Duration = Duration::from_micros(200);
 /// Snapshots are large, so their delay is multiplied by this factor.
 const SNAPSHOT_FACTOR: u32 = 30;
 
@@ -116,15 +116,15 @@ impl Network {
     /// tasks that run at the same instant does not affect other links.
     pub(super) fn delivery(&self, from: HostId, to: HostId, link: Link) -> Delivery {
         let mut state = self.lock();
-        let quality = if state.storms > 0 { STORM } else { CALM };
+        let quality = if state.storms > 0 { LOSSY_LINK } else { NORMAL_LINK };
         let number = state.sent.entry((from, to, link)).or_default();
         *number += 1;
         let way = [from as u64, to as u64, link as u64, *number];
         let mut rng = Rng::with_seed(derive_seed(self.seed, &way));
         // Squaring makes most messages quick and a few slow.
-        let slow = quality.slowest.mul_f64(rng.f64().powi(2));
+        let slow = quality.max_delay.mul_f64(rng.f64().powi(2));
         let factor = if link == Link::Snapshot { SNAPSHOT_FACTOR } else { 1 };
-        Delivery { delay: (QUICKEST + slow) * factor, lost: rng.f64() < quality.loss }
+        Delivery { delay: (MIN_DELAY + slow) * factor, lost: rng.f64() < quality.loss }
     }
 
     /// Counts a snapshot that was sent and installed.
@@ -138,7 +138,7 @@ impl Network {
     }
 
     /// Returns whether a message from this boot of a host can reach host `to` now.
-    pub(super) fn passes(&self, from: (HostId, BootId), to: HostId) -> bool {
+    pub(super) fn can_reach(&self, from: (HostId, BootId), to: HostId) -> bool {
         let state = self.lock();
         let cut = state.cuts.get(&(from.0, to)).is_some_and(|cuts| *cuts > 0);
         state.boot_ids.get(&from.0) == Some(&from.1) && !cut

@@ -15,7 +15,7 @@ const ELECTION_LIMIT: Duration = Duration::from_millis(1200);
 /// a majority only with the node that still hears the old leader.
 #[test]
 fn leader_that_reaches_only_one_follower_is_replaced() {
-    elected_without(5, async |world, old, others| {
+    assert_leader_is_replaced(5, async |world, old, others| {
         let [down, _reached, cut @ ..] = others else { unreachable!("there are five") };
         world.crash(*down);
         for host in cut {
@@ -27,13 +27,16 @@ fn leader_that_reaches_only_one_follower_is_replaced() {
 
 #[test]
 fn leader_that_sends_but_cannot_receive_is_replaced() {
-    elected_without(3, async |world, old, others| {
+    assert_leader_is_replaced(3, async |world, old, others| {
         others.iter().for_each(|host| world.network.cut(*host, old));
     });
 }
 
 /// Asserts that the other nodes elect a new leader soon after `inject_fault` hits the old one.
-fn elected_without(members: usize, done: impl AsyncFn(&World, HostId, &[HostId])) {
+fn assert_leader_is_replaced(
+    members: usize,
+    inject_fault: impl AsyncFn(&World, HostId, &[HostId]),
+) {
     for seed in 1..=5 {
         keystead_raft::seed_elections(seed);
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
@@ -43,7 +46,7 @@ fn elected_without(members: usize, done: impl AsyncFn(&World, HostId, &[HostId])
             sleep(Duration::from_secs(1)).await;
             let old = world.leader().expect("a leader");
             let others: Vec<HostId> = (0..members).filter(|host| *host != old).collect();
-            done(&world, old, &others).await;
+            inject_fault(&world, old, &others).await;
             let elected = async {
                 while world.leader() == Some(old) {
                     sleep(Duration::from_millis(10)).await;

@@ -11,7 +11,7 @@ use super::network::HostId;
 /// The number of hosts that are members from the start.
 pub(super) const MEMBERS: usize = 3;
 /// The host of the temporary member, which joins and leaves the cluster.
-pub(super) const GUEST: HostId = MEMBERS;
+pub(super) const TEMPORARY_HOST: HostId = MEMBERS;
 
 /// The host that a fault hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,9 +58,9 @@ pub(super) enum Fault {
 /// One scheduled fault. `delay` counts from the start of the previous fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Step {
-    pub(super) after: Duration,
+    pub(super) delay: Duration,
     pub(super) fault: Fault,
-    pub(super) lasts: Duration,
+    pub(super) duration: Duration,
 }
 
 /// Returns a schedule of `steps` faults, which may overlap.
@@ -68,9 +68,9 @@ pub(super) fn plan(seed: u64, steps: usize) -> Vec<Step> {
     let mut rng = Rng::with_seed(derive_seed(seed, &[1]));
     (0..steps)
         .map(|_| Step {
-            after: Duration::from_millis(rng.u64(150..1200)),
+            delay: Duration::from_millis(rng.u64(150..1200)),
             fault: fault(&mut rng),
-            lasts: Duration::from_millis(rng.u64(200..3000)),
+            duration: Duration::from_millis(rng.u64(200..3000)),
         })
         .collect()
 }
@@ -112,6 +112,6 @@ fn target(rng: &mut Rng) -> Target {
 
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} for {} ms", self.fault, self.lasts.as_millis())
+        write!(f, "{:?} for {} ms", self.fault, self.duration.as_millis())
     }
 }

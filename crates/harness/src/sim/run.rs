@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::host::RunningNode;
 use super::network::HostId;
-use super::plan::{GUEST, MEMBERS, Target, clock_offset, plan};
+use super::plan::{MEMBERS, TEMPORARY_HOST, Target, clock_offset, plan};
 use super::world::World;
 use super::{clients, derive_seed, faults};
 
@@ -58,7 +58,7 @@ async fn simulate(seed: u64, steps: usize) -> Result<Report> {
     let clients = clients::start(&world);
     tokio::select! {
         biased;
-        () = violated(&world) => world.end(),
+        () = wait_for_violation(&world) => world.end(),
         () = phases(&world, steps, clients) => {}
     }
     watching.abort();
@@ -66,23 +66,23 @@ async fn simulate(seed: u64, steps: usize) -> Result<Report> {
 }
 
 /// Waits for the first violation. The run ends there, because later violations add little.
-async fn violated(world: &World) {
+async fn wait_for_violation(world: &World) {
     while world.ledger().violations().is_empty() {
         sleep(POLL).await;
     }
 }
 
 async fn phases(world: &Arc<World>, steps: usize, clients: Vec<JoinHandle<()>>) {
-    let going_on = faults::execute_plan(world, plan(world.seed, steps)).await;
+    let fault_tasks = faults::execute_plan(world, plan(world.seed, steps)).await;
     world.event("no more faults");
-    if timeout(DRAIN_TIMEOUT, all(going_on)).await.is_err() {
+    if timeout(DRAIN_TIMEOUT, all(fault_tasks)).await.is_err() {
         let text = format!(
             "what was begun is not over after {DRAIN_TIMEOUT:?}: {}",
             describe_hosts(world)
         );
         world.ledger().violation(text);
     }
-    for host in 0..GUEST {
+    for host in 0..TEMPORARY_HOST {
         world.start(host).await;
     }
     check_liveness(world, 1).await;
@@ -156,7 +156,7 @@ fn describe_hosts(world: &World) -> String {
             true => known.id.to_string(),
             false => format!("{} without a vote", known.id),
         });
-        let shows_members = running.leads() || !is_led;
+        let shows_members = running.is_leader() || !is_led;
         let members = members.filter(|_| shows_members).collect::<Vec<_>>().join(" and ");
         let (id, term, last) = (status.node_id, status.term, status.last_log.unwrap_or_default());
         format!(
@@ -173,7 +173,7 @@ async fn skew_clocks(world: &World) {
     world.event("only clocks go wrong");
     world.set_calm(true);
     let mut rng = Rng::with_seed(derive_seed(world.seed, &[4]));
-    for target in [Target::Leader, Target::Host(rng.usize(0..GUEST))] {
+    for target in [Target::Leader, Target::Host(rng.usize(0..TEMPORARY_HOST))] {
         faults::set_clock(world, target, clock_offset(&mut rng), SKEW_DURATION).await;
     }
     world.set_calm(false);

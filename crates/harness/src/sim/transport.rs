@@ -23,7 +23,7 @@ use keystead_types::NodeId;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::network::{BootId, HostId, Lost, Network};
+use super::network::{BootId, DeliveryError, HostId, Network};
 
 /// The time after which a silent connection is considered lost.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
@@ -72,24 +72,24 @@ struct Route {
 
 impl Route {
     /// Delivers a request, and returns the receiver's inbox and boot id.
-    async fn deliver_request(&self) -> Result<(Inbox, BootId), Lost> {
+    async fn deliver_request(&self) -> Result<(Inbox, BootId), DeliveryError> {
         let delivery = self.network.delivery(self.from.0, self.to, self.link);
         sleep(delivery.delay).await;
-        if delivery.lost || !self.network.passes(self.from, self.to) {
-            return Err(Lost::Silently);
+        if delivery.lost || !self.network.can_reach(self.from, self.to) {
+            return Err(DeliveryError::Dropped);
         }
-        self.network.inbox(self.to, self.node_id).ok_or(Lost::Refused)
+        self.network.inbox(self.to, self.node_id).ok_or(DeliveryError::Refused)
     }
 
     /// Delivers the response from the receiver's boot `boot_id`.
-    async fn deliver_response(&self, boot_id: BootId) -> Result<(), Lost> {
+    async fn deliver_response(&self, boot_id: BootId) -> Result<(), DeliveryError> {
         let delivery = self.network.delivery(self.to, self.from.0, self.link);
         sleep(delivery.delay).await;
         if !self.network.is_current(self.to, boot_id) {
-            return Err(Lost::Refused);
+            return Err(DeliveryError::Refused);
         }
-        let passes = !delivery.lost && self.network.passes((self.to, boot_id), self.from.0);
-        if passes { Ok(()) } else { Err(Lost::Silently) }
+        let passes = !delivery.lost && self.network.can_reach((self.to, boot_id), self.from.0);
+        if passes { Ok(()) } else { Err(DeliveryError::Dropped) }
     }
 
     /// Delivers one message of a stream, in either direction, if its receiver has not restarted. A
@@ -99,7 +99,7 @@ impl Route {
         let (from, to) = if outbound { ends } else { (ends.1, ends.0) };
         let delivery = self.network.delivery(from.0, to.0, self.link);
         sleep(if delivery.lost { delivery.delay + RESEND_AFTER } else { delivery.delay }).await;
-        self.network.passes(from, to.0) && self.network.is_current(to.0, to.1)
+        self.network.can_reach(from, to.0) && self.network.is_current(to.0, to.1)
     }
 
     /// Sends a request and waits for the response. Delivery continues if the caller cancels.
@@ -122,8 +122,8 @@ impl Route {
             };
             let said = match both_ways.await {
                 Ok(said) => said,
-                Err(Lost::Refused) => Err(NoAnswer("nobody is there".into())),
-                Err(Lost::Silently) => {
+                Err(DeliveryError::Refused) => Err(NoAnswer("nobody is there".into())),
+                Err(DeliveryError::Dropped) => {
                     sleep_until(began + KEEP_ALIVE).await;
                     Err(NoAnswer("the connection is lost".into()))
                 }
@@ -254,12 +254,12 @@ impl Peer for SimPeer {
         self.route.call(limit, move |inbox| async move { inbox.new_receiver_keys() }).await
     }
 
-    async fn expect_root(
+    async fn add_pending_root(
         &self,
         next: NextRoot,
         limit: Duration,
     ) -> Result<Vec<SealedRoot>, NoAnswer> {
-        self.route.call(limit, move |inbox| async move { inbox.expect_root(next) }).await
+        self.route.call(limit, move |inbox| async move { inbox.add_pending_root(next) }).await
     }
 
     async fn propose(
@@ -296,8 +296,8 @@ impl Pipeline for SimPeer {
         let (route, began) = (self.route.clone(), Instant::now());
         let (inbox, boot_id) = match route.deliver_request().await {
             Ok(there) => there,
-            Err(Lost::Refused) => return Err(NoAnswer("nobody is there".into()).into()),
-            Err(Lost::Silently) => {
+            Err(DeliveryError::Refused) => return Err(NoAnswer("nobody is there".into()).into()),
+            Err(DeliveryError::Dropped) => {
                 sleep_until(began + limit.min(KEEP_ALIVE)).await;
                 return Err(NoAnswer("no connection".into()).into());
             }

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::clock::true_time;
 use super::commands::Cluster;
-use super::host::{Host, RunningNode, failure};
+use super::host::{Host, RunningNode, stop_reason};
 use super::ledger::{Ledger, Vote};
 use super::network::{HostId, Network};
 use super::plan::{MEMBERS, Target};
@@ -23,9 +23,9 @@ use super::transport::address;
 /// The interval at which all nodes are observed.
 const TICK: Duration = Duration::from_millis(10);
 /// The number of ticks between checks of all acknowledged commands against every View.
-const ALL_EVERY: u32 = 100;
+const FULL_CHECK_TICKS: u32 = 100;
 /// The pause between two enrolment steps of a joining node.
-const ENROL_EVERY: Duration = Duration::from_millis(200);
+const ENROL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the Region may take to form.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -38,7 +38,7 @@ pub(super) struct World {
     /// Held while a clock is skewed, so that only one clock is wrong at a time.
     pub(super) skewing: tokio::sync::Mutex<()>,
     /// Held while the temporary member exists, even if its host is down, so there is only one.
-    pub(super) hosting: tokio::sync::Mutex<()>,
+    pub(super) temporary_member: tokio::sync::Mutex<()>,
     cluster: Arc<Cluster>,
     began: Instant,
     ledger: Mutex<Ledger>,
@@ -71,7 +71,7 @@ impl World {
             network,
             replacing: tokio::sync::Mutex::default(),
             skewing: tokio::sync::Mutex::default(),
-            hosting: tokio::sync::Mutex::default(),
+            temporary_member: tokio::sync::Mutex::default(),
             cluster,
             began,
             ledger: Mutex::default(),
@@ -117,18 +117,18 @@ impl World {
 
     /// Simulates a power failure of a host.
     pub(super) fn crash(&self, host: HostId) {
-        self.ended(host, self.hosts[host].crash());
+        self.record_crash(host, self.hosts[host].crash());
     }
 
     /// Kills a host's node and drops some of the disk's most recently synced writes.
     pub(super) fn damage_disk(&self, host: HostId) {
-        self.ended(host, self.hosts[host].damage_disk());
+        self.record_crash(host, self.hosts[host].damage_disk());
     }
 
-    fn ended(&self, host: HostId, ended: Option<RunningNode>) {
+    fn record_crash(&self, host: HostId, ended: Option<RunningNode>) {
         let Some(ended) = ended else { return };
         self.count("crashes");
-        if ended.leads() {
+        if ended.is_leader() {
             self.count("crashes of a leader");
         }
         self.event(format!("host {host} crashes"));
@@ -149,7 +149,7 @@ impl World {
             if self.has_left(host) && self.hosts[host].lose_disk() {
                 self.start(host).await;
             }
-            sleep(ENROL_EVERY).await;
+            sleep(ENROL_INTERVAL).await;
         }
     }
 
@@ -157,7 +157,7 @@ impl World {
     fn has_left(&self, host: HostId) -> bool {
         let id = self.hosts[host].node_id();
         let others = self.hosts.iter().filter(|other| other.id != host);
-        others.filter_map(Host::running).any(|other| other.node.inbox().has_left(id))
+        others.filter_map(Host::running).any(|other| other.node.inbox().is_removed(id))
     }
 
     /// Observes all nodes on every tick, until the task is aborted.
@@ -166,19 +166,19 @@ impl World {
         for tick in 0u32.. {
             for host in &self.hosts {
                 let Some(running) = host.running() else { continue };
-                if let Some(reason) = failure(&running) {
+                if let Some(reason) = stop_reason(&running) {
                     self.handle_stopped_node(host, &reason);
                     continue;
                 }
                 let (status, view) = (running.node.status(), running.node.view());
                 let mut ledger = self.ledger();
                 ledger.observe(host.id, running.boot_id, &status, &view, self.now());
-                if tick.is_multiple_of(ALL_EVERY) {
+                if tick.is_multiple_of(FULL_CHECK_TICKS) {
                     ledger.check_all(&view, &format!("host {}", host.id));
                 }
                 drop(ledger);
                 let vote = (status.term, status.node_id);
-                if running.leads() && leader.is_none_or(|last| last < vote) {
+                if running.is_leader() && leader.is_none_or(|last| last < vote) {
                     leader = Some(vote);
                     self.event(format!("host {} leads term {}", host.id, status.term));
                 }
@@ -206,7 +206,7 @@ impl World {
     /// Returns the leader's host. If several nodes claim to lead, the highest vote wins.
     pub(super) fn leader(&self) -> Option<HostId> {
         let leading = self.hosts.iter().filter_map(|host| {
-            let status = host.running().filter(RunningNode::leads)?.node.status();
+            let status = host.running().filter(RunningNode::is_leader)?.node.status();
             Some(((status.term, status.node_id), host.id))
         });
         leading.max().map(|(_, host)| host)

@@ -77,7 +77,7 @@ pub(super) fn unknown_actions(wanted: &DeclaredState) -> Vec<String> {
         for (place, text) in documents(account) {
             let Ok(document) = serde_json::from_str(text) else { continue };
             let mut named = BTreeSet::new();
-            collect(&document, &mut named);
+            collect_actions(&document, &mut named);
             let unknown = named.into_iter().filter(|pattern| is_unknown(pattern, &known));
             warnings.extend(unknown.map(|pattern| {
                 format!("account {}, {place}: there is no action {pattern}", account.id)
@@ -106,7 +106,7 @@ fn is_unknown(pattern: &str, known: &[String]) -> bool {
 }
 
 /// Collects the values of `Action` and `NotAction` from all statements.
-fn collect(document: &Value, into: &mut BTreeSet<String>) {
+fn collect_actions(document: &Value, into: &mut BTreeSet<String>) {
     let many = |value: &Value| match value {
         Value::Array(items) => items.clone(),
         one => vec![one.clone()],

@@ -6,24 +6,24 @@ use serde_json::Value;
 /// deduplicated, and a list of one item becomes that item. Invalid JSON is returned unchanged.
 pub(super) fn canonical(text: &str) -> String {
     match serde_json::from_str(text) {
-        Ok(value) => normal(value).to_string(),
+        Ok(value) => normalise(value).to_string(),
         Err(_) => text.to_owned(),
     }
 }
 
-fn normal(value: Value) -> Value {
+fn normalise(value: Value) -> Value {
     match value {
         // serde_json keeps members sorted by their names.
         Value::Object(members) => {
-            members.into_iter().map(|(name, value)| (name, normal(value))).collect()
+            members.into_iter().map(|(name, value)| (name, normalise(value))).collect()
         }
-        Value::Array(items) => list(items.into_iter().map(normal).collect()),
+        Value::Array(items) => normalise_list(items.into_iter().map(normalise).collect()),
         other => other,
     }
 }
 
 /// Sorts only lists of strings. Statements keep their order, because explanations refer to it.
-fn list(mut items: Vec<Value>) -> Value {
+fn normalise_list(mut items: Vec<Value>) -> Value {
     if items.iter().all(Value::is_string) {
         items.sort_by(|a, b| a.as_str().cmp(&b.as_str()));
         items.dedup();

@@ -28,7 +28,7 @@ impl AccountPlanner<'_, '_, '_> {
             };
             let mut details = vec![path_detail(&path), description_detail(&wanted.description)];
             details.push(tags_detail(&wanted.tags));
-            let step = self.create(&entity, request).about(join_details(details));
+            let step = self.create(&entity, request).with_detail(join_details(details));
             self.push(step.after(document::canonical(&wanted.document)));
             return;
         };
@@ -53,7 +53,7 @@ impl AccountPlanner<'_, '_, '_> {
                 let version_id = Some(format!("v{oldest}"));
                 let request =
                     iam::DeletePolicyVersionRequest { policy_arn: arn.clone(), version_id };
-                let step = self.change(entity, Box::new(request)).about("oldest version");
+                let step = self.change(entity, Box::new(request)).with_detail("oldest version");
                 self.push(step.before(format!("v{oldest}")));
             }
         }
@@ -62,7 +62,7 @@ impl AccountPlanner<'_, '_, '_> {
             policy_document: Some(wanted),
             set_as_default: Some(true),
         };
-        let step = self.change(entity, Box::new(request)).about("document");
+        let step = self.change(entity, Box::new(request)).with_detail("document");
         self.push(step.before(old).after(new));
     }
 
@@ -74,7 +74,7 @@ impl AccountPlanner<'_, '_, '_> {
         let Some(found) = self.view.group_named(self.account, &name) else {
             let (group_name, new_path) = (Some(wanted.name.clone()), Some(path.to_string()));
             let request = iam::CreateGroupRequest { group_name, path: new_path };
-            self.push(self.create(&entity, request).about(path_detail(&path)));
+            self.push(self.create(&entity, request).with_detail(path_detail(&path)));
             return self.permissions(&entity, &Permissions::default(), declared);
         };
         self.reject_case_mismatch(&entity, &found.arn());
@@ -106,7 +106,7 @@ impl AccountPlanner<'_, '_, '_> {
                 boundary_detail(&wanted.boundary),
                 tags_detail(&wanted.tags),
             ];
-            let step = self.create(&entity, request).about(join_details(details));
+            let step = self.create(&entity, request).with_detail(join_details(details));
             self.push(step.depends_on(boundary_policy(&wanted.boundary)));
             self.permissions(&entity, &Permissions::default(), declared);
             return self.groups(&entity, None, wanted);
@@ -130,12 +130,12 @@ impl AccountPlanner<'_, '_, '_> {
         last.into_iter().for_each(|step| self.push(step));
     }
 
-    fn groups(&mut self, entity: &Entity, now: Option<&User>, wanted: &DeclaredUser) {
-        let now = now.into_iter().flat_map(|user| &user.groups);
-        let now: Vec<_> = now.filter_map(|id| self.view.group(id)).cloned().collect();
+    fn groups(&mut self, entity: &Entity, current: Option<&User>, wanted: &DeclaredUser) {
+        let current = current.into_iter().flat_map(|user| &user.groups);
+        let current: Vec<_> = current.filter_map(|id| self.view.group(id)).cloned().collect();
         for (at, name) in wanted.groups.iter().enumerate() {
             if wanted.groups[..at].contains(name) {
-                self.problem(entity, format_args!("group {name} is named twice"));
+                self.report_problem(entity, format_args!("group {name} is named twice"));
             }
             if !self.wanted.groups.iter().any(|group| group.name == *name) {
                 let found = name.parse().ok();
@@ -143,17 +143,18 @@ impl AccountPlanner<'_, '_, '_> {
                 let exists = found.is_some_and(|group| group.name.as_str() == name);
                 self.check_reference(entity, Kind::Group, name, exists);
             }
-            if !now.iter().any(|group| group.name.as_str() == name) {
+            if !current.iter().any(|group| group.name.as_str() == name) {
                 let (group_name, user_name) = (Some(name.clone()), Some(entity.name.clone()));
                 let request = iam::AddUserToGroupRequest { group_name, user_name };
-                let step = self.change(entity, Box::new(request)).about("group").after(name);
+                let step = self.change(entity, Box::new(request)).with_detail("group").after(name);
                 self.push(step.depends_on(Some(Entity::new(Kind::Group, name))));
             }
         }
-        for group in now {
+        for group in current {
             if !wanted.groups.iter().any(|name| group.name.as_str() == name) {
-                let step =
-                    self.change(entity, leave_group(entity, group.name.as_str())).about("group");
+                let step = self
+                    .change(entity, leave_group(entity, group.name.as_str()))
+                    .with_detail("group");
                 let other = Some(Entity::new(Kind::Group, &group.name));
                 self.push(step.before(group.name.as_str()).depends_on(other));
             }
@@ -164,7 +165,7 @@ impl AccountPlanner<'_, '_, '_> {
         let entity = Entity::new(Kind::Role, &wanted.name);
         let trust = documents::validate_trust(&wanted.trust_policy);
         if let Err(fault) = &trust {
-            self.problem(&entity, format_args!("trust policy: {}", fault.message()));
+            self.report_problem(&entity, format_args!("trust policy: {}", fault.message()));
         }
         let seconds = self.session_seconds(&entity, wanted.max_session_seconds);
         let (name, path) = (self.name::<RoleName>(&entity), self.path(&entity, &wanted.path));
@@ -185,7 +186,7 @@ impl AccountPlanner<'_, '_, '_> {
             };
             let mut details = vec![path_detail(&path), description_detail(&wanted.description)];
             details.extend([boundary_detail(&wanted.boundary), tags_detail(&wanted.tags)]);
-            let step = self.create(&entity, request).about(join_details(details));
+            let step = self.create(&entity, request).with_detail(join_details(details));
             let step = step.after(document::canonical(&wanted.trust_policy));
             self.push(step.depends_on(boundary_policy(&wanted.boundary)));
             return self.permissions(&entity, &Permissions::default(), declared);
@@ -201,19 +202,28 @@ impl AccountPlanner<'_, '_, '_> {
         last.into_iter().for_each(|step| self.push(step));
     }
 
-    fn role_settings(&mut self, entity: &Entity, found: &Role, wanted: &DeclaredRole, most: i32) {
+    fn role_settings(
+        &mut self,
+        entity: &Entity,
+        found: &Role,
+        wanted: &DeclaredRole,
+        max_seconds: i32,
+    ) {
         let role_name = Some(wanted.name.clone());
         let old = (&*found.description, i32::try_from(found.max_session_seconds).unwrap_or(0));
-        if old != (wanted.description.as_str(), most) {
+        if old != (wanted.description.as_str(), max_seconds) {
             let request = iam::UpdateRoleRequest {
                 role_name: role_name.clone(),
                 description: Some(wanted.description.clone()),
-                max_session_duration: Some(most),
+                max_session_duration: Some(max_seconds),
             };
             let shown =
                 |(description, seconds)| format!("{description:?}, sessions of {seconds} s");
-            let step = self.change(entity, Box::new(request)).about("description and sessions");
-            self.push(step.before(shown(old)).after(shown((wanted.description.as_str(), most))));
+            let step =
+                self.change(entity, Box::new(request)).with_detail("description and sessions");
+            self.push(
+                step.before(shown(old)).after(shown((wanted.description.as_str(), max_seconds))),
+            );
         }
         // Use current names: a deleted and recreated principal is not the one in the policy.
         let old =
@@ -222,7 +232,7 @@ impl AccountPlanner<'_, '_, '_> {
         if old != new {
             let policy_document = Some(wanted.trust_policy.clone());
             let request = iam::UpdateAssumeRolePolicyRequest { role_name, policy_document };
-            let step = self.change(entity, Box::new(request)).about("trust policy");
+            let step = self.change(entity, Box::new(request)).with_detail("trust policy");
             self.push(step.before(old).after(new));
         }
     }
@@ -233,7 +243,7 @@ impl AccountPlanner<'_, '_, '_> {
         let wanted = if wanted == 0 { least } else { wanted };
         if !ROLE_SESSION_SECONDS.contains(&wanted) {
             let range = format!("sessions last between {least} and {most} seconds, not {wanted}");
-            self.problem(entity, range);
+            self.report_problem(entity, range);
             return None;
         }
         i32::try_from(wanted).ok()
@@ -251,7 +261,7 @@ fn non_empty(text: &str) -> Option<String> {
 }
 
 fn path_change(step: Step, from: &IamPath, to: &IamPath) -> Step {
-    step.about("path").before(from.as_str()).after(to.as_str())
+    step.with_detail("path").before(from.as_str()).after(to.as_str())
 }
 
 /// Returns a boundary step as (first, last): last if it removes the boundary, otherwise first.

@@ -1,7 +1,7 @@
 //! Declared state: plans and applies the steps that make accounts and IAM match a declaration.
 //!
 //! ```text
-//! DeclaredState ─ planner ─► what differs ─ trial on a copy of the View ─► Plan ─ run ─► commands
+//! DeclaredState ─ planner ─► what differs ─ dry run on a copy of the View ─► Plan ─ run ─► commands
 //! ```
 //!
 //! Each step is one IAM request or the creation of an account. Before a plan is shown, a dry run
@@ -11,6 +11,7 @@
 
 mod checks;
 mod document;
+mod dry_run;
 mod entities;
 mod permissions;
 mod planner;
@@ -21,7 +22,6 @@ mod run;
 mod step;
 #[cfg(test)]
 mod tests;
-mod trial;
 
 use std::fmt;
 use std::sync::Arc;
@@ -106,14 +106,14 @@ impl Plan {
     ) -> Result<Self, Problems> {
         let steps = Planner::new(view, prune).plan(wanted).map_err(Problems)?;
         let (steps, after) =
-            trial::order_steps(region, view, steps).map_err(|problem| Problems(vec![problem]))?;
+            dry_run::order_steps(region, view, steps).map_err(|problem| Problems(vec![problem]))?;
         let accounts: Vec<AccountId> =
             wanted.accounts.iter().filter_map(|account| account.id.parse().ok()).collect();
         let orphaned = accounts.iter().filter(|account| {
             let has = |view| checks::has_administrator(view, **account);
             prune && has(view) && !has(&after)
         });
-        let orphaned: Vec<_> = orphaned.map(last_administrator).collect();
+        let orphaned: Vec<_> = orphaned.map(no_administrator_message).collect();
         if !orphaned.is_empty() {
             return Err(Problems(orphaned));
         }
@@ -137,7 +137,7 @@ impl Plan {
     }
 }
 
-fn last_administrator(account: &AccountId) -> String {
+fn no_administrator_message(account: &AccountId) -> String {
     format!(
         "account {account}: no user and no role that is left could make users; if the file is whole, \
          declare one who can, or delete the last one by IAM"

@@ -25,53 +25,59 @@ impl AccountPlanner<'_, '_, '_> {
     pub(super) fn permissions(
         &mut self,
         entity: &Entity,
-        now: &Permissions,
+        current: &Permissions,
         wanted: &DeclaredPermissions,
     ) {
-        self.put_inline(entity, now, wanted);
-        let attached = self.attach(entity, now, wanted);
-        for (name, policy) in &now.inline {
+        self.put_inline(entity, current, wanted);
+        let attached = self.attach(entity, current, wanted);
+        for (name, policy) in &current.inline {
             if wanted.inline.iter().any(|declared| declared.name == name.as_str()) {
                 continue;
             }
             let request = requests::delete_inline(entity, name.as_str());
-            let step = self.change(entity, request).about(format!("inline policy {name}"));
+            let step = self.change(entity, request).with_detail(format!("inline policy {name}"));
             self.push(step.before(document::canonical(&policy.text)));
         }
-        for id in &now.attached {
+        for id in &current.attached {
             let Some(policy) = self.view.managed_policy(id) else { continue };
             let name = declared_name(policy);
             if !attached.contains(name.as_str()) {
                 let request = requests::detach(entity, policy.arn().to_string());
-                let step = self.change(entity, request).about("attached policy");
+                let step = self.change(entity, request).with_detail("attached policy");
                 let other = Some(Entity::new(Kind::Policy, &name));
                 self.push(step.before(name).depends_on(other));
             }
         }
     }
 
-    fn put_inline(&mut self, entity: &Entity, now: &Permissions, wanted: &DeclaredPermissions) {
+    fn put_inline(&mut self, entity: &Entity, current: &Permissions, wanted: &DeclaredPermissions) {
         let mut seen = BTreeSet::new();
         for policy in &wanted.inline {
             let name = &policy.name;
             let Ok(parsed) = name.parse::<PolicyName>() else {
-                self.problem(entity, format_args!("{name:?} cannot be the name of a policy"));
+                self.report_problem(
+                    entity,
+                    format_args!("{name:?} cannot be the name of a policy"),
+                );
                 continue;
             };
             if !seen.insert(name) {
-                self.problem(entity, format_args!("inline policy {name} is declared twice"));
+                self.report_problem(entity, format_args!("inline policy {name} is declared twice"));
             }
             if let Err(fault) = documents::validate_identity(&policy.document) {
-                self.problem(entity, format_args!("inline policy {name}: {}", fault.message()));
+                self.report_problem(
+                    entity,
+                    format_args!("inline policy {name}: {}", fault.message()),
+                );
                 continue;
             }
-            let old = now.inline.get(&parsed).map(|policy| document::canonical(&policy.text));
+            let old = current.inline.get(&parsed).map(|policy| document::canonical(&policy.text));
             let new = document::canonical(&policy.document);
             if old.as_ref() == Some(&new) {
                 continue;
             }
             let request = requests::put_inline(entity, name, &policy.document);
-            let step = self.change(entity, request).about(format!("inline policy {name}"));
+            let step = self.change(entity, request).with_detail(format!("inline policy {name}"));
             let step = step.after(new);
             self.push(match old {
                 Some(old) => step.before(old),
@@ -84,10 +90,10 @@ impl AccountPlanner<'_, '_, '_> {
     fn attach<'w>(
         &mut self,
         entity: &Entity,
-        now: &Permissions,
+        current: &Permissions,
         wanted: &'w DeclaredPermissions,
     ) -> BTreeSet<&'w str> {
-        let held: BTreeSet<_> = now
+        let held: BTreeSet<_> = current
             .attached
             .iter()
             .filter_map(|id| self.view.managed_policy(id))
@@ -96,13 +102,13 @@ impl AccountPlanner<'_, '_, '_> {
         let mut seen = BTreeSet::new();
         for name in &wanted.attached {
             if !seen.insert(name.as_str()) {
-                self.problem(entity, format_args!("policy {name} is attached twice"));
+                self.report_problem(entity, format_args!("policy {name} is attached twice"));
             }
             let Some(arn) = self.policy_arn(entity, name) else { continue };
             if !held.contains(name) {
                 let step = self.change(entity, requests::attach(entity, arn));
                 let other = Some(Entity::new(Kind::Policy, name));
-                self.push(step.about("attached policy").after(name).depends_on(other));
+                self.push(step.with_detail("attached policy").after(name).depends_on(other));
             }
         }
         seen
@@ -117,12 +123,12 @@ impl AccountPlanner<'_, '_, '_> {
     pub(super) fn boundary(
         &mut self,
         entity: &Entity,
-        now: Option<PolicyId>,
+        current: Option<PolicyId>,
         wanted: &str,
     ) -> Option<Step> {
         let arn = self.boundary_arn(entity, wanted);
-        let now = now.and_then(|id| self.view.managed_policy(&id));
-        let old = now.map(|policy| declared_name(policy)).unwrap_or_default();
+        let current = current.and_then(|id| self.view.managed_policy(&id));
+        let old = current.map(|policy| declared_name(policy)).unwrap_or_default();
         if old == wanted {
             return None;
         }
@@ -135,7 +141,7 @@ impl AccountPlanner<'_, '_, '_> {
             None if !wanted.is_empty() => return None,
             None => self.change(entity, requests::delete_boundary(entity)),
         };
-        let step = step.about("boundary");
+        let step = step.with_detail("boundary");
         Some(if old.is_empty() { step } else { step.before(old) })
     }
 
@@ -144,7 +150,10 @@ impl AccountPlanner<'_, '_, '_> {
         let friendly = arn.friendly_name();
         let name = friendly.rsplit('/').next().unwrap_or_default();
         if name != entity.name {
-            self.problem(entity, format_args!("there is one that is written {name}; write it so"));
+            self.report_problem(
+                entity,
+                format_args!("there is one that is written {name}; write it so"),
+            );
         }
     }
 }

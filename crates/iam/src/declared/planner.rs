@@ -87,13 +87,13 @@ impl AccountPlanner<'_, '_, '_> {
         let mut seen = BTreeSet::new();
         for name in names {
             if !seen.insert(name.to_ascii_lowercase()) {
-                self.problem(&Entity::new(kind, name), "it is declared twice");
+                self.report_problem(&Entity::new(kind, name), "it is declared twice");
             }
         }
     }
 
     /// Records a problem with an entity.
-    pub(super) fn problem(&mut self, entity: &Entity, what: impl Display) {
+    pub(super) fn report_problem(&mut self, entity: &Entity, what: impl Display) {
         self.planner.problems.push(format!("account {}, {entity}: {what}", self.account));
     }
 
@@ -103,14 +103,14 @@ impl AccountPlanner<'_, '_, '_> {
         entity: &Entity,
         checked: Result<T, Fault>,
     ) -> Option<T> {
-        checked.map_err(|fault| self.problem(entity, fault.message())).ok()
+        checked.map_err(|fault| self.report_problem(entity, fault.message())).ok()
     }
 
     /// Parses the entity's name, and records a problem if the name is invalid.
     pub(super) fn name<T: FromStr>(&mut self, entity: &Entity) -> Option<T> {
         let name = entity.name.parse().ok();
         if name.is_none() {
-            self.problem(entity, format_args!("it cannot be the name of a {}", entity.kind));
+            self.report_problem(entity, format_args!("it cannot be the name of a {}", entity.kind));
         }
         name
     }
@@ -122,20 +122,26 @@ impl AccountPlanner<'_, '_, '_> {
         }
         let parsed = path.parse().ok();
         if parsed.is_none() {
-            self.problem(entity, format_args!("{path:?} is no path, which is like /staff/"));
+            self.report_problem(entity, format_args!("{path:?} is no path, which is like /staff/"));
         }
         parsed
     }
 
     /// Records a problem if an immutable attribute differs from its declared value.
-    pub(super) fn reject_change(&mut self, entity: &Entity, what: &str, now: &str, wanted: &str) {
-        if now != wanted {
+    pub(super) fn reject_change(
+        &mut self,
+        entity: &Entity,
+        what: &str,
+        current: &str,
+        wanted: &str,
+    ) {
+        if current != wanted {
             let problem = format!(
-                "its {what} is {now:?} and never changes; declare it so, not as {wanted:?}, or \
+                "its {what} is {current:?} and never changes; declare it so, not as {wanted:?}, or \
                  delete the {} first",
                 entity.kind
             );
-            self.problem(entity, problem);
+            self.report_problem(entity, problem);
         }
     }
 
@@ -161,9 +167,9 @@ impl AccountPlanner<'_, '_, '_> {
     /// Returns a managed policy's ARN. The policy must be declared, or exist and not be pruned.
     pub(super) fn policy_arn(&mut self, entity: &Entity, name: &str) -> Option<String> {
         if name.parse::<IamArn>().is_ok_and(|arn| arn.account == AccountId::AWS) {
-            let found = name.parse().ok().and_then(|arn| self.view.managed_policy_at(&arn));
+            let found = name.parse().ok().and_then(|arn| self.view.managed_policy_by_arn(&arn));
             if found.is_none_or(|policy| policy.arn().to_string() != name) {
-                self.problem(
+                self.report_problem(
                     entity,
                     format_args!("AWS's managed policy {name} does not exist here"),
                 );
@@ -172,7 +178,7 @@ impl AccountPlanner<'_, '_, '_> {
         }
         let Ok(parsed) = name.parse::<PolicyName>() else {
             let what = "is no name of a managed policy; only AWS's own are named by ARN";
-            self.problem(entity, format_args!("{name:?} {what}"));
+            self.report_problem(entity, format_args!("{name:?} {what}"));
             return None;
         };
         let resource = IamResource::Policy(parsed.clone());
@@ -196,10 +202,13 @@ impl AccountPlanner<'_, '_, '_> {
         exists: bool,
     ) {
         if !exists {
-            self.problem(entity, format_args!("there is no {kind} {name}, nor is one declared"));
+            self.report_problem(
+                entity,
+                format_args!("there is no {kind} {name}, nor is one declared"),
+            );
         } else if self.planner.prune {
             let what = "is not declared, so that pruning would delete it";
-            self.problem(entity, format_args!("{kind} {name}, which it has, {what}"));
+            self.report_problem(entity, format_args!("{kind} {name}, which it has, {what}"));
         }
     }
 
@@ -208,27 +217,27 @@ impl AccountPlanner<'_, '_, '_> {
         &mut self,
         entity: &Entity,
         arn: Option<&str>,
-        now: &BTreeMap<String, String>,
+        current: &BTreeMap<String, String>,
         wanted: &BTreeMap<String, String>,
     ) {
         let gone = |name: &&String| !wanted.contains_key(*name);
-        let gone: Vec<String> = now.keys().filter(gone).cloned().collect();
+        let gone: Vec<String> = current.keys().filter(gone).cloned().collect();
         if !gone.is_empty() {
-            let shown = tag_text(now.iter().filter(|(name, _)| gone.contains(name)));
+            let shown = tag_text(current.iter().filter(|(name, _)| gone.contains(name)));
             let request = requests::untag(entity, arn.map(str::to_owned), gone);
-            self.push(self.change(entity, request).about("tags").before(shown));
+            self.push(self.change(entity, request).with_detail("tags").before(shown));
         }
-        let differs = |(name, value): &(&String, &String)| now.get(*name) != Some(value);
+        let differs = |(name, value): &(&String, &String)| current.get(*name) != Some(value);
         let new: Vec<_> = wanted.iter().filter(differs).collect();
         if new.is_empty() {
             return;
         }
-        let old = now.iter().filter(|(name, _)| new.iter().any(|(other, _)| other == name));
+        let old = current.iter().filter(|(name, _)| new.iter().any(|(other, _)| other == name));
         let old: Vec<_> = old.collect();
         let shown = tag_text(new.iter().copied());
         let new = new.into_iter().map(|(name, value)| (name.clone(), value.clone())).collect();
         let request = requests::tag(entity, arn.map(str::to_owned), &new);
-        let step = self.change(entity, request).about("tags").after(shown);
+        let step = self.change(entity, request).with_detail("tags").after(shown);
         let step = if old.is_empty() { step } else { step.before(tag_text(old.into_iter())) };
         self.push(step);
     }

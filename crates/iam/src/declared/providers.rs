@@ -15,12 +15,14 @@ impl AccountPlanner<'_, '_, '_> {
     pub(super) fn provider(&mut self, wanted: &DeclaredProvider) {
         let entity = Entity::new(Kind::Provider, &wanted.url);
         let Ok(issuer) = Issuer::from_url(&wanted.url) else {
-            return self
-                .problem(&entity, "its url is no issuer's, which is like https://idp.org/a");
+            return self.report_problem(
+                &entity,
+                "its url is no issuer's, which is like https://idp.org/a",
+            );
         };
         let ids: BTreeSet<_> = wanted.client_ids.iter().collect();
         if ids.len() < wanted.client_ids.len() {
-            self.problem(&entity, "a client id is named twice");
+            self.report_problem(&entity, "a client id is named twice");
         }
         let Some(found) = self.view.oidc_provider_of(self.account, &issuer).cloned() else {
             let request = iam::CreateOpenIdConnectProviderRequest {
@@ -29,7 +31,7 @@ impl AccountPlanner<'_, '_, '_> {
                 thumbprint_list: wanted.thumbprints.clone(),
                 tags: requests::tags(&wanted.tags),
             };
-            let step = self.create(&entity, request).about(tag_text(wanted.tags.iter()));
+            let step = self.create(&entity, request).with_detail(tag_text(wanted.tags.iter()));
             return self.push(step.after(wanted.client_ids.join(", ")));
         };
         self.client_ids(&entity, &found, wanted);
@@ -38,7 +40,7 @@ impl AccountPlanner<'_, '_, '_> {
                 open_id_connect_provider_arn: Some(found.arn().to_string()),
                 thumbprint_list: wanted.thumbprints.clone(),
             };
-            let step = self.change(&entity, Box::new(request)).about("thumbprints");
+            let step = self.change(&entity, Box::new(request)).with_detail("thumbprints");
             let (before, after) = (found.thumbprints.join(", "), wanted.thumbprints.join(", "));
             self.push(step.before(before).after(after));
         }
@@ -52,7 +54,7 @@ impl AccountPlanner<'_, '_, '_> {
                 open_id_connect_provider_arn: open_id_connect_provider_arn.clone(),
                 client_id: Some(id.clone()),
             };
-            let step = self.change(entity, Box::new(request)).about("client id");
+            let step = self.change(entity, Box::new(request)).with_detail("client id");
             self.push(step.after(id));
         }
         for id in found.client_ids.iter().filter(|id| !wanted.client_ids.contains(id)) {
@@ -60,7 +62,7 @@ impl AccountPlanner<'_, '_, '_> {
                 open_id_connect_provider_arn: open_id_connect_provider_arn.clone(),
                 client_id: Some(id.clone()),
             };
-            let step = self.change(entity, Box::new(request)).about("client id");
+            let step = self.change(entity, Box::new(request)).with_detail("client id");
             self.push(step.before(id));
         }
     }

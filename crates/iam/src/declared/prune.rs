@@ -44,7 +44,7 @@ impl AccountPlanner<'_, '_, '_> {
                 let version_id = Some(format!("v{}", version.number));
                 let request =
                     iam::DeletePolicyVersionRequest { policy_arn: policy_arn.clone(), version_id };
-                let step = self.delete(&entity, Box::new(request)).about("version");
+                let step = self.delete(&entity, Box::new(request)).with_detail("version");
                 self.push(step.before(format!("v{}", version.number)));
             }
             self.push(self.delete(&entity, Box::new(iam::DeletePolicyRequest { policy_arn })));
@@ -58,12 +58,13 @@ impl AccountPlanner<'_, '_, '_> {
                 user_name: Some(entity.name.clone()),
                 access_key_id: Some(key.id.to_string()),
             };
-            let step = self.delete(&entity, Box::new(request)).about("access key");
+            let step = self.delete(&entity, Box::new(request)).with_detail("access key");
             self.push(step.before(key.id.to_string()));
         }
         for group in user.groups.iter().filter_map(|id| self.view.group(id)) {
-            let step =
-                self.delete(&entity, leave_group(&entity, group.name.as_str())).about("group");
+            let step = self
+                .delete(&entity, leave_group(&entity, group.name.as_str()))
+                .with_detail("group");
             let other = Some(Entity::new(Kind::Group, &group.name));
             self.push(step.before(group.name.as_str()).depends_on(other));
         }
@@ -74,11 +75,11 @@ impl AccountPlanner<'_, '_, '_> {
     fn prune_permissions(&mut self, entity: &Entity, held: &Permissions) {
         for name in held.inline.keys() {
             let request = requests::delete_inline(entity, name.as_str());
-            self.push(self.delete(entity, request).about(format!("inline policy {name}")));
+            self.push(self.delete(entity, request).with_detail(format!("inline policy {name}")));
         }
         for policy in held.attached.iter().filter_map(|id| self.view.managed_policy(id)) {
             let request = requests::detach(entity, policy.arn().to_string());
-            let step = self.delete(entity, request).about("attached policy");
+            let step = self.delete(entity, request).with_detail("attached policy");
             let other = Some(Entity::new(Kind::Policy, &policy.name));
             self.push(step.before(policy.name.as_str()).depends_on(other));
         }

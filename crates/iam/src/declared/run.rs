@@ -12,8 +12,8 @@ use keystead_state::proto::outcome;
 use keystead_types::{AccountId, RequestId};
 
 use super::Plan;
+use super::dry_run::rejection_message;
 use super::step::{Action, Entity, Step};
-use super::trial::refused;
 use crate::iam::Proposal;
 
 /// Why a step failed. The earlier steps remain applied.
@@ -47,7 +47,7 @@ pub struct Run {
     audit: Arc<AuditTrail>,
     operator: Operator,
     plan: Plan,
-    taken: usize,
+    next_step: usize,
     /// The log index at which a step of this plan last changed each entity.
     changed_at: HashMap<(AccountId, Entity), u64>,
 }
@@ -59,7 +59,7 @@ impl Run {
         audit: Arc<AuditTrail>,
         operator: Operator,
     ) -> Self {
-        Self { region, audit, operator, plan, taken: 0, changed_at: HashMap::new() }
+        Self { region, audit, operator, plan, next_step: 0, changed_at: HashMap::new() }
     }
 
     /// Applies the next step, if there is one.
@@ -67,7 +67,7 @@ impl Run {
     /// # Errors
     /// See [`StepError`].
     pub async fn next(&mut self) -> Result<Option<AppliedStep>, StepError> {
-        let Some(step) = self.plan.steps.get(self.taken) else { return Ok(None) };
+        let Some(step) = self.plan.steps.get(self.next_step) else { return Ok(None) };
         self.audit_step(step)?;
         let (created, index) = match &step.action {
             Action::CreateAccount => (Some(self.create_account(step).await?), None),
@@ -78,8 +78,8 @@ impl Run {
             let changed_at = entities.map(|entity| ((step.account, entity.clone()), index));
             self.changed_at.extend(changed_at.collect::<Vec<_>>());
         }
-        self.taken += 1;
-        let number = u32::try_from(self.taken).unwrap_or(u32::MAX);
+        self.next_step += 1;
+        let number = u32::try_from(self.next_step).unwrap_or(u32::MAX);
         Ok(Some(AppliedStep { number, created }))
     }
 
@@ -88,7 +88,7 @@ impl Run {
         let failed = || StepError::Audit(step.to_string());
         let id = RequestId::from_random(random::bytes().map_err(|_| failed())?);
         let record = OperatorRecord::new(&self.operator, step.operation(), id, clock::now());
-        let record = record.on(step.account, step.parameters());
+        let record = record.with_account_and_parameters(step.account, step.parameters());
         self.audit.append(&record).map_err(|error| {
             tracing::error!(%error, operation = step.operation(), "a step could not be audited");
             failed()
@@ -113,20 +113,23 @@ impl Run {
             .map_err(|fault| refusal(fault.message().to_owned()))?;
         let request_id = random::bytes().map_err(|error| refusal(error.to_string()))?;
         let operator = self.operator.principal_id();
-        let command = operation.by_operator(operator, request_id, self.known_index(step));
+        let command =
+            operation.into_operator_command(operator, request_id, self.staleness_index(step));
         let applied = self.region.propose(command).await;
         let applied = applied
             .map_err(|error| StepError::Unacknowledged(step.to_string(), error.to_string()))?;
         match applied.outcome.result {
             Some(outcome::Result::Stale(_)) => Err(StepError::Changed(step.to_string())),
-            Some(outcome::Result::Rejected(no)) => Err(refusal(refused(step, no.reason()))),
+            Some(outcome::Result::Rejected(no)) => {
+                Err(refusal(rejection_message(step, no.reason())))
+            }
             _ => Ok(applied.index),
         }
     }
 
     /// Returns the log index after which a change to the step's entities makes the step stale: the
     /// index that the plan was computed at, or that of the plan's own last change to them.
-    fn known_index(&self, step: &Step) -> u64 {
+    fn staleness_index(&self, step: &Step) -> u64 {
         let entities = std::iter::once(&step.entity).chain(&step.dependency);
         let changed_at =
             entities.filter_map(|entity| self.changed_at.get(&(step.account, entity.clone())));

@@ -72,7 +72,7 @@ pub(super) struct Step {
 impl Step {
     pub(super) fn account(account: AccountId) -> Self {
         let entity = Entity::new(Kind::Account, account);
-        Self::of(StepKind::Create, account, entity, Action::CreateAccount)
+        Self::with_action(StepKind::Create, account, entity, Action::CreateAccount)
     }
 
     pub(super) fn new(
@@ -81,16 +81,16 @@ impl Step {
         entity: &Entity,
         request: Box<dyn Proposal>,
     ) -> Self {
-        Self::of(kind, account, entity.clone(), Action::Request(request))
+        Self::with_action(kind, account, entity.clone(), Action::Request(request))
     }
 
-    fn of(kind: StepKind, account: AccountId, entity: Entity, action: Action) -> Self {
+    fn with_action(kind: StepKind, account: AccountId, entity: Entity, action: Action) -> Self {
         let (dependency, what, before, after) = (None, String::new(), None, None);
         Self { kind, account, entity, dependency, action, what, before, after }
     }
 
     /// Sets which part of the entity the step affects.
-    pub(super) fn about(self, what: impl Into<String>) -> Self {
+    pub(super) fn with_detail(self, what: impl Into<String>) -> Self {
         Self { what: what.into(), ..self }
     }
 

@@ -33,13 +33,13 @@ fn declared(action: &str) -> DeclaredState {
     DeclaredState { accounts: vec![account] }
 }
 
-struct World {
+struct Fixture {
     region: Arc<RegionServer>,
     audit: Arc<AuditTrail>,
     _folder: tempfile::TempDir,
 }
 
-impl World {
+impl Fixture {
     async fn new() -> Self {
         let (name, seals) = ("us-east-1".parse().unwrap(), [Seal::in_memory().unwrap()]);
         let setup = Setup::alone(&name, &DataLocation::Memory, &seals);
@@ -71,35 +71,35 @@ impl World {
 
 #[tokio::test]
 async fn plan_is_empty_after_apply() {
-    let world = World::new().await;
-    assert!(world.plan("kms:Encrypt").steps.is_empty());
+    let fixture = Fixture::new().await;
+    assert!(fixture.plan("kms:Encrypt").steps.is_empty());
 }
 
 #[tokio::test]
 async fn concurrent_change_fails_the_step_and_a_new_plan_completes() {
-    let world = World::new().await;
-    let mut run = world.run(world.plan("kms:Decrypt"));
-    world.tag("bob").await;
+    let fixture = Fixture::new().await;
+    let mut run = fixture.run(fixture.plan("kms:Decrypt"));
+    fixture.tag("bob").await;
     assert_eq!(run.next().await.unwrap().unwrap().number, 1);
     let failed = run.next().await.map(drop).unwrap_err();
     assert!(matches!(failed, StepError::Changed(_)), "{failed}");
     assert!(failed.to_string().contains("user bob"), "{failed}");
 
     // Two steps remain: update bob's policy and remove the undeclared tag.
-    let plan = world.plan("kms:Decrypt");
+    let plan = fixture.plan("kms:Decrypt");
     assert_eq!(plan.steps.len(), 2);
-    let mut run = world.run(plan);
+    let mut run = fixture.run(plan);
     while run.next().await.unwrap().is_some() {}
-    assert!(world.plan("kms:Decrypt").steps.is_empty());
+    assert!(fixture.plan("kms:Decrypt").steps.is_empty());
 }
 
 #[tokio::test]
 async fn fingerprint_changes_only_when_the_plan_changes() {
-    let world = World::new().await;
-    let fingerprint = |action| world.plan(action).to_proto().fingerprint;
+    let fixture = Fixture::new().await;
+    let fingerprint = |action| fixture.plan(action).to_proto().fingerprint;
     let before = fingerprint("kms:Decrypt");
     assert_eq!(before, fingerprint("kms:Decrypt"));
     assert_ne!(before, fingerprint("kms:Sign"));
-    world.tag("alice").await;
+    fixture.tag("alice").await;
     assert_ne!(before, fingerprint("kms:Decrypt"));
 }

@@ -171,7 +171,7 @@ impl Query for iam::GetAccountAuthorizationDetailsRequest {
         let is_used = |policy: &&Arc<ManagedPolicy>| {
             after.is_none()
                 && wanted(EntityType::AwsManagedPolicy)
-                && view.entities_in(account, &policy.id).next().is_some()
+                && view.policy_uses_in_account(account, &policy.id).next().is_some()
         };
         let all = users.map(Detail::User).chain(groups.map(Detail::Group));
         let all = all.chain(roles.map(Detail::Role)).chain(policies.map(Detail::Policy));
@@ -270,7 +270,7 @@ fn role_detail(call: Call<'_>, role: &Role) -> iam::RoleDetail {
 }
 
 fn policy_detail(call: Call<'_>, policy: &ManagedPolicy) -> iam::ManagedPolicyDetail {
-    let shown = entities::whole_policy(call, policy);
+    let shown = entities::detailed_policy(call, policy);
     let versions = policy.versions.iter().map(|version| iam::PolicyVersion {
         document: Some(encode_document(&version.policy.text)),
         ..entities::version(policy, version)

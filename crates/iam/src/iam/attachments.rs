@@ -13,12 +13,12 @@ use super::{Change, Operation, Query, entities, operation};
 
 operation!(AttachUserPolicy: AttachUserPolicyRequest => AttachUserPolicyResponse, |this, call| {
     let arn = call.canonical_policy_arn(this.policy_arn());
-    call.on_bounded_user(this.user_name()).fact("iam:PolicyARN", arn)
+    call.on_user_with_boundary(this.user_name()).with_condition_key("iam:PolicyARN", arn)
 });
 
 operation!(DetachUserPolicy: DetachUserPolicyRequest => DetachUserPolicyResponse, |this, call| {
     let arn = call.canonical_policy_arn(this.policy_arn());
-    call.on_bounded_user(this.user_name()).fact("iam:PolicyARN", arn)
+    call.on_user_with_boundary(this.user_name()).with_condition_key("iam:PolicyARN", arn)
 });
 
 operation!(
@@ -28,12 +28,12 @@ operation!(
 
 operation!(AttachGroupPolicy: AttachGroupPolicyRequest => AttachGroupPolicyResponse, |this, call| {
     let arn = call.canonical_policy_arn(this.policy_arn());
-    call.on_group(this.group_name()).fact("iam:PolicyARN", arn)
+    call.on_group(this.group_name()).with_condition_key("iam:PolicyARN", arn)
 });
 
 operation!(DetachGroupPolicy: DetachGroupPolicyRequest => DetachGroupPolicyResponse, |this, call| {
     let arn = call.canonical_policy_arn(this.policy_arn());
-    call.on_group(this.group_name()).fact("iam:PolicyARN", arn)
+    call.on_group(this.group_name()).with_condition_key("iam:PolicyARN", arn)
 });
 
 operation!(
@@ -44,12 +44,12 @@ operation!(
 
 operation!(AttachRolePolicy: AttachRolePolicyRequest => AttachRolePolicyResponse, |this, call| {
     let arn = call.canonical_policy_arn(this.policy_arn());
-    call.on_bounded_role(this.role_name()).fact("iam:PolicyARN", arn)
+    call.on_role_with_boundary(this.role_name()).with_condition_key("iam:PolicyARN", arn)
 });
 
 operation!(DetachRolePolicy: DetachRolePolicyRequest => DetachRolePolicyResponse, |this, call| {
     let arn = call.canonical_policy_arn(this.policy_arn());
-    call.on_bounded_role(this.role_name()).fact("iam:PolicyARN", arn)
+    call.on_role_with_boundary(this.role_name()).with_condition_key("iam:PolicyARN", arn)
 });
 
 operation!(

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use keystead_access::facts::Facts;
+use keystead_access::condition_values::ConditionValues;
 use keystead_access::resource::{IamEntity, RequestedName, ResolvedTarget, Resource};
 use keystead_api::iam::Tag;
 use keystead_api::query::{Fault, messages};
@@ -86,7 +86,7 @@ impl<'a> Call<'a> {
     }
 
     fn find_oidc_provider(&self, arn: &str) -> Option<&'a Arc<OidcProvider>> {
-        self.view.oidc_provider_at(&arn.parse().ok()?)
+        self.view.oidc_provider_by_arn(&arn.parse().ok()?)
     }
 
     pub(super) fn oidc_provider(&self, arn: &str) -> Result<&'a Arc<OidcProvider>, Fault> {
@@ -94,7 +94,7 @@ impl<'a> Call<'a> {
     }
 
     fn find_policy(&self, arn: &str) -> Option<&'a Arc<ManagedPolicy>> {
-        self.view.managed_policy_at(&arn.parse().ok()?)
+        self.view.managed_policy_by_arn(&arn.parse().ok()?)
     }
 
     pub(super) fn policy(&self, arn: &str) -> Result<&'a Arc<ManagedPolicy>, Fault> {
@@ -124,7 +124,7 @@ impl<'a> Call<'a> {
     /// Returns the reference for a command that changes a policy. Rejects AWS managed policies.
     pub(super) fn policy_ref(&self, arn: &str) -> Result<EntityRef, Fault> {
         if self.find_policy(arn).is_some_and(|policy| policy.account == AccountId::AWS) {
-            return Err(messages::aws_policy(arn));
+            return Err(messages::aws_policy_unmodifiable(arn));
         }
         let name = self.policy_name(arn).ok_or_else(|| messages::policy_not_found(arn))?;
         Ok(self.entity(EntityKind::ManagedPolicy, name))
@@ -167,33 +167,45 @@ impl<'a> Call<'a> {
 impl<'a> Call<'a> {
     pub(super) fn on_user(&self, name: &str) -> Resource<'a> {
         let user = self.find_user(name);
-        let tags = user.map(|user| tag_facts(&user.tags)).unwrap_or_default();
+        let tags = user.map(|user| tag_condition_keys(&user.tags)).unwrap_or_default();
         let arn = user.map(|user| user.arn());
         self.resource(self.arn("user", "/", name), arn, tags)
     }
 
     /// Returns a user as a resource, with its permissions boundary as a condition key.
-    pub(super) fn on_bounded_user(&self, name: &str) -> Resource<'a> {
-        self.bounded(self.on_user(name), self.find_user(name).and_then(|user| user.boundary))
+    pub(super) fn on_user_with_boundary(&self, name: &str) -> Resource<'a> {
+        self.add_boundary_key(
+            self.on_user(name),
+            self.find_user(name).and_then(|user| user.boundary),
+        )
     }
 
     pub(super) fn on_role(&self, name: &str) -> Resource<'a> {
         let role = self.find_role(name);
-        let tags = role.map(|role| tag_facts(&role.tags)).unwrap_or_default();
+        let tags = role.map(|role| tag_condition_keys(&role.tags)).unwrap_or_default();
         let arn = role.map(|role| role.arn());
         self.resource(self.arn("role", "/", name), arn, tags)
     }
 
     /// Returns a role as a resource, with its permissions boundary as a condition key.
-    pub(super) fn on_bounded_role(&self, name: &str) -> Resource<'a> {
-        self.bounded(self.on_role(name), self.find_role(name).and_then(|role| role.boundary))
+    pub(super) fn on_role_with_boundary(&self, name: &str) -> Resource<'a> {
+        self.add_boundary_key(
+            self.on_role(name),
+            self.find_role(name).and_then(|role| role.boundary),
+        )
     }
 
-    fn bounded(&self, mut resource: Resource<'a>, boundary: Option<PolicyId>) -> Resource<'a> {
+    fn add_boundary_key(
+        &self,
+        mut resource: Resource<'a>,
+        boundary: Option<PolicyId>,
+    ) -> Resource<'a> {
         if let Some(policy) = boundary.and_then(|id| self.view.managed_policy(&id))
             && let ResolvedTarget::IamEntity(named) = &mut resource.resolved
         {
-            named.facts.push(("iam:PermissionsBoundary".into(), policy.arn().to_string()));
+            named
+                .condition_values
+                .push(("iam:PermissionsBoundary".into(), policy.arn().to_string()));
         }
         resource
     }
@@ -204,7 +216,7 @@ impl<'a> Call<'a> {
             (Some(name), _) => self.on_user(name),
             (None, Some(user)) => {
                 let shown = user.arn().to_string();
-                self.resource(shown, Some(user.arn()), tag_facts(&user.tags))
+                self.resource(shown, Some(user.arn()), tag_condition_keys(&user.tags))
             }
             (None, None) => self.resource(self.principal.to_string(), None, Vec::new()),
         }
@@ -222,7 +234,7 @@ impl<'a> Call<'a> {
     pub(super) fn on_policy(&self, arn: &str) -> Result<Resource<'a>, Fault> {
         let owner = policy_owner(arn).ok_or_else(|| messages::invalid_arn(arn))?;
         let policy = self.find_policy(arn);
-        let tags = policy.map(|policy| tag_facts(&policy.tags)).unwrap_or_default();
+        let tags = policy.map(|policy| tag_condition_keys(&policy.tags)).unwrap_or_default();
         let found = policy.map(|policy| policy.arn());
         let resource = self.resource(arn.to_owned(), found, tags);
         // AWS managed policies count as owned by the caller's account.
@@ -235,8 +247,8 @@ impl<'a> Call<'a> {
     /// `InvalidInput` if `arn` is not an OIDC provider ARN.
     pub(super) fn on_oidc_provider(&self, arn: &str) -> Result<Resource<'a>, Fault> {
         let parsed: OidcProviderArn = arn.parse().map_err(|_| messages::invalid_arn(arn))?;
-        let provider = self.view.oidc_provider_at(&parsed);
-        let tags = provider.map(|provider| tag_facts(&provider.tags)).unwrap_or_default();
+        let provider = self.view.oidc_provider_by_arn(&parsed);
+        let tags = provider.map(|provider| tag_condition_keys(&provider.tags)).unwrap_or_default();
         let resource = self.resource(arn.to_owned(), None, tags);
         Ok(Resource { owner: Some(parsed.account), ..resource })
     }
@@ -245,7 +257,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// `InvalidInput` if `arn` is not the ARN of a user, a group or a role.
-    pub(super) fn on_source(&self, arn: &str) -> Result<Resource<'a>, Fault> {
+    pub(super) fn on_policy_source(&self, arn: &str) -> Result<Resource<'a>, Fault> {
         let parsed: IamArn = arn.parse().map_err(|_| messages::invalid_arn(arn))?;
         let resource = match &parsed.resource {
             IamResource::User(name) => self.on_user(name.as_str()),
@@ -292,17 +304,17 @@ impl<'a> Call<'a> {
         &self,
         shown: String,
         arn: Option<IamArn>,
-        facts: Vec<(String, String)>,
+        condition_values: Vec<(String, String)>,
     ) -> Resource<'a> {
         let arn = arn.map_or_else(|| shown.clone(), |arn| arn.to_string());
         Resource {
             action: "",
-            facts: Facts::default(),
-            by_grant: None,
+            condition_values: ConditionValues::default(),
+            authorising_grant: None,
             unused_days: None,
             requested: RequestedName::IamEntity(shown),
             owner: Some(self.account()),
-            resolved: ResolvedTarget::IamEntity(IamEntity { arn, facts }),
+            resolved: ResolvedTarget::IamEntity(IamEntity { arn, condition_values }),
         }
     }
 }
@@ -310,7 +322,7 @@ impl<'a> Call<'a> {
 /// Adds a request's condition keys to the resource that it is authorised on.
 pub(super) trait ResourceExt<'a>: Sized {
     /// Adds a value for a condition key. An empty value is ignored.
-    fn fact(self, key: &'static str, value: impl Into<Cow<'a, str>>) -> Self;
+    fn with_condition_key(self, key: &'static str, value: impl Into<Cow<'a, str>>) -> Self;
     /// Adds the tags that the request sets.
     fn request_tags(self, tags: &'a [Tag]) -> Self;
     /// Adds the tag keys that the request removes.
@@ -320,18 +332,18 @@ pub(super) trait ResourceExt<'a>: Sized {
 }
 
 impl<'a> ResourceExt<'a> for Resource<'a> {
-    fn fact(mut self, key: &'static str, value: impl Into<Cow<'a, str>>) -> Self {
-        self.facts.add(key, value);
+    fn with_condition_key(mut self, key: &'static str, value: impl Into<Cow<'a, str>>) -> Self {
+        self.condition_values.add(key, value);
         self
     }
 
     fn request_tags(mut self, tags: &'a [Tag]) -> Self {
-        self.facts.set_tags(tags.iter().map(|tag| (tag.key(), tag.value())));
+        self.condition_values.set_tags(tags.iter().map(|tag| (tag.key(), tag.value())));
         self
     }
 
     fn tag_keys(mut self, keys: &'a [String]) -> Self {
-        self.facts.set_tag_keys(keys);
+        self.condition_values.set_tag_keys(keys);
         self
     }
 
@@ -355,10 +367,10 @@ fn policy_owner(arn: &str) -> Option<Option<AccountId>> {
     matches!(arn.resource, IamResource::Policy(_)).then_some(Some(arn.account))
 }
 
-fn tag_facts(tags: &std::collections::BTreeMap<String, String>) -> Vec<(String, String)> {
+fn tag_condition_keys(tags: &std::collections::BTreeMap<String, String>) -> Vec<(String, String)> {
     let keys = ["aws:ResourceTag", "iam:ResourceTag"];
-    let facts = |(name, value): (&String, &String)| {
+    let condition_values = |(name, value): (&String, &String)| {
         keys.map(|key| (format!("{key}/{name}"), value.clone()))
     };
-    tags.iter().flat_map(facts).collect()
+    tags.iter().flat_map(condition_values).collect()
 }

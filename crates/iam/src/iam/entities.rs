@@ -27,7 +27,7 @@ pub(super) fn user(user: &User) -> iam::User {
 }
 
 /// Converts a user, including its tags and its permissions boundary.
-pub(super) fn whole_user(view: &View, shown: &User) -> iam::User {
+pub(super) fn detailed_user(view: &View, shown: &User) -> iam::User {
     iam::User {
         permissions_boundary: boundary(view, shown.boundary),
         tags: tags::to_list(&shown.tags),
@@ -54,7 +54,7 @@ pub(super) fn role(view: &View, role: &Role) -> iam::Role {
 }
 
 /// Converts a role, including its tags and its permissions boundary.
-pub(super) fn whole_role(view: &View, shown: &Role) -> iam::Role {
+pub(super) fn detailed_role(view: &View, shown: &Role) -> iam::Role {
     iam::Role {
         permissions_boundary: boundary(view, shown.boundary),
         tags: tags::to_list(&shown.tags),
@@ -98,8 +98,10 @@ pub(super) fn group(group: &Group) -> iam::Group {
 
 /// Converts a managed policy for a list response. Usage is counted in the caller's account.
 pub(super) fn policy(call: Call<'_>, policy: &ManagedPolicy) -> iam::Policy {
-    let (boundaries, attachments): (Vec<_>, Vec<_>) =
-        call.view.entities_in(call.account(), &policy.id).partition(PolicyUse::is_boundary);
+    let (boundaries, attachments): (Vec<_>, Vec<_>) = call
+        .view
+        .policy_uses_in_account(call.account(), &policy.id)
+        .partition(PolicyUse::is_boundary);
     iam::Policy {
         policy_name: Some(policy.name.to_string()),
         policy_id: Some(policy.id.to_string()),
@@ -116,7 +118,7 @@ pub(super) fn policy(call: Call<'_>, policy: &ManagedPolicy) -> iam::Policy {
 }
 
 /// Converts a managed policy, including its description and its tags.
-pub(super) fn whole_policy(call: Call<'_>, shown: &ManagedPolicy) -> iam::Policy {
+pub(super) fn detailed_policy(call: Call<'_>, shown: &ManagedPolicy) -> iam::Policy {
     let description = Some(shown.description.to_string()).filter(|text| !text.is_empty());
     iam::Policy { description, tags: tags::to_list(&shown.tags), ..policy(call, shown) }
 }

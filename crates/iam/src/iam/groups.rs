@@ -82,7 +82,7 @@ impl Query for iam::GetGroupRequest {
         let members = call.view.members_of(&group.id);
         let page = listing.sorted_page(
             members,
-            |user| user.name.folded().to_string(),
+            |user| user.name.case_folded().to_string(),
             |user| entities::user(user),
         )?;
         Ok(Self::Output {
@@ -118,7 +118,7 @@ impl Query for iam::ListGroupsForUserRequest {
         let groups = user.groups.iter().filter_map(|id| call.view.group(id));
         let page = listing.sorted_page(
             groups,
-            |group| group.name.folded().to_string(),
+            |group| group.name.case_folded().to_string(),
             |group| entities::group(group),
         )?;
         Ok(paged!(page, groups))

@@ -10,7 +10,7 @@ use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, documents, names, operation};
 
 operation!(PutUserPolicy: PutUserPolicyRequest => PutUserPolicyResponse, |this, call| {
-    call.on_bounded_user(this.user_name())
+    call.on_user_with_boundary(this.user_name())
 });
 
 operation!(GetUserPolicy: GetUserPolicyRequest => GetUserPolicyResponse, |this, call| {
@@ -22,7 +22,7 @@ operation!(ListUserPolicies: ListUserPoliciesRequest => ListUserPoliciesResponse
 });
 
 operation!(DeleteUserPolicy: DeleteUserPolicyRequest => DeleteUserPolicyResponse, |this, call| {
-    call.on_bounded_user(this.user_name())
+    call.on_user_with_boundary(this.user_name())
 });
 
 operation!(PutGroupPolicy: PutGroupPolicyRequest => PutGroupPolicyResponse, |this, call| {
@@ -42,7 +42,7 @@ operation!(DeleteGroupPolicy: DeleteGroupPolicyRequest => DeleteGroupPolicyRespo
 });
 
 operation!(PutRolePolicy: PutRolePolicyRequest => PutRolePolicyResponse, |this, call| {
-    call.on_bounded_role(this.role_name())
+    call.on_role_with_boundary(this.role_name())
 });
 
 operation!(GetRolePolicy: GetRolePolicyRequest => GetRolePolicyResponse, |this, call| {
@@ -54,7 +54,7 @@ operation!(ListRolePolicies: ListRolePoliciesRequest => ListRolePoliciesResponse
 });
 
 operation!(DeleteRolePolicy: DeleteRolePolicyRequest => DeleteRolePolicyResponse, |this, call| {
-    call.on_bounded_role(this.role_name())
+    call.on_role_with_boundary(this.role_name())
 });
 
 /// Implements the inline policy operations for one kind of entity.

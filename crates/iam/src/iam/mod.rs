@@ -51,7 +51,7 @@ trait Operation: Message {
     fn target<'a>(&'a self, call: Call<'a>) -> Result<Resource<'a>, Fault>;
 
     /// Returns a second resource that must be authorised, possibly with a different action.
-    fn further_target<'a>(&'a self, _call: Call<'a>) -> Option<Resource<'a>> {
+    fn second_target<'a>(&'a self, _call: Call<'a>) -> Option<Resource<'a>> {
         None
     }
 }
@@ -97,7 +97,7 @@ macro_rules! operation {
                 Ok($target)
             }
 
-            $(fn further_target<'a>(
+            $(fn second_target<'a>(
                 &'a self,
                 $also_call: $crate::iam::call::Call<'a>,
             ) -> Option<keystead_access::resource::Resource<'a>> {

@@ -61,7 +61,7 @@ impl Change for iam::CreatePolicyRequest {
         let name = self.policy_name().parse().map_err(|_| messages::internal())?;
         let policy = call.view.managed_policy_named(call.account(), &name);
         let policy = policy.ok_or_else(|| messages::policy_not_found(name))?;
-        Ok(Self::Output { policy: Some(entities::whole_policy(call, policy)) })
+        Ok(Self::Output { policy: Some(entities::detailed_policy(call, policy)) })
     }
 
     fn record_response(output: &Self::Output) -> Parameters {
@@ -72,7 +72,7 @@ impl Change for iam::CreatePolicyRequest {
 impl Query for iam::GetPolicyRequest {
     fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let policy = call.policy(self.policy_arn())?;
-        Ok(Self::Output { policy: Some(entities::whole_policy(call, policy)) })
+        Ok(Self::Output { policy: Some(entities::detailed_policy(call, policy)) })
     }
 }
 
@@ -85,7 +85,7 @@ impl Query for iam::ListPoliciesRequest {
         let filtered = self.only_attached() || self.policy_usage_filter.is_some();
         let is_later = |policy: &&Arc<ManagedPolicy>| match &after {
             None => true,
-            Some(PolicyCursor::Aws(last)) => policy.name.folded() > last.folded(),
+            Some(PolicyCursor::Aws(last)) => policy.name.case_folded() > last.case_folded(),
             Some(PolicyCursor::Own(_)) => false,
         };
         let own_after = match &after {
@@ -99,7 +99,8 @@ impl Query for iam::ListPoliciesRequest {
             .chain(own.filter(|_| self.scope() != PolicyScopeType::Aws))
             .filter(|policy| policy.path.as_str().starts_with(self.path_prefix()))
             .filter(|policy| {
-                !filtered || call.view.entities_in(call.account(), &policy.id).any(wanted)
+                !filtered
+                    || call.view.policy_uses_in_account(call.account(), &policy.id).any(wanted)
             });
         let page = listing.page(
             policies,
@@ -154,7 +155,7 @@ impl Query for iam::ListEntitiesForPolicyRequest {
         let policy = call.policy(self.policy_arn())?;
         let listing =
             Listing::new(call, Self::OPERATION, policy.id, self.marker.as_deref(), self.max_items);
-        let uses = call.view.entities_in(call.account(), &policy.id);
+        let uses = call.view.policy_uses_in_account(call.account(), &policy.id);
         let uses = uses.filter(|used| matches_filter(*used, self.policy_usage_filter()));
         // The map lists a user or role once, even if the policy is both attached and its boundary.
         let holders: BTreeMap<_, _> =

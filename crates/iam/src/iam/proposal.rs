@@ -28,7 +28,7 @@ pub trait Proposal: Send + Sync {
     ) -> Result<keystead_access::author::Operation, Fault>;
 
     /// Converts a rejection by the state machine to an IAM error.
-    fn refused(&self, reason: Reason) -> Fault;
+    fn rejection_error(&self, reason: Reason) -> Fault;
 
     /// Returns the request parameters for the audit trail.
     fn parameters(&self) -> Parameters;
@@ -49,7 +49,7 @@ impl<C: Change> Proposal for C {
         Change::command(self, Call { region, view, principal: &Principal::Root(account) })
     }
 
-    fn refused(&self, reason: Reason) -> Fault {
+    fn rejection_error(&self, reason: Reason) -> Fault {
         refusals::fault(reason, self)
     }
 

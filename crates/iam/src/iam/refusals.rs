@@ -7,9 +7,9 @@ use serde::Serialize;
 use serde_json::Value;
 
 /// A request as JSON, from which error messages take the entity names.
-struct Names(Value);
+struct RequestNames(Value);
 
-impl Names {
+impl RequestNames {
     /// Returns the value of the first of `members` that the request has.
     fn get(&self, members: &[&str]) -> &str {
         let found = members.iter().find_map(|member| self.0.get(member)?.as_str());
@@ -43,7 +43,7 @@ impl Names {
 
 /// Returns the error for a request that the state machine rejected.
 pub(super) fn fault(reason: Reason, request: &impl Serialize) -> Fault {
-    let names = Names(serde_json::to_value(request).unwrap_or_default());
+    let names = RequestNames(serde_json::to_value(request).unwrap_or_default());
     match reason {
         Reason::UserExists => messages::user_exists(names.get(&["NewUserName", "UserName"])),
         Reason::UserNotFound => messages::user_not_found(names.user()),
@@ -68,7 +68,7 @@ pub(super) fn fault(reason: Reason, request: &impl Serialize) -> Fault {
         Reason::PolicyVersionNotFound => {
             messages::policy_version_not_found(names.policy(), names.get(&["VersionId"]))
         }
-        Reason::PolicyVersionIsDefault => messages::default_version(),
+        Reason::PolicyVersionIsDefault => messages::cannot_delete_default_version(),
         Reason::HasInlinePolicies => messages::has_inline_policies(),
         Reason::HasAttachedPolicies => messages::has_attached_policies(),
         Reason::InlinePolicyNotFound if names.is_about_group() => {
@@ -80,11 +80,11 @@ pub(super) fn fault(reason: Reason, request: &impl Serialize) -> Fault {
         Reason::InlinePolicyNotFound => messages::user_policy_not_found(names.get(&["PolicyName"])),
         Reason::DuplicateTagKeys => messages::duplicate_tags(),
         Reason::AccessKeyNotFound => messages::access_key_not_found(names.get(&["AccessKeyId"])),
-        _ => limit(reason, &names),
+        _ => quota_error(reason, &names),
     }
 }
 
-fn limit(reason: Reason, names: &Names) -> Fault {
+fn quota_error(reason: Reason, names: &RequestNames) -> Fault {
     match reason {
         Reason::UserLimit => messages::quota_exceeded("UsersPerAccount", limits::USERS_PER_ACCOUNT),
         Reason::GroupLimit => {

@@ -15,7 +15,7 @@ use super::{Change, Operation, Query, documents, entities, names, operation, tag
 operation!(CreateRole: CreateRoleRequest => CreateRoleResponse, |this, call| {
     let role = call.on_new("role", names::path(this.path.as_deref())?.as_str(), this.role_name());
     let boundary = call.canonical_policy_arn(this.permissions_boundary());
-    role.request_tags(&this.tags).fact("iam:PermissionsBoundary", boundary)
+    role.request_tags(&this.tags).with_condition_key("iam:PermissionsBoundary", boundary)
 }, also |this, call| {
     let path = names::path(this.path.as_deref()).ok()?;
     let role = call.on_new("role", path.as_str(), this.role_name());
@@ -53,14 +53,14 @@ operation!(
     PutRolePermissionsBoundaryRequest => PutRolePermissionsBoundaryResponse,
     |this, call| {
         let boundary = call.canonical_policy_arn(this.permissions_boundary());
-        call.on_role(this.role_name()).fact("iam:PermissionsBoundary", boundary)
+        call.on_role(this.role_name()).with_condition_key("iam:PermissionsBoundary", boundary)
     }
 );
 
 operation!(
     DeleteRolePermissionsBoundary:
     DeleteRolePermissionsBoundaryRequest => DeleteRolePermissionsBoundaryResponse,
-    |this, call| call.on_bounded_role(this.role_name())
+    |this, call| call.on_role_with_boundary(this.role_name())
 );
 
 impl Change for iam::CreateRoleRequest {
@@ -84,7 +84,7 @@ impl Change for iam::CreateRoleRequest {
 
     fn answer(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
         let role = call.role(self.role_name())?;
-        Ok(Self::Output { role: Some(entities::whole_role(call.view, role)) })
+        Ok(Self::Output { role: Some(entities::detailed_role(call.view, role)) })
     }
 
     fn record_response(output: &Self::Output) -> Parameters {
@@ -96,7 +96,7 @@ impl Query for iam::GetRoleRequest {
     fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let role = call.role(self.role_name())?;
         let role_last_used = Some(entities::last_used(call, role));
-        let role = iam::Role { role_last_used, ..entities::whole_role(call.view, role) };
+        let role = iam::Role { role_last_used, ..entities::detailed_role(call.view, role) };
         Ok(Self::Output { role: Some(role) })
     }
 }
@@ -144,7 +144,7 @@ impl Change for iam::UpdateRoleDescriptionRequest {
 
     fn answer(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
         let role = call.role(self.role_name())?;
-        Ok(Self::Output { role: Some(entities::whole_role(call.view, role)) })
+        Ok(Self::Output { role: Some(entities::detailed_role(call.view, role)) })
     }
 }
 

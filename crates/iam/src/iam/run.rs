@@ -35,7 +35,7 @@ pub(super) fn change<'a, O: Change>(
     record: &'a mut Record,
 ) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
-        record.read_only(false);
+        record.set_read_only(false);
         let input: O = decode_and_authorise(request, record)?;
         let operation = input.command(call(request, &request.view))?;
         let principal = &request.caller.principal;
@@ -45,7 +45,7 @@ pub(super) fn change<'a, O: Change>(
         let command = author.command(request_id, operation);
         let _step = request.request.trace.step("commit");
         let applied = request.region.propose(command).await.map_err(Fault::from)?;
-        record.index(applied.index);
+        record.set_log_index(applied.index);
         match applied.outcome.result {
             Some(outcome::Result::Stale(_)) => Err(Failure::Stale),
             Some(outcome::Result::Rejected(rejected)) => {
@@ -54,7 +54,7 @@ pub(super) fn change<'a, O: Change>(
             Some(outcome) => {
                 let view = request.region.view();
                 let output = input.answer(call(request, &view), &outcome)?;
-                record.response(O::record_response(&output));
+                record.set_response(O::record_response(&output));
                 Ok(encode::<O>(request, &output))
             }
             None => Err(messages::internal().into()),
@@ -68,10 +68,10 @@ fn decode_and_authorise<O: Operation>(
     record: &mut Record,
 ) -> Result<O, Fault> {
     let input: O = wire::decode(request.form)?;
-    record.parameters(Parameters::of(&input));
+    record.set_parameters(Parameters::of(&input));
     let call = call(request, &request.view);
     let mut resources = vec![input.target(call)?];
-    resources.extend(input.further_target(call));
+    resources.extend(input.second_target(call));
     authorise(request, &mut resources, O::ACTION, record)?;
     drop(resources);
     Ok(input)

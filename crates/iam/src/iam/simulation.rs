@@ -9,7 +9,7 @@ use keystead_api::iam::{
 use keystead_api::query::{Fault, FaultCode, messages};
 use keystead_policy::{
     Attached, By, Caller, Context, Document, Kind, MAX_DECISION_STEPS, Missing, Policies,
-    Query as Question, Rules, Source, StatementRef, Verdict, condition_key, decision_steps,
+    Query as PolicyQuery, Rules, Source, StatementRef, Verdict, condition_key, decision_steps,
     explain,
 };
 use keystead_region::paging::{self, PageSize};
@@ -21,11 +21,11 @@ use super::listing::{Listing, paged};
 use super::{Operation, Query, operation};
 
 /// A page ends once its results have taken this many evaluation steps.
-const PAGE_STEPS: u64 = 10_000_000;
+const MAX_STEPS_PER_PAGE: u64 = 10_000_000;
 
 operation!(
     SimulatePrincipalPolicy: SimulatePrincipalPolicyRequest => SimulatePrincipalPolicyResponse,
-    |this, call| call.on_source(this.policy_source_arn())?
+    |this, call| call.on_policy_source(this.policy_source_arn())?
 );
 
 operation!(
@@ -36,7 +36,7 @@ operation!(
 operation!(
     GetContextKeysForPrincipalPolicy:
     GetContextKeysForPrincipalPolicyRequest => GetContextKeysForPrincipalPolicyResponse,
-    |this, call| call.on_source(this.policy_source_arn())?
+    |this, call| call.on_policy_source(this.policy_source_arn())?
 );
 
 operation!(
@@ -49,8 +49,8 @@ impl Query for iam::SimulatePrincipalPolicyRequest {
     fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let source = PolicySource::find(call, self.policy_source_arn())?;
         let simulation = Simulation {
-            own: source.own,
-            given: documents(&self.policy_input_list)?,
+            principal_policies: source.principal_policies,
+            request_policies: documents(&self.policy_input_list)?,
             boundary: documents(&self.permissions_boundary_policy_input_list)?,
             resource: resource_policy(self.resource_policy.as_deref())?,
             caller: caller(self.caller_arn.as_deref())?.unwrap_or(source.caller),
@@ -70,8 +70,8 @@ impl Query for iam::SimulateCustomPolicyRequest {
             return Err(messages::unsupported("organisations with policies of their own"));
         }
         let simulation = Simulation {
-            own: PrincipalPolicies::default(),
-            given: documents(&self.policy_input_list)?,
+            principal_policies: PrincipalPolicies::default(),
+            request_policies: documents(&self.policy_input_list)?,
             boundary: documents(&self.permissions_boundary_policy_input_list)?,
             resource: resource_policy(self.resource_policy.as_deref())?,
             caller: caller(self.caller_arn.as_deref())?
@@ -89,23 +89,26 @@ impl Query for iam::SimulateCustomPolicyRequest {
 impl Query for iam::GetContextKeysForPrincipalPolicyRequest {
     fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let source = PolicySource::find(call, self.policy_source_arn())?;
-        let given = documents(&self.policy_input_list)?;
-        let own = source.own.identity.iter().map(|policy| &policy.policy.document);
-        Ok(Self::Output { context_key_names: keys(own.chain(&given)) })
+        let request_policies = documents(&self.policy_input_list)?;
+        let principal_policies =
+            source.principal_policies.identity.iter().map(|policy| &policy.policy.document);
+        Ok(Self::Output {
+            context_key_names: condition_keys(principal_policies.chain(&request_policies)),
+        })
     }
 }
 
 impl Query for iam::GetContextKeysForCustomPolicyRequest {
     fn answer(&self, _: Call<'_>) -> Result<Self::Output, Fault> {
-        let given = documents(&self.policy_input_list)?;
-        Ok(Self::Output { context_key_names: keys(given.iter()) })
+        let request_policies = documents(&self.policy_input_list)?;
+        Ok(Self::Output { context_key_names: condition_keys(request_policies.iter()) })
     }
 }
 
 /// A user, a group or a role, with its policies.
 struct PolicySource {
     caller: Caller,
-    own: PrincipalPolicies,
+    principal_policies: PrincipalPolicies,
 }
 
 impl PolicySource {
@@ -113,7 +116,7 @@ impl PolicySource {
         let parsed: IamArn = arn.parse().map_err(|_| messages::invalid_arn(arn))?;
         let account = parsed.account;
         let name = parsed.friendly_name();
-        let (caller, own) = match &parsed.resource {
+        let (caller, principal_policies) = match &parsed.resource {
             IamResource::User(name) if account == call.account() => {
                 let user = call.user(name.as_str())?;
                 let caller = Caller::user(account, &user.arn().friendly_name());
@@ -134,14 +137,14 @@ impl PolicySource {
             IamResource::Policy(_) => return Err(messages::invalid_arn(arn)),
             _ => return Err(messages::user_not_found(name)),
         };
-        Ok(Self { caller, own: own.unwrap_or_default() })
+        Ok(Self { caller, principal_policies: principal_policies.unwrap_or_default() })
     }
 }
 
 /// The caller, context and policies of a simulation.
 struct Simulation {
-    own: PrincipalPolicies,
-    given: Vec<Document>,
+    principal_policies: PrincipalPolicies,
+    request_policies: Vec<Document>,
     boundary: Vec<Document>,
     resource: Option<Document>,
     caller: Caller,
@@ -158,11 +161,16 @@ impl Simulation {
         resources: &[String],
     ) -> Result<paging::Page<EvaluationResult>, Fault> {
         let names: Vec<_> =
-            (1..=self.given.len()).map(|at| format!("PolicyInputList.{at}")).collect();
-        let given = self.given.iter().zip(&names);
-        let given = given.map(|(document, name)| Attached { name, document });
-        let identity: Vec<_> =
-            self.own.identity.iter().map(NamedPolicy::attached).chain(given).collect();
+            (1..=self.request_policies.len()).map(|at| format!("PolicyInputList.{at}")).collect();
+        let request_policies = self.request_policies.iter().zip(&names);
+        let request_policies = request_policies.map(|(document, name)| Attached { name, document });
+        let identity: Vec<_> = self
+            .principal_policies
+            .identity
+            .iter()
+            .map(NamedPolicy::attached)
+            .chain(request_policies)
+            .collect();
         let boundary = self
             .boundary
             .first()
@@ -170,10 +178,15 @@ impl Simulation {
         let policies = Policies {
             key: self.resource.as_ref(),
             identity: &identity,
-            boundary: boundary.or(self.own.boundary.as_ref().map(NamedPolicy::attached)),
+            boundary: boundary.or(self
+                .principal_policies
+                .boundary
+                .as_ref()
+                .map(NamedPolicy::attached)),
             ..Policies::default()
         };
-        let mut missing = keys(identity.iter().map(|policy| policy.document).chain(policies.key));
+        let mut missing =
+            condition_keys(identity.iter().map(|policy| policy.document).chain(policies.key));
         missing.retain(|key| self.context.values(key).is_empty());
 
         let anything = ["*".to_owned()];
@@ -181,7 +194,7 @@ impl Simulation {
         let first = listing.after::<usize>()?.map_or(0, |last| last + 1);
         let (mut size, mut steps) = (PageSize::default(), 0);
         listing.page_until(first..actions.len() * resources.len(), ToString::to_string, |at| {
-            let question = Question {
+            let question = PolicyQuery {
                 caller: &self.caller,
                 action: &actions[at / resources.len()],
                 resource: &resources[at % resources.len()],
@@ -191,16 +204,16 @@ impl Simulation {
                 rules: Rules::Current,
             };
             steps +=
-                decision_steps(&question, &policies).ok_or_else(|| too_much_work(&question))?;
+                decision_steps(&question, &policies).ok_or_else(|| step_limit_error(&question))?;
             let result = evaluate(&question, &policies, &missing);
-            let is_full = size.add(&result) || steps >= PAGE_STEPS;
+            let is_full = size.add(&result) || steps >= MAX_STEPS_PER_PAGE;
             Ok((result, is_full))
         })
     }
 }
 
 fn evaluate(
-    question: &Question<'_>,
+    question: &PolicyQuery<'_>,
     policies: &Policies<'_>,
     missing: &[String],
 ) -> EvaluationResult {
@@ -218,14 +231,14 @@ fn evaluate(
         missing_context_values: missing.to_vec(),
         permissions_boundary_decision_detail: policies.boundary.map(|_| {
             PermissionsBoundaryDecisionDetail {
-                allowed_by_permissions_boundary: Some(!is_by_boundary(&verdict)),
+                allowed_by_permissions_boundary: Some(!is_denied_by_boundary(&verdict)),
             }
         }),
         ..Default::default()
     }
 }
 
-fn too_much_work(question: &Question<'_>) -> Fault {
+fn step_limit_error(question: &PolicyQuery<'_>) -> Fault {
     let text = format!(
         "The simulation of {} takes more than {MAX_DECISION_STEPS} steps. Use fewer or shorter \
          policies, resource names or context values.",
@@ -242,7 +255,7 @@ fn decision(verdict: &Verdict<'_>) -> PolicyEvaluationDecisionType {
     }
 }
 
-fn is_by_boundary(verdict: &Verdict<'_>) -> bool {
+fn is_denied_by_boundary(verdict: &Verdict<'_>) -> bool {
     match verdict {
         Verdict::ImplicitDeny(missing) => *missing == Missing::Boundary,
         Verdict::ExplicitDeny(statement) => statement.source == Source::Boundary,
@@ -268,7 +281,7 @@ fn matched_statement(statement: &StatementRef<'_>) -> iam::Statement {
 }
 
 /// Returns the condition keys that the policies use, spelled as in the documentation.
-fn keys<'d>(documents: impl Iterator<Item = &'d Document>) -> Vec<String> {
+fn condition_keys<'d>(documents: impl Iterator<Item = &'d Document>) -> Vec<String> {
     let asked: BTreeSet<String> = documents.flat_map(Document::context_keys).collect();
     let named = |key: String| match condition_key(&key) {
         Some(known) => format!("{}{}", known.name, &key[known.name.len()..]),

@@ -119,12 +119,12 @@ tags!(
 /// Returns the form of a tag key that is sorted and stored in a marker. An IAM marker has at most
 /// 320 characters and a key up to 512 bytes, so a digest replaces the end of a long key.
 fn sort_key(key: &str) -> String {
-    const WHOLE: usize = 64;
-    if key.len() <= WHOLE {
+    const MAX_PREFIX_LEN: usize = 64;
+    if key.len() <= MAX_PREFIX_LEN {
         return key.to_owned();
     }
     let digest = keystead_types::lower_hex(&sha256(key.as_bytes()));
-    format!("{}{digest}", &key[..key.floor_char_boundary(WHOLE)])
+    format!("{}{digest}", &key[..key.floor_char_boundary(MAX_PREFIX_LEN)])
 }
 
 /// Whether an entity's tag keys are case-sensitive.

@@ -15,7 +15,7 @@ use super::{Change, Operation, Query, names, operation, tags};
 operation!(CreateUser: CreateUserRequest => CreateUserResponse, |this, call| {
     let user = call.on_new("user", names::path(this.path.as_deref())?.as_str(), this.user_name());
     let boundary = call.canonical_policy_arn(this.permissions_boundary());
-    user.request_tags(&this.tags).fact("iam:PermissionsBoundary", boundary)
+    user.request_tags(&this.tags).with_condition_key("iam:PermissionsBoundary", boundary)
 }, also |this, call| {
     let path = names::path(this.path.as_deref()).ok()?;
     let user = call.on_new("user", path.as_str(), this.user_name());
@@ -50,14 +50,14 @@ operation!(
     PutUserPermissionsBoundaryRequest => PutUserPermissionsBoundaryResponse,
     |this, call| {
         let boundary = call.canonical_policy_arn(this.permissions_boundary());
-        call.on_user(this.user_name()).fact("iam:PermissionsBoundary", boundary)
+        call.on_user(this.user_name()).with_condition_key("iam:PermissionsBoundary", boundary)
     }
 );
 
 operation!(
     DeleteUserPermissionsBoundary:
     DeleteUserPermissionsBoundaryRequest => DeleteUserPermissionsBoundaryResponse,
-    |this, call| call.on_bounded_user(this.user_name())
+    |this, call| call.on_user_with_boundary(this.user_name())
 );
 
 impl Change for iam::CreateUserRequest {
@@ -77,7 +77,7 @@ impl Change for iam::CreateUserRequest {
 
     fn answer(&self, call: Call<'_>, _: &outcome::Result) -> Result<Self::Output, Fault> {
         let user = call.user(self.user_name())?;
-        Ok(Self::Output { user: Some(entities::whole_user(call.view, user)) })
+        Ok(Self::Output { user: Some(entities::detailed_user(call.view, user)) })
     }
 
     fn record_response(output: &Self::Output) -> Parameters {
@@ -88,7 +88,7 @@ impl Change for iam::CreateUserRequest {
 impl Query for iam::GetUserRequest {
     fn answer(&self, call: Call<'_>) -> Result<Self::Output, Fault> {
         let user = match call.user_or_self(self.user_name.as_deref())? {
-            Some(user) => entities::whole_user(call.view, user),
+            Some(user) => entities::detailed_user(call.view, user),
             None => root(call),
         };
         Ok(Self::Output { user: Some(user) })

@@ -16,14 +16,14 @@ use keystead_region::audit::Parameters;
 use keystead_state::Role;
 use keystead_types::{IamArn, Principal};
 
-use super::{Operation, issue, refuse_second_factor, without_secrets};
+use super::{Operation, issue, reject_mfa, without_secrets};
 use crate::query_call::QueryCall;
 use crate::sts::begin_session;
 
 /// The longest session that role chaining can create.
 const MAX_CHAINED_SECONDS: i32 = 3600;
 
-const ASSUME: &str = "sts:AssumeRole";
+const ASSUME_ROLE: &str = "sts:AssumeRole";
 
 impl Operation for sts::AssumeRoleRequest {
     type Output = sts::AssumeRoleResponse;
@@ -48,7 +48,7 @@ impl Operation for sts::AssumeRoleRequest {
         if !self.provided_contexts.is_empty() {
             return Err(messages::unsupported("services that tell about its callers"));
         }
-        refuse_second_factor(self.serial_number.as_deref(), self.token_code.as_deref())?;
+        reject_mfa(self.serial_number.as_deref(), self.token_code.as_deref())?;
         let asked = AssumeRoleCall {
             call,
             request: self,
@@ -71,7 +71,7 @@ impl Operation for sts::AssumeRoleRequest {
             source_identity: Some(session.source_identity).filter(|text| !text.is_empty()),
         };
         let credentials = output.credentials.as_ref().map(without_secrets);
-        record.response(Parameters::of(&Self::Output { credentials, ..output.clone() }));
+        record.set_response(Parameters::of(&Self::Output { credentials, ..output.clone() }));
         Ok(output)
     }
 }
@@ -93,11 +93,11 @@ impl AssumeRoleCall<'_> {
         let role = arn.role_name().and_then(|name| view.role_named(arn.account, name));
         let role = role.filter(|role| role.arn() == *arn);
         let shown = arn.to_string();
-        let denied = || errors::access_denied_role(principal, ASSUME, &shown);
+        let denied = || errors::access_denied_role(principal, ASSUME_ROLE, &shown);
         let resource = |action| Resource {
             action,
-            facts: facts(self.request, &self.source_identity),
-            by_grant: None,
+            condition_values: condition_values(self.request, &self.source_identity),
+            authorising_grant: None,
             unused_days: None,
             requested: resource::RequestedName::Role(shown.clone()),
             owner: Some(arn.account),
@@ -106,7 +106,7 @@ impl AssumeRoleCall<'_> {
                 .map_or_else(|| ResolvedTarget::NotFound(denied()), ResolvedTarget::Role),
         };
         let actions = [
-            (ASSUME, true),
+            (ASSUME_ROLE, true),
             (TAG_SESSION, !self.tags.is_empty()),
             (SET_SOURCE_IDENTITY, !self.source_identity.is_empty()),
         ];

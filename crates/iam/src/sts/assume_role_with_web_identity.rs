@@ -25,7 +25,7 @@ pub(super) fn handle<'a>(
         let mut input: sts::AssumeRoleWithWebIdentityRequest = wire::decode(call.form)?;
         // SDKs send a token file's trailing newline as part of the token.
         input.web_identity_token = input.web_identity_token.map(|token| token.trim().to_owned());
-        record.parameters(Parameters::of(&sts::AssumeRoleWithWebIdentityRequest {
+        record.set_parameters(Parameters::of(&sts::AssumeRoleWithWebIdentityRequest {
             web_identity_token: None,
             ..input.clone()
         }));
@@ -48,12 +48,12 @@ fn answer(
     }
     let at = WebIdentityContext { region: call.region, view: &call.view, request: call.request };
     let identity = WebIdentity::verify(&at, input.web_identity_token(), &arn)?;
-    record.web_identity(&identity.provider.arn(), &identity.audience, &identity.claims.subject);
+    record.set_web_identity(&identity.provider.arn(), &identity.audience, &identity.claims.subject);
     // Throttle only here, because the account to charge is unknown until the token is verified.
     call.region.throttle.charge(arn.account, Class::Iam)?;
     let _admitted = call.region.throttle.admit(arn.account)?;
     let (session, principal) =
-        identity.assume_role(&at, input, &arn, |why| record.decision(why))?;
+        identity.assume_role(&at, input, &arn, |why| record.set_denial_reason(why))?;
     let packed_policy_size = packed_percent(&session)?;
     let issued = issue(call.region, &session, input.minimum_session_token_size)?;
     let output = sts::AssumeRoleWithWebIdentityResponse {
@@ -71,7 +71,7 @@ fn answer(
         source_identity: Some(session.source_identity).filter(|text| !text.is_empty()),
     };
     let credentials = output.credentials.as_ref().map(without_secrets);
-    record.response(Parameters::of(&sts::AssumeRoleWithWebIdentityResponse {
+    record.set_response(Parameters::of(&sts::AssumeRoleWithWebIdentityResponse {
         credentials,
         ..output.clone()
     }));

@@ -1,7 +1,7 @@
 //! GetFederationToken: temporary credentials for a federated user. Their permissions are the
 //! intersection of the requesting user's policies and the session policies in the request.
 
-use keystead_access::facts::Facts;
+use keystead_access::condition_values::ConditionValues;
 use keystead_access::record::Record;
 use keystead_access::resource::{IamEntity, RequestedName, ResolvedTarget, Resource};
 use keystead_access::role_session::{managed_policies, packed_percent, policy, session_tags};
@@ -41,16 +41,19 @@ impl Operation for sts::GetFederationTokenRequest {
             id: id.clone(),
         };
         let arn = principal.to_string();
-        let mut facts = Facts::default();
-        facts.set_tags(self.tags.iter().map(|tag| (tag.key(), tag.value())));
+        let mut condition_values = ConditionValues::default();
+        condition_values.set_tags(self.tags.iter().map(|tag| (tag.key(), tag.value())));
         let resource = Resource {
             action: "",
-            facts,
-            by_grant: None,
+            condition_values,
+            authorising_grant: None,
             unused_days: None,
             requested: RequestedName::IamEntity(arn.clone()),
             owner: Some(*account),
-            resolved: ResolvedTarget::IamEntity(IamEntity { arn: arn.clone(), facts: Vec::new() }),
+            resolved: ResolvedTarget::IamEntity(IamEntity {
+                arn: arn.clone(),
+                condition_values: Vec::new(),
+            }),
         };
         authorise(call, &mut [resource], "sts:GetFederationToken", record)?;
 
@@ -85,7 +88,7 @@ impl Operation for sts::GetFederationTokenRequest {
             packed_policy_size: packed_percent(&session)?,
         };
         let credentials = output.credentials.as_ref().map(without_secrets);
-        record.response(Parameters::of(&Self::Output { credentials, ..output.clone() }));
+        record.set_response(Parameters::of(&Self::Output { credentials, ..output.clone() }));
         Ok(output)
     }
 }

@@ -14,7 +14,7 @@ use keystead_access::caller::Caller;
 use keystead_access::pipeline::Failure;
 use keystead_access::record::Record;
 use keystead_access::role_session::*;
-use keystead_access::sessions::{Holder, Session, Via};
+use keystead_access::sessions::{Holder, Session, ViaService};
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::{query as wire, sts};
 use keystead_crypto::digest::sha256;
@@ -43,7 +43,7 @@ pub(super) fn handle<'a>(
 ) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
         let input: sts::GetForwardAccessTokenRequest = wire::decode(call.form)?;
-        record.parameters(Parameters::of(&sts::GetForwardAccessTokenRequest {
+        record.set_parameters(Parameters::of(&sts::GetForwardAccessTokenRequest {
             headers: Vec::new(),
             path: input.path.as_deref().map(without_credentials),
             ..input.clone()
@@ -51,11 +51,11 @@ pub(super) fn handle<'a>(
         let Principal::Service { name, .. } = &call.caller.principal else {
             return Err(messages::only_services_forward(&call.caller.principal).into());
         };
-        let (user, signed) = signer(&input, call, name)?;
+        let (user, signed) = verify_forwarded_request(&input, call, name)?;
         let output = answer(call, name, &user, signed)?;
         prevent_replay(call, record).await?;
         let credentials = output.credentials.as_ref().map(without_secrets);
-        record.response(Parameters::of(&sts::GetForwardAccessTokenResponse {
+        record.set_response(Parameters::of(&sts::GetForwardAccessTokenResponse {
             credentials,
             ..output.clone()
         }));
@@ -104,16 +104,16 @@ async fn prevent_replay(call: &QueryCall<'_>, record: &mut Record) -> Result<(),
     let author = Author { caller: &call.caller, view: &call.view };
     let command = author.command([], operation);
     let applied = call.region.propose(command).await.map_err(Fault::from)?;
-    record.index(applied.index);
+    record.set_log_index(applied.index);
     match applied.outcome.result {
         Some(outcome::Result::Done(_)) => Ok(()),
         Some(outcome::Result::Stale(_)) => Err(Failure::Stale),
-        Some(outcome::Result::Rejected(rejected)) => Err(refusal(rejected.reason()).into()),
+        Some(outcome::Result::Rejected(rejected)) => Err(rejection_error(rejected.reason()).into()),
         _ => Err(messages::internal().into()),
     }
 }
 
-fn refusal(reason: Reason) -> Fault {
+fn rejection_error(reason: Reason) -> Fault {
     match reason {
         Reason::AlreadyForwarded => messages::forwarded_request_replayed(),
         Reason::ForwardedLimit => keystead_api::messages::throttled().into(),
@@ -122,7 +122,7 @@ fn refusal(reason: Reason) -> Fault {
 }
 
 /// Verifies the forwarded request, and returns its signer and signing time.
-fn signer(
+fn verify_forwarded_request(
     asked: &sts::GetForwardAccessTokenRequest,
     call: &QueryCall<'_>,
     service: &ServiceName,
@@ -130,7 +130,7 @@ fn signer(
     let headers = headers(&asked.headers)?;
     if asked.payload_hash.is_none() && !headers.contains_key(sigv4::CONTENT_HASH) {
         let why = "neither PayloadHash nor the header x-amz-content-sha256 tells of its body.";
-        return Err(messages::forwarded_request(why));
+        return Err(messages::invalid_forwarded_request(why));
     }
     let (path, query) = asked.path().split_once('?').unwrap_or((asked.path(), ""));
     let (method, authority, body) = (asked.method(), None, &[][..]);
@@ -141,7 +141,7 @@ fn signer(
     let known =
         authenticate::identify_forwarded(&forwarded, service, call.region, &call.view, time);
     known.map_err(|denied| match denied {
-        AuthenticationError::Rejected(rejection) => messages::forwarded_request(rejection),
+        AuthenticationError::Rejected(rejection) => messages::invalid_forwarded_request(rejection),
         AuthenticationError::Failed(error) => error.into(),
     })
 }
@@ -153,7 +153,7 @@ fn headers(given: &[sts::Header]) -> Result<HeaderMap, Fault> {
         let value = HeaderValue::from_str(header.value());
         let (Ok(name), Ok(value)) = (name, value) else {
             let why = format!("{} is no header, or its value is none.", header.name());
-            return Err(messages::forwarded_request(why));
+            return Err(messages::invalid_forwarded_request(why));
         };
         headers.append(name, value);
     }
@@ -168,14 +168,16 @@ fn forwarded_session(
     user: &Caller,
     expires: UnixMillis,
 ) -> Result<Session, Fault> {
-    let issuer = issuer_of(&call.caller, &call.view).ok_or_else(|| {
-        messages::forwarded_request("the service did not sign with an access key of its own.")
+    let issuer = source_access_key(&call.caller, &call.view).ok_or_else(|| {
+        messages::invalid_forwarded_request(
+            "the service did not sign with an access key of its own.",
+        )
     })?;
-    let via = Some(Via { service: service.clone(), issuer });
+    let via = Some(ViaService { service: service.clone(), issuer });
     let session = match &user.session {
         Some(session) if session.via.is_some() => {
             let why = "it was signed with credentials that another service was given.";
-            return Err(messages::forwarded_request(why));
+            return Err(messages::invalid_forwarded_request(why));
         }
         Some(session) => {
             let id = call.region.entropy().map_err(Fault::from)?;
@@ -202,5 +204,5 @@ fn holder(user: &Caller, view: &View) -> Result<(Holder, UnixMillis), Fault> {
         // Roles and federated users always have a session, so only a service gets here.
         Principal::Session { .. } | Principal::Federated { .. } | Principal::Service { .. } => None,
     };
-    known().ok_or_else(|| messages::forwarded_request("it is another service's."))
+    known().ok_or_else(|| messages::invalid_forwarded_request("it is another service's."))
 }

@@ -7,7 +7,7 @@ use keystead_api::sts;
 use keystead_region::audit::Parameters;
 use keystead_types::Principal;
 
-use super::{Operation, issue, refuse_second_factor, without_secrets};
+use super::{Operation, issue, reject_mfa, without_secrets};
 use crate::query_call::QueryCall;
 use crate::sts::begin_session;
 
@@ -28,7 +28,7 @@ impl Operation for sts::GetSessionTokenRequest {
 
     /// No policy is checked, because the session has no more rights than the caller.
     fn answer(&self, call: &QueryCall<'_>, record: &mut Record) -> Result<Self::Output, Fault> {
-        refuse_second_factor(self.serial_number.as_deref(), self.token_code.as_deref())?;
+        reject_mfa(self.serial_number.as_deref(), self.token_code.as_deref())?;
         if call.caller.session.is_some() {
             return Err(messages::session_token_from_session());
         }
@@ -51,7 +51,7 @@ impl Operation for sts::GetSessionTokenRequest {
         let session = begin_session(call).session(holder, valid_after, seconds)?;
         let issued = issue(call.region, &session, self.minimum_session_token_size)?;
         let credentials = Some(without_secrets(&issued.credentials));
-        record.response(Parameters::of(&Self::Output { credentials, ..Default::default() }));
+        record.set_response(Parameters::of(&Self::Output { credentials, ..Default::default() }));
         Ok(Self::Output {
             credentials: Some(issued.credentials),
             session_token_size: issued.size,

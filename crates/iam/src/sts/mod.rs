@@ -10,7 +10,7 @@ mod lookups;
 use futures::future::BoxFuture;
 use keystead_access::caller::Caller;
 use keystead_access::record::Record;
-use keystead_access::role_session::{SessionBuilder, issuer_of};
+use keystead_access::role_session::{SessionBuilder, source_access_key};
 use keystead_access::sessions::{self, Holder, Session};
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::{Message, query as wire, sts};
@@ -64,7 +64,7 @@ fn handle<'a, O: Operation>(
 ) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
         let input: O = wire::decode(call.form)?;
-        record.parameters(input.record());
+        record.set_parameters(input.record());
         let output = input.answer(call, record)?;
         Ok(call.format.reply(O::OPERATION, STS_NAMESPACE, call.id, &output))
     })
@@ -101,12 +101,13 @@ struct IssuedCredentials {
 fn issue(
     region: &RegionServer,
     session: &Session,
-    least: Option<i32>,
+    min_token_size: Option<i32>,
 ) -> Result<IssuedCredentials, Fault> {
     let view = region.view();
     let mut made = sessions::seal(region.keyring(), session).map_err(Fault::from)?;
-    let least = least.and_then(|size| usize::try_from(size).ok()).unwrap_or_default();
-    let padding = least.saturating_sub(made.token.len());
+    let min_token_size =
+        min_token_size.and_then(|size| usize::try_from(size).ok()).unwrap_or_default();
+    let padding = min_token_size.saturating_sub(made.token.len());
     if view.cluster_version() < AWS_POLICY_VERSION
         && (padding > 0 || is_unknown_to_version8(session, &view))
     {
@@ -120,7 +121,7 @@ fn issue(
         session_token: Some(made.token),
         expiration: Some(whole_seconds(session.expires)),
     };
-    let utilization = (size * 100).div_ceil(sessions::MAX_TOKEN);
+    let utilization = (size * 100).div_ceil(sessions::MAX_TOKEN_LEN);
     let (size, utilization) = (i32::try_from(size).ok(), i32::try_from(utilization).ok());
     Ok(IssuedCredentials { credentials, size, utilization })
 }
@@ -147,7 +148,7 @@ fn whole_seconds(time: UnixMillis) -> keystead_api::Timestamp {
 }
 
 /// Rejects a request with an MFA code, because Keystead has no MFA devices.
-fn refuse_second_factor(serial: Option<&str>, code: Option<&str>) -> Result<(), Fault> {
+fn reject_mfa(serial: Option<&str>, code: Option<&str>) -> Result<(), Fault> {
     match (serial, code) {
         (None, None) => Ok(()),
         _ => Err(messages::mfa_failed()),
@@ -162,7 +163,7 @@ fn begin_session<'a>(call: &'a QueryCall<'_>) -> SessionBuilder<'a> {
 /// Begins a session for the principal `by`, which need not be the caller.
 fn begin_session_for<'a>(call: &'a QueryCall<'_>, by: &Caller) -> SessionBuilder<'a> {
     let now = call.request.now(&call.view);
-    let (account, issuer) = (by.principal.account(), issuer_of(by, &call.view));
+    let (account, issuer) = (by.principal.account(), source_access_key(by, &call.view));
     SessionBuilder { region: call.region, view: &call.view, now, account, issuer }
 }
 

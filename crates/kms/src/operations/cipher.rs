@@ -10,7 +10,7 @@ use keystead_state::Key;
 use keystead_types::{EncryptionAlgorithm, KeySpec};
 use zeroize::Zeroizing;
 
-use super::private_key::{self, parse_name, to_api_error};
+use super::key_material::{self, parse_name, to_api_error};
 use super::symmetric::{self, Ciphertext};
 use crate::call::Call;
 
@@ -31,7 +31,9 @@ pub(super) fn audit_name(algorithm: kms::EncryptionAlgorithmSpec) -> &'static st
 
 /// Converts an algorithm to its enum value in a response.
 pub(super) fn to_response(algorithm: EncryptionAlgorithm) -> Option<i32> {
-    keystead_region::convert::member(kms::EncryptionAlgorithmSpec::from_text(algorithm.as_str()))
+    keystead_region::convert::enum_number(kms::EncryptionAlgorithmSpec::from_text(
+        algorithm.as_str(),
+    ))
 }
 
 /// Rejects an encryption context that is invalid, or that the algorithm does not support.
@@ -105,7 +107,7 @@ pub(super) async fn encrypt(
         return Ok((blob, material_id));
     }
     check_plaintext_len(key, algorithm, plaintext)?;
-    let material = private_key::material(call, key)?;
+    let material = key_material::material(call, key)?;
     let ciphertext = material.encrypt(algorithm, plaintext).map_err(to_api_error)?;
     Ok((ciphertext.into(), None))
 }
@@ -128,5 +130,5 @@ pub(super) async fn decrypt(
     let work = move |material: &keystead_crypto::material::KeyMaterial| {
         material.decrypt(algorithm, &ciphertext)
     };
-    Ok((private_key::with_material(call, key, work).await?, None))
+    Ok((key_material::with_material(call, key, work).await?, None))
 }

@@ -25,7 +25,7 @@ impl Operation for CreateCustomKeyStore {
     }
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let changes = as_changes(input);
+        let changes = as_update_request(input);
         let empty = KeyStore {
             id: format!("cks-{:.17}", hex::encode(call.region.entropy()?)),
             account: call.account(),
@@ -60,7 +60,7 @@ impl Operation for CreateCustomKeyStore {
         let named = Parameters::new()
             .text("customKeyStoreName", &input.custom_key_store_name)
             .name("customKeyStoreType", kind.unwrap_or("AWS_CLOUDHSM"));
-        settings::audit_parameters(named, &as_changes(input))
+        settings::audit_parameters(named, &as_update_request(input))
     }
 
     fn audit_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
@@ -75,17 +75,17 @@ fn empty_backend(
 ) -> Result<Backend, Error> {
     let anchor = [("TrustAnchorCertificate", input.trust_anchor_certificate.is_some())];
     if input.custom_key_store_type() == kms::CustomKeyStoreType::ExternalKeyStore {
-        settings::require("an external key store", &settings::proxy_members(changes))?;
+        settings::require("an external key store", &settings::proxy_parameters(changes))?;
         settings::forbid("an external key store", &anchor)?;
         return Ok(Backend::Proxy(proto::ProxyBackend::default()));
     }
-    settings::require("an AWS_CLOUDHSM key store", &settings::hsm_members(changes))?;
+    settings::require("an AWS_CLOUDHSM key store", &settings::hsm_parameters(changes))?;
     settings::require("an AWS_CLOUDHSM key store", &anchor)?;
     let trust_anchor = input.trust_anchor_certificate().to_owned();
     Ok(Backend::Hsm(proto::HsmBackend { cluster_id: String::new(), trust_anchor }))
 }
 
-fn as_changes(input: &kms::CreateCustomKeyStoreRequest) -> kms::UpdateCustomKeyStoreRequest {
+fn as_update_request(input: &kms::CreateCustomKeyStoreRequest) -> kms::UpdateCustomKeyStoreRequest {
     let input = input.clone();
     kms::UpdateCustomKeyStoreRequest {
         custom_key_store_id: None,

@@ -11,7 +11,7 @@ use keystead_state::proto::{self, outcome};
 use keystead_state::{Grant, Key};
 use keystead_types::{GrantId, GrantOperation, KeySpec, KeyUsage};
 
-use super::private_key::parse_name;
+use super::key_material::parse_name;
 use super::{Operation, StateRule, grants};
 use crate::call::Call;
 use crate::propose;
@@ -29,23 +29,23 @@ impl Operation for CreateGrant {
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let mut target = Target::id_or_arn(input.key_id(), "kms:CreateGrant")
             .flag("kms:GrantIsForAWSResource", Some(false))
-            .fact("kms:GranteePrincipal", input.grantee_principal())
-            .fact("kms:GranteeServicePrincipal", input.grantee_service_principal())
-            .fact("kms:RetiringPrincipal", input.retiring_principal())
-            .fact("kms:RetiringServicePrincipal", input.retiring_service_principal());
+            .condition("kms:GranteePrincipal", input.grantee_principal())
+            .condition("kms:GranteeServicePrincipal", input.grantee_service_principal())
+            .condition("kms:RetiringPrincipal", input.retiring_principal())
+            .condition("kms:RetiringServicePrincipal", input.retiring_service_principal());
         for operation in input.operations() {
-            target = target.fact("kms:GrantOperations", operation.as_text());
+            target = target.condition("kms:GrantOperations", operation.as_text());
         }
         if let Some(constraints) = &input.constraints {
             let (equals, subset) =
                 (&constraints.encryption_context_equals, &constraints.encryption_context_subset);
-            target = target.fact("kms:GrantConstraintSourceArn", constraints.source_arn());
+            target = target.condition("kms:GrantConstraintSourceArn", constraints.source_arn());
             for (name, given) in [
                 ("EncryptionContextEquals", !equals.is_empty()),
                 ("EncryptionContextSubset", !subset.is_empty()),
                 ("SourceArn", constraints.source_arn.is_some()),
             ] {
-                target = target.fact("kms:GrantConstraintType", if given { name } else { "" });
+                target = target.condition("kms:GrantConstraintType", if given { name } else { "" });
             }
             target = target.context(if equals.is_empty() { subset } else { equals });
         }
@@ -124,7 +124,7 @@ type Principals = ((String, bool), Option<(String, bool)>);
 
 fn principals(input: &kms::CreateGrantRequest) -> Result<Principals, Error> {
     let choose = |one: &Option<String>, service: &Option<String>, names: [&str; 2]| {
-        let given = grants::one_of(one.as_deref(), service.as_deref(), names[0], names[1])?;
+        let given = grants::at_most_one_of(one.as_deref(), service.as_deref(), names[0], names[1])?;
         let is_service = service.is_some();
         let named = given.map(|name| grants::principal(name, is_service)).transpose()?;
         Ok::<_, Error>(named.map(|name| (name, is_service)))
@@ -176,13 +176,13 @@ fn supports(key: &Key, operation: GrantOperation) -> bool {
 
 /// Rejects a new grant that allows more than the caller's own, if only a grant authorised the call.
 fn check_no_escalation(call: &Call<'_>, input: &kms::CreateGrantRequest) -> Result<(), Error> {
-    if call.by_grant(0).is_none() {
+    if call.authorising_grant(0).is_none() {
         return Ok(());
     }
     let child = Grant::from_record(grant_record(call, input)?).ok_or_else(messages::internal)?;
     let child = PreparedGrant::new(&child);
     let included = call
-        .own_grants(0, GrantOperation::CreateGrant)
+        .caller_grants(0, GrantOperation::CreateGrant)
         .iter()
         .any(|parent: &&Grant| PreparedGrant::new(parent).grant().includes(&child.grant()));
     if included {

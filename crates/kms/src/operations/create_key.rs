@@ -1,6 +1,6 @@
 //! CreateKey: creates a key, which is usable at once unless its key material must be imported.
 
-use keystead_access::conditions::KeyFacts;
+use keystead_access::conditions::KeyProperties;
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
 use keystead_api::{Error, ErrorCode, kms, messages};
@@ -12,8 +12,8 @@ use keystead_state::proto::{self, outcome};
 use keystead_types::{KeyArn, KeyId, KeySpec, KeyUsage, Origin};
 
 use super::fixed_key::{self, FixedKey};
-use super::private_key::parse_name;
-use super::{Operation, metadata, put_key_policy, stored_key, tags};
+use super::key_material::parse_name;
+use super::{Operation, custom_store_key, metadata, put_key_policy, tags};
 use crate::call::Call;
 use crate::propose;
 
@@ -30,13 +30,16 @@ impl Operation for CreateKey {
         let described = |action| {
             let (spec, usage) = named_spec_and_usage(input);
             Target::account(action)
-                .fact("kms:KeySpec", spec)
-                .fact("kms:CustomerMasterKeySpec", spec)
-                .fact("kms:KeyUsage", usage)
-                .fact("kms:CustomerMasterKeyUsage", usage)
-                .fact("kms:KeyOrigin", origin(input).as_str())
+                .condition("kms:KeySpec", spec)
+                .condition("kms:CustomerMasterKeySpec", spec)
+                .condition("kms:KeyUsage", usage)
+                .condition("kms:CustomerMasterKeyUsage", usage)
+                .condition("kms:KeyOrigin", origin(input).as_str())
                 .flag("kms:MultiRegion", Some(input.multi_region()))
-                .fact("kms:MultiRegionKeyType", if input.multi_region() { "PRIMARY" } else { "" })
+                .condition(
+                    "kms:MultiRegionKeyType",
+                    if input.multi_region() { "PRIMARY" } else { "" },
+                )
                 .flag(
                     "kms:BypassPolicyLockoutSafetyCheck",
                     input.bypass_policy_lockout_safety_check,
@@ -55,7 +58,7 @@ impl Operation for CreateKey {
         if origin(input) == Origin::External && !KeyMaterial::is_importable(spec) {
             return Err(messages::not_importable(spec));
         }
-        stored_key::check_new(call, input, origin(input), spec)?;
+        custom_store_key::check_create_key_parameters(call, input, origin(input), spec)?;
         if let Some(given) = &input.policy {
             put_key_policy::check_document(call, given)?;
         }
@@ -79,7 +82,7 @@ impl Operation for CreateKey {
             }
             _ => Some(region.new_material(&call.view, account, id, spec, usage).await?),
         };
-        let facts = KeyFacts {
+        let condition_values = KeyProperties {
             id,
             spec,
             usage,
@@ -88,12 +91,12 @@ impl Operation for CreateKey {
             tags: &tags,
         };
         let checked = input.policy.is_some() && !input.bypass_policy_lockout_safety_check();
-        let lockout_check = checked.then(|| call.lockout_check(&facts, call.account()));
+        let lockout_check = checked.then(|| call.lockout_check(&condition_values, call.account()));
         let family = match input.multi_region() {
             true => call.region.entropy()?.to_vec(),
             false => Vec::new(),
         };
-        let stored = Box::pin(stored_key::prepare(call, input, id)).await?;
+        let stored = Box::pin(custom_store_key::prepare(call, input, id)).await?;
         let command = proto::CreateKey {
             key: Some(id.into()),
             account: call.account().number(),
@@ -114,12 +117,12 @@ impl Operation for CreateKey {
         };
         let result = propose::submit_raw(call, command).await;
         if let Some(stored) = stored.filter(|_| is_not_created(&result, id)) {
-            Box::pin(stored_key::release(call, &stored)).await;
+            Box::pin(custom_store_key::release(call, &stored)).await;
         }
         let created = match result? {
             outcome::Result::KeyCreated(created) => created,
             outcome::Result::Rejected(no) if no.reason() == proto::Reason::KeyExists => {
-                return Err(fixed_key::exists(id).into());
+                return Err(fixed_key::already_exists_error(id).into());
             }
             outcome::Result::Rejected(no) => {
                 return Err(propose::rejection(call, no.reason()).into());

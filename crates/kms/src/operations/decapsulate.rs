@@ -8,8 +8,8 @@ use keystead_api::{Error, kms};
 use keystead_region::audit::Parameters;
 use keystead_types::KeyUsage;
 
-use super::encapsulate::algorithm_of;
-use super::{Operation, StateRule, private_key};
+use super::encapsulate::supported_algorithm;
+use super::{Operation, StateRule, key_material};
 use crate::call::Call;
 
 pub struct Decapsulate;
@@ -26,8 +26,8 @@ impl Operation for Decapsulate {
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let algorithm = input.encapsulation_algorithm().as_text();
         Ok(vec![
-            Target::any_name(input.key_id(), "kms:Decapsulate")
-                .fact("kms:EncapsulationAlgorithm", algorithm),
+            Target::key_or_alias(input.key_id(), "kms:Decapsulate")
+                .condition("kms:EncapsulationAlgorithm", algorithm),
         ])
     }
 
@@ -36,7 +36,7 @@ impl Operation for Decapsulate {
     }
 
     fn check_key_supports(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        algorithm_of(call.key(0)?, input.encapsulation_algorithm()).map(|_| ())
+        supported_algorithm(call.key(0)?, input.encapsulation_algorithm()).map(|_| ())
     }
 
     fn dry_run(input: &Self::Input) -> bool {
@@ -49,10 +49,10 @@ impl Operation for Decapsulate {
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        let algorithm = algorithm_of(key, input.encapsulation_algorithm())?;
-        let secret = private_key::material(call, key)?
+        let algorithm = supported_algorithm(key, input.encapsulation_algorithm())?;
+        let secret = key_material::material(call, key)?
             .decapsulate(algorithm, input.shared_secret_ciphertext_blob())
-            .map_err(private_key::to_api_error)?;
+            .map_err(key_material::to_api_error)?;
         Ok(kms::DecapsulateResponse {
             key_id: Some(call.key_arn(key).to_string()),
             shared_secret: Some(Bytes::copy_from_slice(&secret)),

@@ -34,7 +34,7 @@ impl Operation for Decrypt {
         Ok(vec![
             Target::ciphertext(blob, input.key_id.as_deref(), "keyId", "kms:Decrypt")?
                 .context(&input.encryption_context)
-                .fact("kms:EncryptionAlgorithm", algorithm.as_str()),
+                .condition("kms:EncryptionAlgorithm", algorithm.as_str()),
         ])
     }
 
@@ -70,7 +70,8 @@ impl Operation for Decrypt {
         let blob = input.ciphertext_blob.clone().unwrap_or_default();
         let (plaintext, material_id) =
             cipher::decrypt(call, key, algorithm, context, &blob).await?;
-        let (plaintext, ciphertext_for_recipient) = recipient::deliver(call, &plaintext)?;
+        let (plaintext, ciphertext_for_recipient) =
+            recipient::encrypt_if_attested(call, &plaintext)?;
         Ok(kms::DecryptResponse {
             key_id: Some(call.key_arn(key).to_string()),
             plaintext,

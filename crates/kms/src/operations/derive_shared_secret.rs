@@ -9,7 +9,7 @@ use keystead_region::convert;
 use keystead_state::Key;
 use keystead_types::{KeyAgreementAlgorithm, KeyUsage};
 
-use super::{Operation, StateRule, private_key};
+use super::{Operation, StateRule, key_material};
 use crate::call::Call;
 use crate::recipient;
 
@@ -31,8 +31,8 @@ impl Operation for DeriveSharedSecret {
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let algorithm = input.key_agreement_algorithm().as_text();
         Ok(vec![
-            Target::any_name(input.key_id(), "kms:DeriveSharedSecret")
-                .fact("kms:KeyAgreementAlgorithm", algorithm),
+            Target::key_or_alias(input.key_id(), "kms:DeriveSharedSecret")
+                .condition("kms:KeyAgreementAlgorithm", algorithm),
         ])
     }
 
@@ -41,7 +41,7 @@ impl Operation for DeriveSharedSecret {
     }
 
     fn check_key_supports(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        algorithm_of(call.key(0)?, input).map(|_| ())
+        supported_algorithm(call.key(0)?, input).map(|_| ())
     }
 
     fn dry_run(input: &Self::Input) -> bool {
@@ -54,16 +54,17 @@ impl Operation for DeriveSharedSecret {
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        let algorithm = algorithm_of(key, input)?;
-        let secret = private_key::material(call, key)?
+        let algorithm = supported_algorithm(key, input)?;
+        let secret = key_material::material(call, key)?
             .agree(algorithm, input.public_key())
-            .map_err(private_key::to_api_error)?;
-        let (shared_secret, ciphertext_for_recipient) = recipient::deliver(call, &secret)?;
+            .map_err(key_material::to_api_error)?;
+        let (shared_secret, ciphertext_for_recipient) =
+            recipient::encrypt_if_attested(call, &secret)?;
         Ok(kms::DeriveSharedSecretResponse {
             key_id: Some(call.key_arn(key).to_string()),
             shared_secret,
             key_agreement_algorithm: input.key_agreement_algorithm,
-            key_origin: convert::member(kms::OriginType::from_text(key.origin.as_str())),
+            key_origin: convert::enum_number(kms::OriginType::from_text(key.origin.as_str())),
             ciphertext_for_recipient,
         })
     }
@@ -77,11 +78,11 @@ impl Operation for DeriveSharedSecret {
 }
 
 /// Returns the requested algorithm, if the key supports it.
-fn algorithm_of(
+fn supported_algorithm(
     key: &Key,
     input: &kms::DeriveSharedSecretRequest,
 ) -> Result<KeyAgreementAlgorithm, Error> {
-    let algorithm = private_key::parse_name(input.key_agreement_algorithm().as_text())?;
+    let algorithm = key_material::parse_name(input.key_agreement_algorithm().as_text())?;
     match spec::of(key.spec).agreement(algorithm) {
         Some(_) => Ok(algorithm),
         None => Err(messages::algorithm_incompatible(algorithm, key.spec)),

@@ -39,7 +39,7 @@ impl Operation for DescribeCustomKeyStores {
         if let Some(named) = id.or(name).filter(|_| stores.peek().is_none()) {
             return Err(key_store::not_found(named).into());
         }
-        let list = call.list(Self::NAME, &[id, name]);
+        let list = call.paginator(Self::NAME, &[id, name]);
         let after: String = list.after(input.marker.as_deref())?.unwrap_or_default();
         let page = list.page(
             paging::limit(input.limit, 100, 1000),
@@ -76,8 +76,8 @@ fn entry(store: &KeyStore) -> kms::CustomKeyStoresListEntry {
         custom_key_store_name: Some(store.name.clone()),
         custom_key_store_type: Some(kind.into()),
         creation_date: Some(convert::timestamp(store.created)),
-        connection_state: convert::member(state),
-        connection_error_code: convert::member(error),
+        connection_state: convert::enum_number(state),
+        connection_error_code: convert::enum_number(error),
         cloud_hsm_cluster_id: hsm.map(|hsm| hsm.cluster_id.clone()),
         trust_anchor_certificate: hsm.map(|hsm| hsm.trust_anchor.clone()),
         xks_proxy_configuration: proxy.map(configuration),

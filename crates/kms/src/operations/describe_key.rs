@@ -19,7 +19,7 @@ impl Operation for DescribeKey {
     const ALLOWED_VIA_SERVICE: bool = true;
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::any_name_or_pending(input.key_id(), "kms:DescribeKey")])
+        Ok(vec![Target::key_alias_or_pending(input.key_id(), "kms:DescribeKey")])
     }
 
     fn grant_tokens(input: &Self::Input) -> &[String] {

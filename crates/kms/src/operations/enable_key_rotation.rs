@@ -27,7 +27,7 @@ impl Operation for EnableKeyRotation {
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         Ok(vec![
             Target::id_or_arn(input.key_id(), "kms:EnableKeyRotation")
-                .fact("kms:RotationPeriodInDays", period_days(input).to_string()),
+                .condition("kms:RotationPeriodInDays", period_days(input).to_string()),
         ])
     }
 

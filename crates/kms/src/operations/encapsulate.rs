@@ -9,7 +9,7 @@ use keystead_region::audit::Parameters;
 use keystead_state::Key;
 use keystead_types::{EncapsulationAlgorithm, KeyUsage};
 
-use super::{Operation, StateRule, private_key};
+use super::{Operation, StateRule, key_material};
 use crate::call::Call;
 
 pub struct Encapsulate;
@@ -26,8 +26,8 @@ impl Operation for Encapsulate {
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let algorithm = input.encapsulation_algorithm().as_text();
         Ok(vec![
-            Target::any_name(input.key_id(), "kms:Encapsulate")
-                .fact("kms:EncapsulationAlgorithm", algorithm),
+            Target::key_or_alias(input.key_id(), "kms:Encapsulate")
+                .condition("kms:EncapsulationAlgorithm", algorithm),
         ])
     }
 
@@ -36,7 +36,7 @@ impl Operation for Encapsulate {
     }
 
     fn check_key_supports(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        algorithm_of(call.key(0)?, input.encapsulation_algorithm()).map(|_| ())
+        supported_algorithm(call.key(0)?, input.encapsulation_algorithm()).map(|_| ())
     }
 
     fn dry_run(input: &Self::Input) -> bool {
@@ -45,9 +45,9 @@ impl Operation for Encapsulate {
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        let algorithm = algorithm_of(key, input.encapsulation_algorithm())?;
-        let material = private_key::material(call, key)?;
-        let made = material.encapsulate(algorithm).map_err(private_key::to_api_error)?;
+        let algorithm = supported_algorithm(key, input.encapsulation_algorithm())?;
+        let material = key_material::material(call, key)?;
+        let made = material.encapsulate(algorithm).map_err(key_material::to_api_error)?;
         Ok(kms::EncapsulateResponse {
             key_id: Some(call.key_arn(key).to_string()),
             shared_secret: Some(Bytes::copy_from_slice(&made.shared_secret)),
@@ -65,11 +65,11 @@ impl Operation for Encapsulate {
 }
 
 /// Returns the requested algorithm, if the key supports it.
-pub(super) fn algorithm_of(
+pub(super) fn supported_algorithm(
     key: &Key,
     algorithm: kms::EncapsulationAlgorithmSpec,
 ) -> Result<EncapsulationAlgorithm, Error> {
-    let algorithm = private_key::parse_name(algorithm.as_text())?;
+    let algorithm = key_material::parse_name(algorithm.as_text())?;
     match spec::of(key.spec).encapsulation(algorithm) {
         Some(_) => Ok(algorithm),
         None => Err(messages::algorithm_incompatible(algorithm, key.spec)),

@@ -23,9 +23,9 @@ impl Operation for Encrypt {
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let algorithm = cipher::audit_name(input.encryption_algorithm());
         Ok(vec![
-            Target::any_name(input.key_id(), "kms:Encrypt")
+            Target::key_or_alias(input.key_id(), "kms:Encrypt")
                 .context(&input.encryption_context)
-                .fact("kms:EncryptionAlgorithm", algorithm),
+                .condition("kms:EncryptionAlgorithm", algorithm),
         ])
     }
 

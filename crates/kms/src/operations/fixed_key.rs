@@ -9,8 +9,8 @@ use keystead_crypto::material::KeyMaterial;
 use keystead_types::{KeyId, KeySpec, Origin};
 use zeroize::Zeroizing;
 
-const ID: &str = "_custom_id_";
-pub(super) const MATERIAL: &str = "_custom_key_material_";
+const ID_TAG: &str = "_custom_id_";
+pub(super) const MATERIAL_TAG: &str = "_custom_key_material_";
 
 #[derive(Default)]
 pub(super) struct FixedKey {
@@ -27,39 +27,43 @@ impl FixedKey {
         multi_region: bool,
     ) -> Result<Self, Error> {
         // The id labels the HSM key, so cleanup after a duplicate would destroy the original key.
-        if origin == Origin::AwsCloudHsm && tags.contains_key(ID) {
-            return Err(invalid(format!("The tag {ID} does not work with the origin {origin}.")));
+        if origin == Origin::AwsCloudHsm && tags.contains_key(ID_TAG) {
+            return Err(invalid(format!(
+                "The tag {ID_TAG} does not work with the origin {origin}."
+            )));
         }
         Ok(Self {
-            id: tags.get(ID).map(|text| id(text, multi_region)).transpose()?,
+            id: tags.get(ID_TAG).map(|text| id(text, multi_region)).transpose()?,
             material: tags
-                .remove(MATERIAL)
+                .remove(MATERIAL_TAG)
                 .map(|text| material(&text, spec, origin))
                 .transpose()?,
         })
     }
 }
 
-pub(super) fn exists(id: KeyId) -> Error {
+pub(super) fn already_exists_error(id: KeyId) -> Error {
     Error::new(ErrorCode::AlreadyExistsException, format!("A key with the id {id} exists already."))
 }
 
 fn id(text: &str, multi_region: bool) -> Result<KeyId, Error> {
     let id = text.trim().parse::<KeyId>().ok().filter(|id| id.multi_region() == multi_region);
     let form = if multi_region { "mrk- and 32 hexadecimal digits" } else { "a UUID" };
-    id.ok_or_else(|| invalid(format!("The tag {ID} of this key must be {form}, in lower case.")))
+    id.ok_or_else(|| {
+        invalid(format!("The tag {ID_TAG} of this key must be {form}, in lower case."))
+    })
 }
 
 fn material(text: &str, spec: KeySpec, origin: Origin) -> Result<KeyMaterial, Error> {
     if origin != Origin::AwsKms || !KeyMaterial::is_importable(spec) {
         return Err(invalid(format!(
-            "The tag {MATERIAL} does not work with the spec {spec} and the origin {origin}."
+            "The tag {MATERIAL_TAG} does not work with the spec {spec} and the origin {origin}."
         )));
     }
     let bytes = STANDARD.decode(text.trim()).map(Zeroizing::new);
-    let bytes = bytes.map_err(|_| invalid(format!("The tag {MATERIAL} is not base64.")))?;
+    let bytes = bytes.map_err(|_| invalid(format!("The tag {MATERIAL_TAG} is not base64.")))?;
     KeyMaterial::from_fixture(spec, &bytes).map_err(|_| {
-        invalid(format!("The tag {MATERIAL} is no {spec} key; a private key must be in DER."))
+        invalid(format!("The tag {MATERIAL_TAG} is no {spec} key; a private key must be in DER."))
     })
 }
 

@@ -32,9 +32,12 @@ impl Operation for GenerateDataKey {
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         Ok(vec![
-            Target::any_name(input.key_id(), "kms:GenerateDataKey")
+            Target::key_or_alias(input.key_id(), "kms:GenerateDataKey")
                 .context(&input.encryption_context)
-                .fact("kms:EncryptionAlgorithm", EncryptionAlgorithm::SymmetricDefault.as_str()),
+                .condition(
+                    "kms:EncryptionAlgorithm",
+                    EncryptionAlgorithm::SymmetricDefault.as_str(),
+                ),
         ])
     }
 
@@ -58,7 +61,8 @@ impl Operation for GenerateDataKey {
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let length = data_key_length(input.key_spec(), input.number_of_bytes)?;
         let (data_key, sealed) = new_data_key(call, &input.encryption_context, length).await?;
-        let (plaintext, ciphertext_for_recipient) = recipient::deliver(call, &data_key)?;
+        let (plaintext, ciphertext_for_recipient) =
+            recipient::encrypt_if_attested(call, &data_key)?;
         Ok(kms::GenerateDataKeyResponse {
             ciphertext_blob: Some(sealed.blob),
             plaintext,

@@ -11,7 +11,7 @@ use keystead_region::audit::Parameters;
 use keystead_types::{EncryptionAlgorithm, KeySpec, KeyUsage};
 
 use super::symmetric::{self, Ciphertext};
-use super::{Operation, StateRule, stored_key};
+use super::{Operation, StateRule, custom_store_key};
 use crate::call::Call;
 use crate::operations::cipher;
 use crate::recipient;
@@ -33,10 +33,13 @@ impl Operation for GenerateDataKeyPair {
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         Ok(vec![
-            Target::any_name(input.key_id(), "kms:GenerateDataKeyPair")
+            Target::key_or_alias(input.key_id(), "kms:GenerateDataKeyPair")
                 .context(&input.encryption_context)
-                .fact("kms:EncryptionAlgorithm", EncryptionAlgorithm::SymmetricDefault.as_str())
-                .fact("kms:DataKeyPairSpec", input.key_pair_spec().as_text()),
+                .condition(
+                    "kms:EncryptionAlgorithm",
+                    EncryptionAlgorithm::SymmetricDefault.as_str(),
+                )
+                .condition("kms:DataKeyPairSpec", input.key_pair_spec().as_text()),
         ])
     }
 
@@ -50,7 +53,7 @@ impl Operation for GenerateDataKeyPair {
     }
 
     fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
-        stored_key::reject_custom_key_store(call)?;
+        custom_store_key::reject_custom_key_store(call)?;
         cipher::check_key_supports(call.key(0)?, EncryptionAlgorithm::SymmetricDefault).map(|_| ())
     }
 
@@ -66,7 +69,7 @@ impl Operation for GenerateDataKeyPair {
         let spec = pair_spec(input.key_pair_spec())?;
         let (pair, sealed) = new_pair(call, &input.encryption_context, spec).await?;
         let (private_key_plaintext, ciphertext_for_recipient) =
-            recipient::deliver(call, &pair.private_key)?;
+            recipient::encrypt_if_attested(call, &pair.private_key)?;
         Ok(kms::GenerateDataKeyPairResponse {
             private_key_ciphertext_blob: Some(sealed.blob),
             private_key_plaintext,
@@ -89,7 +92,7 @@ impl Operation for GenerateDataKeyPair {
 
 /// Parses the key pair spec, and rejects one that is not supported for data key pairs.
 pub(super) fn pair_spec(spec: kms::DataKeyPairSpec) -> Result<KeySpec, Error> {
-    let spec = super::private_key::parse_name(spec.as_text())?;
+    let spec = super::key_material::parse_name(spec.as_text())?;
     if spec::of(spec).data_key_pair { Ok(spec) } else { Err(messages::unsupported_spec(spec)) }
 }
 
@@ -101,7 +104,7 @@ pub(super) async fn new_pair(
 ) -> Result<(DataKeyPair, Ciphertext), Error> {
     let generate = move || DataKeyPair::generate(spec);
     let pair = if spec::of(spec).slow {
-        call.region.generation.run(call.account(), generate).await?
+        call.region.key_generation_pool.run(call.account(), generate).await?
     } else {
         generate()
     };

@@ -7,7 +7,7 @@ use keystead_region::audit::Parameters;
 use keystead_types::{EncryptionAlgorithm, KeySpec, KeyUsage};
 
 use super::generate_data_key_pair::{new_pair, pair_spec};
-use super::{Operation, StateRule, stored_key, symmetric};
+use super::{Operation, StateRule, custom_store_key, symmetric};
 use crate::call::Call;
 use crate::operations::cipher;
 
@@ -24,10 +24,13 @@ impl Operation for GenerateDataKeyPairWithoutPlaintext {
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         Ok(vec![
-            Target::any_name(input.key_id(), "kms:GenerateDataKeyPairWithoutPlaintext")
+            Target::key_or_alias(input.key_id(), "kms:GenerateDataKeyPairWithoutPlaintext")
                 .context(&input.encryption_context)
-                .fact("kms:EncryptionAlgorithm", EncryptionAlgorithm::SymmetricDefault.as_str())
-                .fact("kms:DataKeyPairSpec", input.key_pair_spec().as_text()),
+                .condition(
+                    "kms:EncryptionAlgorithm",
+                    EncryptionAlgorithm::SymmetricDefault.as_str(),
+                )
+                .condition("kms:DataKeyPairSpec", input.key_pair_spec().as_text()),
         ])
     }
 
@@ -41,7 +44,7 @@ impl Operation for GenerateDataKeyPairWithoutPlaintext {
     }
 
     fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
-        stored_key::reject_custom_key_store(call)?;
+        custom_store_key::reject_custom_key_store(call)?;
         cipher::check_key_supports(call.key(0)?, EncryptionAlgorithm::SymmetricDefault).map(|_| ())
     }
 

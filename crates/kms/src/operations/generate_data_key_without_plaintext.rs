@@ -24,9 +24,12 @@ impl Operation for GenerateDataKeyWithoutPlaintext {
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         Ok(vec![
-            Target::any_name(input.key_id(), "kms:GenerateDataKeyWithoutPlaintext")
+            Target::key_or_alias(input.key_id(), "kms:GenerateDataKeyWithoutPlaintext")
                 .context(&input.encryption_context)
-                .fact("kms:EncryptionAlgorithm", EncryptionAlgorithm::SymmetricDefault.as_str()),
+                .condition(
+                    "kms:EncryptionAlgorithm",
+                    EncryptionAlgorithm::SymmetricDefault.as_str(),
+                ),
         ])
     }
 

@@ -8,7 +8,7 @@ use keystead_region::audit::Parameters;
 use keystead_state::Key;
 use keystead_types::{KeyUsage, MacAlgorithm};
 
-use super::{Operation, StateRule, private_key};
+use super::{Operation, StateRule, key_material};
 use crate::call::Call;
 
 pub struct GenerateMac;
@@ -25,7 +25,8 @@ impl Operation for GenerateMac {
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let algorithm = input.mac_algorithm().as_text();
         Ok(vec![
-            Target::any_name(input.key_id(), "kms:GenerateMac").fact("kms:MacAlgorithm", algorithm),
+            Target::key_or_alias(input.key_id(), "kms:GenerateMac")
+                .condition("kms:MacAlgorithm", algorithm),
         ])
     }
 
@@ -34,7 +35,7 @@ impl Operation for GenerateMac {
     }
 
     fn check_key_supports(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        algorithm_of(call.key(0)?, input.mac_algorithm()).map(|_| ())
+        supported_algorithm(call.key(0)?, input.mac_algorithm()).map(|_| ())
     }
 
     fn dry_run(input: &Self::Input) -> bool {
@@ -43,9 +44,9 @@ impl Operation for GenerateMac {
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        let algorithm = algorithm_of(key, input.mac_algorithm())?;
-        let material = private_key::material(call, key)?;
-        let mac = material.mac(algorithm, input.message()).map_err(private_key::to_api_error)?;
+        let algorithm = supported_algorithm(key, input.mac_algorithm())?;
+        let material = key_material::material(call, key)?;
+        let mac = material.mac(algorithm, input.message()).map_err(key_material::to_api_error)?;
         Ok(kms::GenerateMacResponse {
             mac: Some(mac.into()),
             mac_algorithm: input.mac_algorithm,
@@ -62,11 +63,11 @@ impl Operation for GenerateMac {
 }
 
 /// Returns the requested algorithm, if the key supports it.
-pub(super) fn algorithm_of(
+pub(super) fn supported_algorithm(
     key: &Key,
     algorithm: kms::MacAlgorithmSpec,
 ) -> Result<MacAlgorithm, Error> {
-    let algorithm = private_key::parse_name(algorithm.as_text())?;
+    let algorithm = key_material::parse_name(algorithm.as_text())?;
     match spec::of(key.spec).mac(algorithm) {
         Some(_) => Ok(algorithm),
         None => Err(messages::algorithm_incompatible(algorithm, key.spec)),

@@ -44,7 +44,7 @@ impl Operation for GenerateRandom {
             Some(id) => random = Box::pin(from_hsm(call, id, count)).await?,
             None => keystead_crypto::random::fill(&mut random).map_err(|_| messages::internal())?,
         }
-        let (plaintext, ciphertext_for_recipient) = recipient::deliver(call, &random)?;
+        let (plaintext, ciphertext_for_recipient) = recipient::encrypt_if_attested(call, &random)?;
         Ok(kms::GenerateRandomResponse { plaintext, ciphertext_for_recipient })
     }
 

@@ -26,7 +26,7 @@ impl Operation for GetKeyLastUsage {
     async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         // A new Region has no tracking start date until a node first reports key usage.
-        let known_since = call.view.uses_known_since().unwrap_or(call.time());
+        let known_since = call.view.usage_tracked_since().unwrap_or(call.time());
         Ok(kms::GetKeyLastUsageResponse {
             key_id: Some(call.key_arn(key).to_string()),
             // AWS returns an empty object for a key that was never used.
@@ -44,7 +44,7 @@ impl Operation for GetKeyLastUsage {
 fn usage(last: &KeyUse) -> kms::KeyLastUsageData {
     let operation = kms::KeyLastUsageTrackingOperation::from_text(last.operation.as_str());
     kms::KeyLastUsageData {
-        operation: convert::member(operation),
+        operation: convert::enum_number(operation),
         timestamp: Some(convert::timestamp(last.at)),
         cloud_trail_event_id: Some(last.event_id.to_string()),
         kms_request_id: Some(last.request_id.to_string()),
@@ -56,12 +56,12 @@ mod tests {
     use keystead_types::CryptographicOperation;
 
     use super::*;
-    use crate::registry::{Visit, visit_all};
+    use crate::registry::{OperationVisitor, visit_all};
 
     #[derive(Default)]
-    struct Using(Vec<&'static str>);
+    struct CryptographicOperations(Vec<&'static str>);
 
-    impl Visit for Using {
+    impl OperationVisitor for CryptographicOperations {
         fn visit<O: Operation>(&mut self) {
             self.0.extend(O::USAGE.map(|_| O::NAME));
         }
@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn all_cryptographic_operations_are_tracked_under_their_api_names() {
-        let mut using = Using::default();
+        let mut using = CryptographicOperations::default();
         visit_all(&mut using);
         let mut counted: Vec<_> =
             CryptographicOperation::ALL.iter().map(|operation| operation.as_str()).collect();

@@ -21,7 +21,9 @@ impl Operation for GetKeyPolicy {
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let name = input.policy_name.as_deref().unwrap_or(DEFAULT_POLICY_NAME);
-        Ok(vec![Target::id_or_arn(input.key_id(), "kms:GetKeyPolicy").fact("kms:PolicyName", name)])
+        Ok(vec![
+            Target::id_or_arn(input.key_id(), "kms:GetKeyPolicy").condition("kms:PolicyName", name),
+        ])
     }
 
     fn check(_: &Call<'_>, input: &Self::Input) -> Result<(), Error> {

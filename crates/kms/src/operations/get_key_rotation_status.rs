@@ -8,7 +8,7 @@ use keystead_region::convert;
 use keystead_state::{Key, MaterialState};
 use keystead_types::{KeyState, UnixMillis};
 
-use super::{Operation, stored_key};
+use super::{Operation, custom_store_key};
 use crate::call::Call;
 
 pub struct GetKeyRotationStatus;
@@ -25,7 +25,7 @@ impl Operation for GetKeyRotationStatus {
     }
 
     fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
-        stored_key::reject_custom_key_store(call)
+        custom_store_key::reject_custom_key_store(call)
     }
 
     async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {

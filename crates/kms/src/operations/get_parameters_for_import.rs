@@ -30,22 +30,22 @@ impl Operation for GetParametersForImport {
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         Ok(vec![
             Target::id_or_arn(input.key_id(), "kms:GetParametersForImport")
-                .fact("kms:WrappingAlgorithm", input.wrapping_algorithm().as_text())
-                .fact("kms:WrappingKeySpec", input.wrapping_key_spec().as_text()),
+                .condition("kms:WrappingAlgorithm", input.wrapping_algorithm().as_text())
+                .condition("kms:WrappingKeySpec", input.wrapping_key_spec().as_text()),
         ])
     }
 
     fn check_key_supports(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        wrapping(call.key(0)?, input).map(|_| ())
+        wrapping_parameters(call.key(0)?, input).map(|_| ())
     }
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        let (algorithm, spec) = wrapping(key, input)?;
+        let (algorithm, spec) = wrapping_parameters(key, input)?;
         let generate = move || WrappingKey::generate(spec);
-        let wrapping = call.region.generation.run(call.account(), generate).await?;
+        let wrapping = call.region.key_generation_pool.run(call.account(), generate).await?;
         let wrapping = wrapping.map_err(|_| messages::internal())?;
-        let expires = replicated_time(call).await.plus(import_token::LIFETIME);
+        let expires = replicated_time(call).await.plus(import_token::LIFETIME_MS);
         let token = ImportToken { algorithm, spec, expires, wrapping };
         Ok(kms::GetParametersForImportResponse {
             key_id: Some(call.key_arn(key).to_string()),
@@ -78,7 +78,7 @@ async fn replicated_time(call: &Call<'_>) -> UnixMillis {
 }
 
 /// Returns the requested wrapping algorithm and wrapping key spec, if they suit the key.
-fn wrapping(
+fn wrapping_parameters(
     key: &Key,
     input: &kms::GetParametersForImportRequest,
 ) -> Result<(WrappingAlgorithm, KeySpec), Error> {

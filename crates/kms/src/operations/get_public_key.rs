@@ -9,7 +9,7 @@ use keystead_region::audit::Parameters;
 use keystead_region::convert;
 
 use super::metadata::{Algorithms, customer_master_key_spec};
-use super::{Operation, StateRule, private_key};
+use super::{Operation, StateRule, key_material};
 use crate::call::Call;
 
 pub struct GetPublicKey;
@@ -24,7 +24,7 @@ impl Operation for GetPublicKey {
     const STATES: StateRule = StateRule::Usable;
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::any_name(input.key_id(), "kms:GetPublicKey")])
+        Ok(vec![Target::key_or_alias(input.key_id(), "kms:GetPublicKey")])
     }
 
     fn grant_tokens(input: &Self::Input) -> &[String] {
@@ -42,15 +42,15 @@ impl Operation for GetPublicKey {
 
     async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        let material = private_key::material(call, key)?;
+        let material = key_material::material(call, key)?;
         let public_key = material.public_key().ok_or_else(messages::internal)?;
         let algorithms = Algorithms::of(key);
         Ok(kms::GetPublicKeyResponse {
             key_id: Some(call.key_arn(key).to_string()),
             public_key: Some(Bytes::copy_from_slice(public_key.der())),
             customer_master_key_spec: customer_master_key_spec(key),
-            key_spec: convert::member(kms::KeySpec::from_text(key.spec.as_str())),
-            key_usage: convert::member(kms::KeyUsageType::from_text(key.usage.as_str())),
+            key_spec: convert::enum_number(kms::KeySpec::from_text(key.spec.as_str())),
+            key_usage: convert::enum_number(kms::KeyUsageType::from_text(key.usage.as_str())),
             encryption_algorithms: algorithms.encryption,
             signing_algorithms: algorithms.signing,
             key_agreement_algorithms: algorithms.agreement,

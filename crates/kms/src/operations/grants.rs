@@ -13,7 +13,7 @@ use crate::call::Call;
 /// Limits of a constraint: the number of pairs, and the characters in a value.
 const MAX_PAIRS: usize = 8;
 
-const MAX_VALUE: usize = 384;
+const MAX_VALUE_CHARS: usize = 384;
 
 /// Converts a grant to an entry of ListGrants or ListRetirableGrants.
 pub(super) fn entry(call: &Call<'_>, grant: &Grant) -> kms::GrantListEntry {
@@ -72,7 +72,7 @@ fn constraints_to_response(constraints: &GrantConstraints) -> Option<kms::GrantC
 }
 
 /// Returns the value of two mutually exclusive parameters. Fails if both are set.
-pub(super) fn one_of<'a>(
+pub(super) fn at_most_one_of<'a>(
     one: Option<&'a str>,
     other: Option<&'a str>,
     one_name: &str,
@@ -116,7 +116,7 @@ pub(super) fn check_constraints(
         if context.len() > MAX_PAIRS {
             return refused("A grant constraint can have at most 8 encryption context pairs.");
         }
-        if context.values().any(|value| value.chars().count() > MAX_VALUE) {
+        if context.values().any(|value| value.chars().count() > MAX_VALUE_CHARS) {
             return refused("A value in a grant constraint can have at most 384 characters.");
         }
     }

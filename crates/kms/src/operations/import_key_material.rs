@@ -30,9 +30,9 @@ impl Operation for ImportKeyMaterial {
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let mut target = Target::id_or_arn(input.key_id(), "kms:ImportKeyMaterial")
-            .fact("kms:ExpirationModel", expiration_model(input).as_text());
+            .condition("kms:ExpirationModel", expiration_model(input).as_text());
         if let Some(valid_to) = &input.valid_to {
-            target = target.fact("kms:ValidTo", valid_to.seconds.to_string());
+            target = target.condition("kms:ValidTo", valid_to.seconds.to_string());
         }
         Ok(vec![target])
     }
@@ -173,7 +173,7 @@ async fn unwrap_material(
             MaterialError::Unsupported(_) | MaterialError::Crypto(_) => messages::internal(),
         })
     };
-    call.region.private_keys.run(call.account(), work).await?
+    call.region.private_key_pool.run(call.account(), work).await?
 }
 
 /// Wraps the key material under the domain key, and returns the record to store.

@@ -3,7 +3,7 @@
 use keystead_api::kms::{UpdateCustomKeyStoreRequest as Changes, XksProxyConnectivityType};
 use keystead_api::{Error, ErrorCode};
 use keystead_region::audit::Parameters;
-use keystead_region::key_stores::{Fault, TrialReason, seal_secret};
+use keystead_region::key_stores::{AttemptReason, Fault, seal_secret};
 use keystead_state::proto::ProxyBackend;
 use keystead_state::{Backend, KeyStore};
 
@@ -11,25 +11,28 @@ use super::key_store::{self, invalid};
 use crate::call::Call;
 
 /// The maximum combined length of the endpoint and the path, in characters.
-const MAX_URI: usize = 128;
+const MAX_URI_LEN: usize = 128;
 
 pub(super) fn apply_changes(
     call: &Call<'_>,
     mut store: KeyStore,
     changes: &Changes,
 ) -> Result<KeyStore, Error> {
-    set(&mut store.name, changes.new_custom_key_store_name.as_ref());
+    set_if_given(&mut store.name, changes.new_custom_key_store_name.as_ref());
     let credential = changes.xks_proxy_authentication_credential.as_ref();
     let secret = match &mut store.backend {
         Backend::Hsm(hsm) => {
-            forbid("an AWS_CLOUDHSM key store", &proxy_members(changes))?;
-            forbid("an AWS_CLOUDHSM key store", &service_members(changes))?;
-            set(&mut hsm.cluster_id, changes.cloud_hsm_cluster_id.as_ref());
+            forbid("an AWS_CLOUDHSM key store", &proxy_parameters(changes))?;
+            forbid("an AWS_CLOUDHSM key store", &vpc_service_parameters(changes))?;
+            set_if_given(&mut hsm.cluster_id, changes.cloud_hsm_cluster_id.as_ref());
             changes.key_store_password.as_deref()
         }
         Backend::Proxy(proxy) => {
-            forbid("an external key store", &hsm_members(changes))?;
-            set(&mut proxy.access_key_id, credential.and_then(|new| new.access_key_id.as_ref()));
+            forbid("an external key store", &hsm_parameters(changes))?;
+            set_if_given(
+                &mut proxy.access_key_id,
+                credential.and_then(|new| new.access_key_id.as_ref()),
+            );
             change_address(proxy, changes)?;
             credential.map(|new| new.raw_secret_access_key())
         }
@@ -41,9 +44,9 @@ pub(super) fn apply_changes(
 }
 
 fn change_address(proxy: &mut ProxyBackend, changes: &Changes) -> Result<(), Error> {
-    set(&mut proxy.endpoint, changes.xks_proxy_uri_endpoint.as_ref());
-    set(&mut proxy.path, changes.xks_proxy_uri_path.as_ref());
-    if proxy.endpoint.len() + proxy.path.len() > MAX_URI {
+    set_if_given(&mut proxy.endpoint, changes.xks_proxy_uri_endpoint.as_ref());
+    set_if_given(&mut proxy.path, changes.xks_proxy_uri_path.as_ref());
+    if proxy.endpoint.len() + proxy.path.len() > MAX_URI_LEN {
         return Err(invalid("The endpoint and the path have more than 128 characters together."));
     }
     let is_public = match changes.xks_proxy_connectivity() {
@@ -52,31 +55,34 @@ fn change_address(proxy: &mut ProxyBackend, changes: &Changes) -> Result<(), Err
     };
     if is_public {
         (proxy.vpc_service, proxy.vpc_service_owner) = Default::default();
-        return forbid("a PUBLIC_ENDPOINT", &service_members(changes));
+        return forbid("a PUBLIC_ENDPOINT", &vpc_service_parameters(changes));
     }
-    set(&mut proxy.vpc_service, changes.xks_proxy_vpc_endpoint_service_name.as_ref());
-    set(&mut proxy.vpc_service_owner, changes.xks_proxy_vpc_endpoint_service_owner.as_ref());
+    set_if_given(&mut proxy.vpc_service, changes.xks_proxy_vpc_endpoint_service_name.as_ref());
+    set_if_given(
+        &mut proxy.vpc_service_owner,
+        changes.xks_proxy_vpc_endpoint_service_owner.as_ref(),
+    );
     let name = ("XksProxyVpcEndpointServiceName", !proxy.vpc_service.is_empty());
     require("a VPC_ENDPOINT_SERVICE", &[name])
 }
 
-fn set(setting: &mut String, given: Option<&String>) {
+fn set_if_given(setting: &mut String, given: Option<&String>) {
     if let Some(given) = given {
         setting.clone_from(given);
     }
 }
 
 /// A parameter's name, and whether the request sets it.
-type Member = (&'static str, bool);
+type ParameterPresence = (&'static str, bool);
 
-pub(super) fn hsm_members(changes: &Changes) -> [Member; 2] {
+pub(super) fn hsm_parameters(changes: &Changes) -> [ParameterPresence; 2] {
     [
         ("CloudHsmClusterId", changes.cloud_hsm_cluster_id.is_some()),
         ("KeyStorePassword", changes.key_store_password.is_some()),
     ]
 }
 
-pub(super) fn proxy_members(changes: &Changes) -> [Member; 4] {
+pub(super) fn proxy_parameters(changes: &Changes) -> [ParameterPresence; 4] {
     [
         ("XksProxyConnectivity", changes.xks_proxy_connectivity.is_some()),
         ("XksProxyUriEndpoint", changes.xks_proxy_uri_endpoint.is_some()),
@@ -85,19 +91,19 @@ pub(super) fn proxy_members(changes: &Changes) -> [Member; 4] {
     ]
 }
 
-fn service_members(changes: &Changes) -> [Member; 2] {
+fn vpc_service_parameters(changes: &Changes) -> [ParameterPresence; 2] {
     [
         ("XksProxyVpcEndpointServiceName", changes.xks_proxy_vpc_endpoint_service_name.is_some()),
         ("XksProxyVpcEndpointServiceOwner", changes.xks_proxy_vpc_endpoint_service_owner.is_some()),
     ]
 }
 
-pub(super) fn forbid(kind: &str, members: &[Member]) -> Result<(), Error> {
+pub(super) fn forbid(kind: &str, members: &[ParameterPresence]) -> Result<(), Error> {
     let given = members.iter().find(|(_, given)| *given);
     given.map_or(Ok(()), |(name, _)| Err(invalid(format!("{name} is not valid for {kind}."))))
 }
 
-pub(super) fn require(kind: &str, members: &[Member]) -> Result<(), Error> {
+pub(super) fn require(kind: &str, members: &[ParameterPresence]) -> Result<(), Error> {
     let missing = members.iter().find(|(_, given)| !given);
     missing.map_or(Ok(()), |(name, _)| Err(invalid(format!("{name} is required for {kind}."))))
 }
@@ -105,10 +111,11 @@ pub(super) fn require(kind: &str, members: &[Member]) -> Result<(), Error> {
 /// Tests new settings against the proxy or HSM. As in AWS, a password is only tested on connect.
 pub(super) async fn verify(call: &Call<'_>, store: &KeyStore) -> Result<(), Error> {
     let links = &call.region.key_stores;
-    let _trial = links.begin_trial(store.account).map_err(Fault::into_settings_error)?;
-    let trial = || links.trial(&call.view, store, call.region.keyring(), TrialReason::NewSettings);
+    let _trial = links.acquire_test_permit(store.account).map_err(Fault::into_settings_error)?;
+    let test_client =
+        || links.test_client(&call.view, store, call.region.keyring(), AttemptReason::NewSettings);
     let Backend::Hsm(backend) = &store.backend else {
-        let link = trial().await.map_err(Fault::into_settings_error)?;
+        let link = test_client().await.map_err(Fault::into_settings_error)?;
         return link
             .check(key_store::request_metadata(call))
             .await
@@ -117,7 +124,7 @@ pub(super) async fn verify(call: &Call<'_>, store: &KeyStore) -> Result<(), Erro
     let hsm = links.backends.hsm(store.account, backend).map_err(Fault::into_settings_error)?;
     let stores = call.view.key_stores();
     let before = stores.get(&store.id);
-    if before.is_none() && !hsm.accepts(&backend.trust_anchor) {
+    if before.is_none() && !hsm.accepts_trust_anchor(&backend.trust_anchor) {
         let text = "TrustAnchorCertificate is not the trust anchor of this HSM.";
         return Err(Error::new(ErrorCode::IncorrectTrustAnchorException, text));
     }
@@ -125,7 +132,7 @@ pub(super) async fn verify(call: &Call<'_>, store: &KeyStore) -> Result<(), Erro
     match stores.any_key(&store.id).filter(|_| moves) {
         // The new PKCS#11 token must hold the store's existing keys. Checking that needs a login.
         Some(key) => {
-            let link = trial().await.map_err(Fault::into_settings_error)?;
+            let link = test_client().await.map_err(Fault::into_settings_error)?;
             link.find_key(key).await.map_err(Fault::into_settings_error)
         }
         None => hsm.check_present(&store.id).await.map_err(Fault::into_settings_error),

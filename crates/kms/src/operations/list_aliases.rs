@@ -30,7 +30,7 @@ impl Operation for ListAliases {
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = input.key_id.as_deref().map(|key| own_key(call, key)).transpose()?;
         let argument = key.map(|key| key.to_string());
-        let list = call.list(Self::NAME, &[argument.as_deref()]);
+        let list = call.paginator(Self::NAME, &[argument.as_deref()]);
         let after: Option<AliasName> = list.after(input.marker.as_deref())?;
         let page = list.page(
             paging::limit(input.limit, 50, 100),
@@ -54,12 +54,12 @@ impl Operation for ListAliases {
 }
 
 /// An existing alias, or the predefined alias of an AWS managed key that does not exist yet.
-enum Listed<'a> {
+enum ListedAlias<'a> {
     Alias(&'a Alias),
     Predefined(AliasName),
 }
 
-impl Listed<'_> {
+impl ListedAlias<'_> {
     fn name(&self) -> &AliasName {
         match self {
             Self::Alias(alias) => &alias.name,
@@ -68,7 +68,7 @@ impl Listed<'_> {
     }
 }
 
-fn entry(call: &Call<'_>, listed: &Listed<'_>) -> kms::AliasListEntry {
+fn entry(call: &Call<'_>, listed: &ListedAlias<'_>) -> kms::AliasListEntry {
     let (region, account) = (call.region.name().clone(), call.account());
     let name = listed.name().clone();
     let named = kms::AliasListEntry {
@@ -77,8 +77,8 @@ fn entry(call: &Call<'_>, listed: &Listed<'_>) -> kms::AliasListEntry {
         ..Default::default()
     };
     match listed {
-        Listed::Predefined(_) => named,
-        Listed::Alias(alias) => kms::AliasListEntry {
+        ListedAlias::Predefined(_) => named,
+        ListedAlias::Alias(alias) => kms::AliasListEntry {
             target_key_id: Some(alias.target.to_string()),
             creation_date: Some(convert::timestamp(alias.created)),
             last_updated_date: Some(convert::timestamp(alias.updated)),
@@ -104,7 +104,7 @@ fn matching_aliases<'a>(
     call: &'a Call<'_>,
     key: Option<KeyId>,
     after: Option<&'a AliasName>,
-) -> Box<dyn Iterator<Item = Listed<'a>> + 'a> {
+) -> Box<dyn Iterator<Item = ListedAlias<'a>> + 'a> {
     let account = call.account();
     let is_later = move |name: &AliasName| after.is_none_or(|last| name > last);
     match key {
@@ -114,7 +114,7 @@ fn matching_aliases<'a>(
                 .aliases_to(key)
                 .filter(move |name| is_later(name))
                 .filter_map(move |name| call.view.alias(account, name))
-                .map(Listed::Alias),
+                .map(ListedAlias::Alias),
         ),
     }
 }
@@ -123,7 +123,7 @@ fn matching_aliases<'a>(
 fn with_predefined<'a>(
     call: &'a Call<'_>,
     after: Option<&'a AliasName>,
-) -> impl Iterator<Item = Listed<'a>> + 'a {
+) -> impl Iterator<Item = ListedAlias<'a>> + 'a {
     let account = call.account();
     let mut predefined = predefined_aliases()
         .filter(move |name| after.is_none_or(|last| name > last))
@@ -134,8 +134,8 @@ fn with_predefined<'a>(
         let is_next =
             |name: &AliasName, alias: Option<&&Alias>| alias.is_none_or(|alias| *name < alias.name);
         match predefined.next_if(|name| is_next(name, own.peek())) {
-            Some(name) => Some(Listed::Predefined(name)),
-            None => own.next().map(Listed::Alias),
+            Some(name) => Some(ListedAlias::Predefined(name)),
+            None => own.next().map(ListedAlias::Alias),
         }
     })
 }

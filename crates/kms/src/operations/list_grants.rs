@@ -28,7 +28,7 @@ impl Operation for ListGrants {
     }
 
     fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        list(call, input)?.after::<GrantId>(input.marker.as_deref())?;
+        paginator(call, input)?.after::<GrantId>(input.marker.as_deref())?;
         let Some(id) = &input.grant_id else { return Ok(()) };
         let key = call.key(0)?.id;
         let grant = id.parse().ok().and_then(|id| call.view.grant(&id));
@@ -39,7 +39,7 @@ impl Operation for ListGrants {
     }
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let list = list(call, input)?;
+        let list = paginator(call, input)?;
         let after: Option<GrantId> = list.after(input.marker.as_deref())?;
         let page = list.sized_page(
             paging::limit(input.limit, 50, 100),
@@ -67,11 +67,11 @@ impl Operation for ListGrants {
     }
 }
 
-fn list<'a>(call: &'a Call<'_>, input: &kms::ListGrantsRequest) -> Result<List<'a>, Error> {
+fn paginator<'a>(call: &'a Call<'_>, input: &kms::ListGrantsRequest) -> Result<List<'a>, Error> {
     let key = call.key(0)?.id.to_string();
     let filters = [&input.grant_id, &input.grantee_principal, &input.grantee_service_principal];
     let [id, grantee, service] = filters.map(Option::as_deref);
-    Ok(call.list(ListGrants::NAME, &[Some(&key), id, grantee, service]))
+    Ok(call.paginator(ListGrants::NAME, &[Some(&key), id, grantee, service]))
 }
 
 /// Returns whether a grant matches the request's filters. Users match by their current names.

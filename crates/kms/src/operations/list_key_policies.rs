@@ -25,7 +25,7 @@ impl Operation for ListKeyPolicies {
 
     fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
         // There is never a second page, so no marker is valid.
-        let list = call.list(Self::NAME, &[Some(&call.key(0)?.id.to_string())]);
+        let list = call.paginator(Self::NAME, &[Some(&call.key(0)?.id.to_string())]);
         list.after::<String>(input.marker.as_deref()).map(|_| ())
     }
 

@@ -26,8 +26,8 @@ impl Operation for ListKeyRotations {
     }
 
     fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        let list = list(call, input)?;
-        start(&list, call.key(0)?, input).map(|_| ())
+        let list = paginator(call, input)?;
+        page_start(&list, call.key(0)?, input).map(|_| ())
     }
 
     fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
@@ -42,11 +42,11 @@ impl Operation for ListKeyRotations {
         let key = call.key(0)?;
         let all = input.include_key_material() == kms::IncludeKeyMaterial::AllKeyMaterial
             && key.stored.is_none();
-        let list = list(call, input)?;
-        let later = key.materials.iter().skip(start(&list, key, input)?);
+        let list = paginator(call, input)?;
+        let later = key.materials.iter().skip(page_start(&list, key, input)?);
         let page = list.page(
             paging::limit(input.limit, 100, 1000),
-            later.filter(|material| all || is_rotated_to(material)),
+            later.filter(|material| all || is_rotation_complete(material)),
             |material| material.id.to_string(),
             |material| entry(key, material),
         )?;
@@ -69,19 +69,26 @@ impl Operation for ListKeyRotations {
     }
 }
 
-fn list<'a>(call: &'a Call<'_>, input: &kms::ListKeyRotationsRequest) -> Result<List<'a>, Error> {
+fn paginator<'a>(
+    call: &'a Call<'_>,
+    input: &kms::ListKeyRotationsRequest,
+) -> Result<List<'a>, Error> {
     let key = call.key(0)?.id.to_string();
     let which = input.include_key_material.map(|_| input.include_key_material().as_text());
-    Ok(call.list(ListKeyRotations::NAME, &[Some(&key), which]))
+    Ok(call.paginator(ListKeyRotations::NAME, &[Some(&key), which]))
 }
 
 /// Returns whether the rotation to this material is complete, including on all replicas.
-fn is_rotated_to(material: &Material) -> bool {
+fn is_rotation_complete(material: &Material) -> bool {
     material.rotation.is_some() && material.state != MaterialState::Spreading
 }
 
 /// Returns the index of the first key material on the page.
-fn start(list: &List<'_>, key: &Key, input: &kms::ListKeyRotationsRequest) -> Result<usize, Error> {
+fn page_start(
+    list: &List<'_>,
+    key: &Key,
+    input: &kms::ListKeyRotationsRequest,
+) -> Result<usize, Error> {
     let after: Option<MaterialId> = list.after(input.marker.as_deref())?;
     let Some(after) = after else { return Ok(0) };
     let at = key.materials.iter().position(|material| material.id == after);
@@ -111,11 +118,14 @@ fn entry(key: &Key, material: &Material) -> kms::RotationsListEntry {
         rotation_type: material.rotation.map(|rotation| kind(rotation.on_demand).into()),
         ..Default::default()
     };
-    if key.origin == Origin::External { imported(entry, material) } else { entry }
+    if key.origin == Origin::External { with_import_fields(entry, material) } else { entry }
 }
 
 /// Adds the fields that only imported key material has.
-fn imported(entry: kms::RotationsListEntry, material: &Material) -> kms::RotationsListEntry {
+fn with_import_fields(
+    entry: kms::RotationsListEntry,
+    material: &Material,
+) -> kms::RotationsListEntry {
     use kms::ExpirationModelType::{KeyMaterialDoesNotExpire, KeyMaterialExpires};
     let is_present = material.is_present();
     let import =

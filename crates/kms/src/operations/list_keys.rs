@@ -24,11 +24,11 @@ impl Operation for ListKeys {
     }
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let list = call.list(Self::NAME, &[]);
+        let list = call.paginator(Self::NAME, &[]);
         let after: Option<KeyId> = list.after(input.marker.as_deref())?;
         let page = list.page(
             paging::limit(input.limit, 100, 1000),
-            call.view.keys_of(call.account(), after).filter(|_| wants_own(input)),
+            call.view.keys_of(call.account(), after).filter(|_| includes_own_keys(input)),
             |key| key.id.to_string(),
             |key| {
                 let region = call.region.name().clone();
@@ -52,7 +52,7 @@ impl Operation for ListKeys {
 }
 
 /// Returns whether the request includes the account's own keys. Keys of others are never listed.
-fn wants_own(input: &kms::ListKeysRequest) -> bool {
+fn includes_own_keys(input: &kms::ListKeysRequest) -> bool {
     let owners = &input.resource_owners;
     owners.is_empty() || owners.contains(&kms::ResourceOwnerType::Self_.into())
 }

@@ -26,7 +26,7 @@ impl Operation for ListResourceTags {
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        let list = call.list(Self::NAME, &[Some(&key.id.to_string())]);
+        let list = call.paginator(Self::NAME, &[Some(&key.id.to_string())]);
         let after: Option<String> = list.after(input.marker.as_deref())?;
         let start = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
         let page = list.page(

@@ -21,21 +21,22 @@ impl Operation for ListRetirableGrants {
     const RECORDS_RESOURCES: bool = false;
 
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::retiring(retiring(input)?, "kms:ListRetirableGrants")])
+        Ok(vec![Target::retiring_principal(retiring_principal(input)?, "kms:ListRetirableGrants")])
     }
 
     fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        list(call, input).after::<GrantId>(input.marker.as_deref()).map(|_| ())
+        paginator(call, input).after::<GrantId>(input.marker.as_deref()).map(|_| ())
     }
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let list = list(call, input);
+        let list = paginator(call, input);
         let after: Option<GrantId> = list.after(input.marker.as_deref())?;
         let (account, service) = (call.account(), call.caller.principal.service());
         let itself =
             service.is_some_and(|name| name.as_str() == input.retiring_service_principal());
         let all = input.retiring_principal.is_some() || itself;
-        let retiring = grants::principal(retiring(input)?, input.retiring_principal.is_none())?;
+        let retiring =
+            grants::principal(retiring_principal(input)?, input.retiring_principal.is_none())?;
         // Grants store users and roles by unique id. An unknown principal matches no grant.
         let id = retiring.parse().ok().and_then(|arn| call.view.unique_id(&arn));
         let page = list.sized_page(
@@ -63,15 +64,15 @@ impl Operation for ListRetirableGrants {
     }
 }
 
-fn list<'a>(call: &'a Call<'_>, input: &kms::ListRetirableGrantsRequest) -> List<'a> {
+fn paginator<'a>(call: &'a Call<'_>, input: &kms::ListRetirableGrantsRequest) -> List<'a> {
     let (principal, service) = (&input.retiring_principal, &input.retiring_service_principal);
     let arguments = [principal.as_deref(), service.as_deref()];
-    call.list(ListRetirableGrants::NAME, &arguments)
+    call.paginator(ListRetirableGrants::NAME, &arguments)
 }
 
 /// Returns the retiring principal or retiring service principal that the request names.
-fn retiring(input: &kms::ListRetirableGrantsRequest) -> Result<&str, Error> {
-    grants::one_of(
+fn retiring_principal(input: &kms::ListRetirableGrantsRequest) -> Result<&str, Error> {
+    grants::at_most_one_of(
         input.retiring_principal.as_deref(),
         input.retiring_service_principal.as_deref(),
         "RetiringPrincipal",

@@ -17,13 +17,13 @@ pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyM
         creation_date: Some(convert::timestamp(key.created)),
         enabled: Some(key.state == KeyState::Enabled),
         description: Some(key.description.to_string()),
-        key_usage: convert::member(kms::KeyUsageType::from_text(key.usage.as_str())),
-        key_state: convert::member(kms::KeyState::from_text(key.state.as_str())),
+        key_usage: convert::enum_number(kms::KeyUsageType::from_text(key.usage.as_str())),
+        key_state: convert::enum_number(kms::KeyState::from_text(key.state.as_str())),
         deletion_date: key.deletion.map(convert::timestamp),
-        origin: convert::member(kms::OriginType::from_text(key.origin.as_str())),
-        key_manager: convert::member(kms::KeyManagerType::from_text(key.manager.as_str())),
+        origin: convert::enum_number(kms::OriginType::from_text(key.origin.as_str())),
+        key_manager: convert::enum_number(kms::KeyManagerType::from_text(key.manager.as_str())),
         customer_master_key_spec: customer_master_key_spec(key),
-        key_spec: convert::member(kms::KeySpec::from_text(key.spec.as_str())),
+        key_spec: convert::enum_number(kms::KeySpec::from_text(key.spec.as_str())),
         encryption_algorithms: algorithms.encryption,
         signing_algorithms: algorithms.signing,
         mac_algorithms: algorithms.mac,
@@ -31,7 +31,7 @@ pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyM
         encapsulation_algorithms: algorithms.encapsulation,
         multi_region: Some(key.id.multi_region()),
         current_key_material_id: material_id(key),
-        expiration_model: convert::member(expiration_model(key)),
+        expiration_model: convert::enum_number(expiration_model(key)),
         valid_to: expiry(key).map(convert::timestamp),
         multi_region_configuration: multi_region(key),
         pending_deletion_window_in_days: pending_window(key),
@@ -48,7 +48,7 @@ pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyM
 
 /// Lists the primary and the replicas of a multi-Region key.
 fn multi_region(key: &Key) -> Option<kms::MultiRegionConfiguration> {
-    let relatives = key.multi_region.as_deref()?;
+    let related_keys = key.multi_region.as_deref()?;
     let relative = |region: &Region| {
         let arn = KeyArn { region: region.clone(), account: key.account, id: key.id };
         kms::MultiRegionKey { arn: Some(arn.to_string()), region: Some(region.to_string()) }
@@ -59,8 +59,8 @@ fn multi_region(key: &Key) -> Option<kms::MultiRegionConfiguration> {
     };
     Some(kms::MultiRegionConfiguration {
         multi_region_key_type: Some(kind.into()),
-        primary_key: Some(relative(&relatives.primary)),
-        replica_keys: relatives.replicas.iter().map(|one| relative(&one.region)).collect(),
+        primary_key: Some(relative(&related_keys.primary)),
+        replica_keys: related_keys.replicas.iter().map(|one| relative(&one.region)).collect(),
     })
 }
 
@@ -72,7 +72,7 @@ fn pending_window(key: &Key) -> Option<i32> {
 
 /// Returns the deprecated form of the key spec, which does not exist for newer specs.
 pub(super) fn customer_master_key_spec(key: &Key) -> Option<i32> {
-    convert::member(kms::CustomerMasterKeySpec::from_text(key.spec.as_str()))
+    convert::enum_number(kms::CustomerMasterKeySpec::from_text(key.spec.as_str()))
 }
 
 /// Returns the expiration model of an imported key; `None` while any key material is missing.
@@ -113,28 +113,29 @@ impl Algorithms {
         let names = names.unwrap_or_default();
         match key.usage {
             KeyUsage::EncryptDecrypt => Self {
-                encryption: numbers(&names, kms::EncryptionAlgorithmSpec::from_text),
+                encryption: enum_values(&names, kms::EncryptionAlgorithmSpec::from_text),
                 ..Self::default()
             },
             KeyUsage::SignVerify => Self {
-                signing: numbers(&names, kms::SigningAlgorithmSpec::from_text),
+                signing: enum_values(&names, kms::SigningAlgorithmSpec::from_text),
                 ..Self::default()
             },
-            KeyUsage::GenerateVerifyMac => {
-                Self { mac: numbers(&names, kms::MacAlgorithmSpec::from_text), ..Self::default() }
-            }
+            KeyUsage::GenerateVerifyMac => Self {
+                mac: enum_values(&names, kms::MacAlgorithmSpec::from_text),
+                ..Self::default()
+            },
             KeyUsage::KeyAgreement => Self {
-                agreement: numbers(&names, kms::KeyAgreementAlgorithmSpec::from_text),
+                agreement: enum_values(&names, kms::KeyAgreementAlgorithmSpec::from_text),
                 ..Self::default()
             },
             KeyUsage::EncapsulateDecapsulate => Self {
-                encapsulation: numbers(&names, kms::EncapsulationAlgorithmSpec::from_text),
+                encapsulation: enum_values(&names, kms::EncapsulationAlgorithmSpec::from_text),
                 ..Self::default()
             },
         }
     }
 }
 
-fn numbers<E: Into<i32>>(names: &[&str], member: impl Fn(&str) -> Option<E>) -> Vec<i32> {
+fn enum_values<E: Into<i32>>(names: &[&str], member: impl Fn(&str) -> Option<E>) -> Vec<i32> {
     names.iter().filter_map(|name| member(name)).map(Into::into).collect()
 }

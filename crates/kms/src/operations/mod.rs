@@ -7,6 +7,7 @@ pub mod create_alias;
 pub mod create_custom_key_store;
 pub mod create_grant;
 pub mod create_key;
+pub mod custom_store_key;
 pub mod decapsulate;
 pub mod decrypt;
 pub mod delete_alias;
@@ -36,6 +37,7 @@ pub mod get_parameters_for_import;
 pub mod get_public_key;
 pub mod grants;
 pub mod import_key_material;
+pub mod key_material;
 pub mod key_state;
 pub mod key_store;
 pub mod key_store_settings;
@@ -47,7 +49,6 @@ pub mod list_keys;
 pub mod list_resource_tags;
 pub mod list_retirable_grants;
 pub mod metadata;
-pub mod private_key;
 pub mod put_key_policy;
 pub mod re_encrypt;
 pub mod replicate_key;
@@ -58,7 +59,6 @@ pub mod rotation;
 pub mod schedule_key_deletion;
 pub mod sign;
 pub mod signing;
-pub mod stored_key;
 pub mod symmetric;
 pub mod tag_resource;
 pub mod tags;
@@ -110,7 +110,7 @@ pub trait Operation: Send + Sync + Sized + 'static {
     /// Whether AWS returns an empty body on success.
     const EMPTY_REPLY: bool = false;
     /// Whether the operation publishes or withdraws a key when used on a JWKS alias.
-    const PUBLISHING: Publishing = Publishing::Nothing;
+    const PUBLISHING: Publishing = Publishing::NoEffect;
 
     /// Returns the attested recipient, if the request names one.
     fn recipient(_input: &Self::Input) -> Option<&kms::RecipientInfo> {
@@ -121,7 +121,7 @@ pub trait Operation: Send + Sync + Sized + 'static {
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error>;
 
     /// Adds condition keys that depend on several resources, such as `kms:ReEncryptOnSameKey`.
-    fn add_shared_facts(_resources: &mut [Resource<'_>]) {}
+    fn add_cross_resource_conditions(_resources: &mut [Resource<'_>]) {}
 
     /// Returns the grant tokens of the request. Grants take effect at once in Keystead, so tokens
     /// are only checked for validity.

@@ -1,6 +1,6 @@
 //! PutKeyPolicy: replaces the key policy.
 
-use keystead_access::conditions::KeyFacts;
+use keystead_access::conditions::KeyProperties;
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
 use keystead_api::{Error, kms, messages};
@@ -28,7 +28,7 @@ impl Operation for PutKeyPolicy {
         let bypass = input.bypass_policy_lockout_safety_check;
         Ok(vec![
             Target::id_or_arn(input.key_id(), "kms:PutKeyPolicy")
-                .fact("kms:PolicyName", name)
+                .condition("kms:PolicyName", name)
                 .flag("kms:BypassPolicyLockoutSafetyCheck", bypass),
         ])
     }
@@ -42,7 +42,7 @@ impl Operation for PutKeyPolicy {
         let key = call.key(0)?;
         let checked = !input.bypass_policy_lockout_safety_check();
         let lockout_check =
-            checked.then(|| call.lockout_check(&KeyFacts::from(&**key), key.account));
+            checked.then(|| call.lockout_check(&KeyProperties::from(&**key), key.account));
         let command = proto::PutKeyPolicy {
             key: Some(key.id.into()),
             policy: input.policy().to_owned(),

@@ -31,21 +31,21 @@ impl Operation for ReEncrypt {
         Ok(vec![
             Target::ciphertext(blob, source, "sourceKeyId", "kms:ReEncryptFrom")?
                 .context(&input.source_encryption_context)
-                .fact("kms:EncryptionAlgorithm", algorithm.as_str()),
-            Target::any_name(input.destination_key_id(), "kms:ReEncryptTo")
+                .condition("kms:EncryptionAlgorithm", algorithm.as_str()),
+            Target::key_or_alias(input.destination_key_id(), "kms:ReEncryptTo")
                 .context(&input.destination_encryption_context)
-                .fact(
+                .condition(
                     "kms:EncryptionAlgorithm",
                     cipher::audit_name(input.destination_encryption_algorithm()),
                 ),
         ])
     }
 
-    fn add_shared_facts(resources: &mut [Resource<'_>]) {
+    fn add_cross_resource_conditions(resources: &mut [Resource<'_>]) {
         let keys: Vec<_> = resources.iter().filter_map(Resource::key).map(|key| key.id).collect();
         let same = matches!(keys.as_slice(), [source, destination] if source == destination);
         for resource in resources {
-            resource.facts.add_flag("kms:ReEncryptOnSameKey", Some(same));
+            resource.condition_values.add_flag("kms:ReEncryptOnSameKey", Some(same));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use keystead_access::conditions::KeyFacts;
+use keystead_access::conditions::KeyProperties;
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
 use keystead_access::resource::Resource;
@@ -40,13 +40,13 @@ impl Operation for ReplicateKey {
             let bypass = input.bypass_policy_lockout_safety_check;
             Target::account(action)
                 .in_region(input.replica_region())
-                .fact("kms:ReplicaRegion", input.replica_region())
+                .condition("kms:ReplicaRegion", input.replica_region())
                 .flag("kms:BypassPolicyLockoutSafetyCheck", bypass)
                 .tags(&input.tags)
         };
         let mut targets = vec![
             Target::id_or_arn(input.key_id(), "kms:ReplicateKey")
-                .fact("kms:ReplicaRegion", input.replica_region()),
+                .condition("kms:ReplicaRegion", input.replica_region()),
             described("kms:CreateKey"),
         ];
         if !input.tags.is_empty() {
@@ -55,19 +55,19 @@ impl Operation for ReplicateKey {
         Ok(targets)
     }
 
-    fn add_shared_facts(resources: &mut [Resource<'_>]) {
+    fn add_cross_resource_conditions(resources: &mut [Resource<'_>]) {
         let Some(key) = resources.iter().find_map(Resource::key).cloned() else { return };
         for resource in resources.iter_mut().filter(|resource| resource.key().is_none()) {
-            let facts = &mut resource.facts;
+            let condition_values = &mut resource.condition_values;
             for name in ["kms:KeySpec", "kms:CustomerMasterKeySpec"] {
-                facts.add(name, key.spec.as_str());
+                condition_values.add(name, key.spec.as_str());
             }
             for name in ["kms:KeyUsage", "kms:CustomerMasterKeyUsage"] {
-                facts.add(name, key.usage.as_str());
+                condition_values.add(name, key.usage.as_str());
             }
-            facts.add("kms:KeyOrigin", key.origin.as_str());
-            facts.add_flag("kms:MultiRegion", Some(true));
-            facts.add("kms:MultiRegionKeyType", "REPLICA");
+            condition_values.add("kms:KeyOrigin", key.origin.as_str());
+            condition_values.add_flag("kms:MultiRegion", Some(true));
+            condition_values.add("kms:MultiRegionKeyType", "REPLICA");
         }
     }
 
@@ -94,11 +94,11 @@ impl Operation for ReplicateKey {
             policy: policy(key, input),
             tags: tags::to_map(call, &input.tags)?,
             lockout_check: checked
-                .then(|| call.lockout_check(&KeyFacts::from(&**key), key.account)),
+                .then(|| call.lockout_check(&KeyProperties::from(&**key), key.account)),
         };
         propose::commit(call, command).await?;
         wait_for_replica(call, input).await?;
-        Ok(reply(call, input)?)
+        Ok(build_response(call, input)?)
     }
 
     fn replay_response(
@@ -106,7 +106,9 @@ impl Operation for ReplicateKey {
         input: &Self::Input,
         first: &outcome::Result,
     ) -> Option<Self::Output> {
-        matches!(first, outcome::Result::Done(_)).then(|| reply(call, input).ok()).flatten()
+        matches!(first, outcome::Result::Done(_))
+            .then(|| build_response(call, input).ok())
+            .flatten()
     }
 
     fn audit_parameters(input: &Self::Input) -> Parameters {
@@ -141,36 +143,36 @@ async fn wait_for_replica(call: &Call<'_>, input: &kms::ReplicateKeyRequest) -> 
     let until = Instant::now() + REPLICA_TIMEOUT;
     while Instant::now() < until {
         let view = call.region.view();
-        let relatives = view.key(&id).and_then(|key| key.multi_region.as_deref());
-        let replica = relatives.and_then(|relatives| {
-            let mut replicas = relatives.replicas.iter();
+        let related_keys = view.key(&id).and_then(|key| key.multi_region.as_deref());
+        let replica = related_keys.and_then(|related_keys| {
+            let mut replicas = related_keys.replicas.iter();
             replicas.find(|replica| replica.region.as_str() == input.replica_region())
         });
         match replica {
             Some(replica) if replica.is_creating() => tokio::time::sleep(POLL_INTERVAL).await,
             Some(_) => return Ok(()),
-            None => return Err(refusal(relatives, input.replica_region())),
+            None => return Err(replica_rejection(related_keys, input.replica_region())),
         }
     }
     Ok(())
 }
 
-fn refusal(relatives: Option<&MultiRegion>, region: &str) -> Error {
-    let mut offers = relatives.iter().flat_map(|relatives| &relatives.refused);
+fn replica_rejection(related_keys: Option<&MultiRegion>, region: &str) -> Error {
+    let mut offers = related_keys.iter().flat_map(|related_keys| &related_keys.refused);
     let offer = offers.find(|offer| offer.region.as_str() == region);
     messages::replica_refused(region, offer.map_or(Reason::Unspecified, |offer| offer.reason))
 }
 
 /// Builds the response, which shows the replica in its initial state.
-fn reply(
+fn build_response(
     call: &Call<'_>,
     input: &kms::ReplicateKeyRequest,
 ) -> Result<kms::ReplicateKeyResponse, Error> {
     let primary = call.key(0)?;
     let region: Region = input.replica_region().parse().map_err(|_| messages::internal())?;
-    let relatives = primary.as_primary().ok_or_else(messages::internal)?;
-    let mut replicas = relatives.replicas.clone();
-    if relatives.replica(&region).is_none() {
+    let related_keys = primary.as_primary().ok_or_else(messages::internal)?;
+    let mut replicas = related_keys.replicas.clone();
+    if related_keys.replica(&region).is_none() {
         let since = Revision::default();
         replicas.push(Replica::offered(region.clone(), since));
     }
@@ -182,7 +184,7 @@ fn reply(
         current_material: None,
         materials: Box::default(),
         deletion: None,
-        multi_region: Some(Box::new(MultiRegion { replicas, since, ..relatives.clone() })),
+        multi_region: Some(Box::new(MultiRegion { replicas, since, ..related_keys.clone() })),
         ..Key::clone(primary)
     };
     Ok(kms::ReplicateKeyResponse {

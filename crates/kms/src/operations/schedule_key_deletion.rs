@@ -20,7 +20,7 @@ const WINDOW_DAYS: std::ops::RangeInclusive<i32> = 7..=30;
 const DEFAULT_WINDOW_DAYS: i32 = 30;
 
 /// Scheduling the deletion of a key that was used within this time adds an audit warning.
-const RECENT_MS: u64 = 30 * UnixMillis::DAY;
+const RECENT_USE_MS: u64 = 30 * UnixMillis::DAY;
 
 impl Operation for ScheduleKeyDeletion {
     type Input = kms::ScheduleKeyDeletionRequest;
@@ -34,7 +34,7 @@ impl Operation for ScheduleKeyDeletion {
         let days = window_days(input).to_string();
         Ok(vec![
             Target::id_or_arn(input.key_id(), "kms:ScheduleKeyDeletion")
-                .fact("kms:ScheduleKeyDeletionPendingWindowInDays", days),
+                .condition("kms:ScheduleKeyDeletionPendingWindowInDays", days),
         ])
     }
 
@@ -77,7 +77,7 @@ impl Operation for ScheduleKeyDeletion {
 
     fn audit_warning(call: &Call<'_>) -> Option<String> {
         let last = call.last_use(call.key(0).ok()?)?;
-        let recent = last.at.plus(RECENT_MS) > call.time();
+        let recent = last.at.plus(RECENT_USE_MS) > call.time();
         let (at, operation) = (last.at, last.operation);
         recent.then(|| format!("The key was used in the last 30 days: at {at} by {operation}."))
     }

@@ -8,7 +8,7 @@ use keystead_region::audit::Parameters;
 use keystead_types::KeyUsage;
 
 use super::signing::{self, Scheme};
-use super::{Operation, StateRule, private_key};
+use super::{Operation, StateRule, key_material};
 use crate::call::Call;
 
 pub struct Sign;
@@ -25,9 +25,9 @@ impl Operation for Sign {
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let algorithm = input.signing_algorithm().as_text();
         Ok(vec![
-            Target::any_name(input.key_id(), "kms:Sign")
-                .fact("kms:SigningAlgorithm", algorithm)
-                .fact("kms:MessageType", signing::message_type(input.message_type())),
+            Target::key_or_alias(input.key_id(), "kms:Sign")
+                .condition("kms:SigningAlgorithm", algorithm)
+                .condition("kms:MessageType", signing::message_type(input.message_type())),
         ])
     }
 
@@ -48,7 +48,7 @@ impl Operation for Sign {
         let Scheme { algorithm, message_type } = scheme(input)?;
         let message = input.message.clone().unwrap_or_default();
         let sign = move |material: &KeyMaterial| material.sign(algorithm, message_type, &message);
-        let signature = private_key::with_material(call, key, sign).await?;
+        let signature = key_material::with_material(call, key, sign).await?;
         Ok(kms::SignResponse {
             key_id: Some(call.key_arn(key).to_string()),
             signature: Some(signature.into()),

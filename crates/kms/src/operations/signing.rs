@@ -6,7 +6,7 @@ use keystead_region::audit::Parameters;
 use keystead_state::Key;
 use keystead_types::{MessageType, SigningAlgorithm};
 
-use super::private_key::parse_name;
+use super::key_material::parse_name;
 
 /// A signing algorithm and a message type.
 #[derive(Clone, Copy)]
@@ -38,7 +38,9 @@ impl Scheme {
             .message(message_type)
             .ok_or_else(|| messages::message_type_not_supported(algorithm, message_type))?;
         match taken.length {
-            Some(length) if length != message.len() => Err(messages::digest_length(algorithm)),
+            Some(length) if length != message.len() => {
+                Err(messages::invalid_digest_length(algorithm))
+            }
             _ => Ok(()),
         }
     }

@@ -9,7 +9,7 @@ use keystead_crypto::context::CanonicalContext;
 use keystead_state::Key;
 use zeroize::Zeroizing;
 
-use super::stored_key;
+use super::custom_store_key;
 use crate::call::Call;
 
 /// A new ciphertext, with the id of the key material that encrypted it.
@@ -38,7 +38,7 @@ pub(super) async fn encrypt(
     if key.stored.is_some() {
         // Box this large future, so that it does not enlarge the future of every request.
         let encrypting =
-            stored_key::encrypt(call, key, (&record.id, &material), &context, plaintext);
+            custom_store_key::encrypt(call, key, (&record.id, &material), &context, plaintext);
         return Ok(Ciphertext { blob: Box::pin(encrypting).await?.into(), material_id: None });
     }
     let blob = blob::encrypt(&material, &key.id, &record.id, &context, plaintext)
@@ -62,7 +62,7 @@ pub(super) async fn decrypt(
     let record = key.material_by_prefix(parsed.material_id_prefix()).ok_or_else(invalid)?;
     let material = call.region.material(&call.view, key, record)?;
     if key.stored.is_some() {
-        let decrypting = stored_key::decrypt(call, key, &material, &context, ciphertext);
+        let decrypting = custom_store_key::decrypt(call, key, &material, &context, ciphertext);
         return Ok((Box::pin(decrypting).await?, None));
     }
     let plaintext = blob::decrypt(&material, &parsed, &context).map_err(|_| invalid())?;

@@ -17,7 +17,7 @@ pub(super) fn to_map(
     for tag in tags {
         reject_reserved(tag.tag_key())?;
         if ![tag.tag_key(), tag.tag_value()].iter().all(|text| text.chars().all(is_allowed)) {
-            return Err(messages::tags_characters());
+            return Err(messages::invalid_tag_characters());
         }
         if map.insert(tag.tag_key().to_owned(), tag.tag_value().to_owned()).is_some() {
             return Err(messages::tags_duplicate());
@@ -41,7 +41,8 @@ pub(super) fn reject_reserved(name: &str) -> Result<(), Error> {
 /// Converts tags for the audit record, hiding the tag that holds key material.
 pub(super) fn audit_parameters(tags: &[kms::Tag]) -> Vec<Value> {
     let recorded = |tag: &kms::Tag| {
-        let value = if tag.tag_key() == fixed_key::MATERIAL { "(hidden)" } else { tag.tag_value() };
+        let value =
+            if tag.tag_key() == fixed_key::MATERIAL_TAG { "(hidden)" } else { tag.tag_value() };
         json!({ "tagKey": tag.tag_key(), "tagValue": value })
     };
     tags.iter().map(recorded).collect()

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use keystead_access::authorise::Authoriser;
+use keystead_access::condition_values::ConditionValues;
 use keystead_access::conditions::{ConditionContext, RequestSource};
-use keystead_access::facts::Facts;
 use keystead_access::pipeline::Failure;
 use keystead_access::resolve::Target;
 use keystead_access::resource::{RequestedName, ResolvedTarget, Resource};
@@ -35,7 +35,7 @@ impl Operation for UpdatePrimaryRegion {
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         Ok(vec![
             Target::id_or_arn(input.key_id(), ACTION)
-                .fact("kms:PrimaryRegion", input.primary_region()),
+                .condition("kms:PrimaryRegion", input.primary_region()),
         ])
     }
 
@@ -79,8 +79,8 @@ fn needs_replica_check(key: &Key, region: &Region) -> bool {
 /// Fetches the replica from its Region, and checks that its state and key policy allow the request.
 async fn check_new_primary(call: &Call<'_>, key: &Key, region: &Region) -> Result<(), Error> {
     let Some(peer) = call.view.region_peer(region) else { return Ok(()) };
-    let standing = match call.region.describe_replica(&call.view, peer, key.id).await {
-        Ok(Some(standing)) => standing,
+    let details = match call.region.describe_replica(&call.view, peer, key.id).await {
+        Ok(Some(details)) => details,
         // The peer is too old for this query, so only the state machine validates the request.
         Ok(None) => return Ok(()),
         Err(error) => {
@@ -89,8 +89,8 @@ async fn check_new_primary(call: &Call<'_>, key: &Key, region: &Region) -> Resul
         }
     };
     let arn = KeyArn { region: region.clone(), account: key.account, id: key.id };
-    authorise(call, key, &arn, &standing)?;
-    key_state::check(UpdatePrimaryRegion::STATES, key.origin, standing.state, &arn)
+    authorise(call, key, &arn, &details)?;
+    key_state::check(UpdatePrimaryRegion::STATES, key.origin, details.state, &arn)
 }
 
 /// Authorises the request on the replica, with the caller's identity policies from this Region.
@@ -98,17 +98,17 @@ fn authorise(
     call: &Call<'_>,
     key: &Key,
     arn: &KeyArn,
-    standing: &ReplicaDetails,
+    details: &ReplicaDetails,
 ) -> Result<(), Error> {
-    let policy = Arc::new(Policy::from_other_region(&call.view, &standing.policy));
-    let replica = Key { policy, tags: standing.tags.clone(), ..Key::clone(key) };
-    let mut facts = Facts::default();
-    facts.add("kms:PrimaryRegion", arn.region.as_str());
-    facts.set_aliases(&standing.aliases);
+    let policy = Arc::new(Policy::from_other_region(&call.view, &details.policy));
+    let replica = Key { policy, tags: details.tags.clone(), ..Key::clone(key) };
+    let mut condition_values = ConditionValues::default();
+    condition_values.add("kms:PrimaryRegion", arn.region.as_str());
+    condition_values.set_aliases(&details.aliases);
     let resource = Resource {
         action: ACTION,
-        facts,
-        by_grant: None,
+        condition_values,
+        authorising_grant: None,
         requested: RequestedName::Arn(arn.clone().into()),
         owner: Some(key.account),
         resolved: ResolvedTarget::Key(Arc::new(replica)),

@@ -7,7 +7,7 @@ use keystead_region::audit::Parameters;
 use keystead_types::KeyUsage;
 
 use super::signing::{self, Scheme};
-use super::{Operation, StateRule, private_key};
+use super::{Operation, StateRule, key_material};
 use crate::call::Call;
 
 pub struct Verify;
@@ -24,9 +24,9 @@ impl Operation for Verify {
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let algorithm = input.signing_algorithm().as_text();
         Ok(vec![
-            Target::any_name(input.key_id(), "kms:Verify")
-                .fact("kms:SigningAlgorithm", algorithm)
-                .fact("kms:MessageType", signing::message_type(input.message_type())),
+            Target::key_or_alias(input.key_id(), "kms:Verify")
+                .condition("kms:SigningAlgorithm", algorithm)
+                .condition("kms:MessageType", signing::message_type(input.message_type())),
         ])
     }
 
@@ -49,9 +49,9 @@ impl Operation for Verify {
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let Scheme { algorithm, message_type } = scheme(input)?;
-        private_key::material(call, key)?
+        key_material::material(call, key)?
             .verify(algorithm, message_type, input.message(), input.signature())
-            .map_err(private_key::to_api_error)?;
+            .map_err(key_material::to_api_error)?;
         Ok(kms::VerifyResponse {
             key_id: Some(call.key_arn(key).to_string()),
             signature_valid: Some(true),

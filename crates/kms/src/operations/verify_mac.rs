@@ -6,8 +6,8 @@ use keystead_api::{Error, kms};
 use keystead_region::audit::Parameters;
 use keystead_types::KeyUsage;
 
-use super::generate_mac::algorithm_of;
-use super::{Operation, StateRule, private_key};
+use super::generate_mac::supported_algorithm;
+use super::{Operation, StateRule, key_material};
 use crate::call::Call;
 
 pub struct VerifyMac;
@@ -24,7 +24,8 @@ impl Operation for VerifyMac {
     fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
         let algorithm = input.mac_algorithm().as_text();
         Ok(vec![
-            Target::any_name(input.key_id(), "kms:VerifyMac").fact("kms:MacAlgorithm", algorithm),
+            Target::key_or_alias(input.key_id(), "kms:VerifyMac")
+                .condition("kms:MacAlgorithm", algorithm),
         ])
     }
 
@@ -33,7 +34,7 @@ impl Operation for VerifyMac {
     }
 
     fn check_key_supports(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        algorithm_of(call.key(0)?, input.mac_algorithm()).map(|_| ())
+        supported_algorithm(call.key(0)?, input.mac_algorithm()).map(|_| ())
     }
 
     fn dry_run(input: &Self::Input) -> bool {
@@ -46,10 +47,10 @@ impl Operation for VerifyMac {
 
     async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        let algorithm = algorithm_of(key, input.mac_algorithm())?;
-        private_key::material(call, key)?
+        let algorithm = supported_algorithm(key, input.mac_algorithm())?;
+        key_material::material(call, key)?
             .verify_mac(algorithm, input.message(), input.mac())
-            .map_err(private_key::to_api_error)?;
+            .map_err(key_material::to_api_error)?;
         Ok(kms::VerifyMacResponse {
             key_id: Some(call.key_arn(key).to_string()),
             mac_valid: Some(true),

@@ -32,16 +32,16 @@ const MAGIC: [u8; 8] = *b"KSTDBKUP";
 
 const VERSION: u32 = 1;
 /// The maximum length of the header, in bytes.
-const MAX_HEADER: u32 = 1 << 20;
+const MAX_HEADER_LEN: u32 = 1 << 20;
 /// The maximum length of a record's value, in bytes.
-const MAX_VALUE: u32 = 64 << 20;
+const MAX_VALUE_LEN: u32 = 64 << 20;
 
 /// Why a backup cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// The file is not a backup, or its header is damaged.
     #[error("this is no backup of keystead's, or it is damaged")]
-    Foreign,
+    NotABackup,
     /// A newer release wrote the backup.
     #[error("the backup has format {0}, this version understands up to {VERSION}: use a newer one")]
     TooNew(u32),
@@ -86,24 +86,24 @@ impl<R: Read> Backup<BufReader<R>> {
     pub fn open(input: R) -> Result<Self, BackupError> {
         let mut records = BufReader::with_capacity(1 << 20, input);
         let mut head = [0; 16];
-        records.read_exact(&mut head).map_err(|_| BackupError::Foreign)?;
+        records.read_exact(&mut head).map_err(|_| BackupError::NotABackup)?;
         let number =
             |at: usize| u32::from_be_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
         let (version, length) = (number(8), number(12));
         if head[..8] != MAGIC {
-            return Err(BackupError::Foreign);
+            return Err(BackupError::NotABackup);
         }
         if version > VERSION {
             return Err(BackupError::TooNew(version));
         }
-        if version != VERSION || length > MAX_HEADER {
-            return Err(BackupError::Foreign);
+        if version != VERSION || length > MAX_HEADER_LEN {
+            return Err(BackupError::NotABackup);
         }
         let mut header = vec![0; length as usize];
-        records.read_exact(&mut header).map_err(|_| BackupError::Foreign)?;
+        records.read_exact(&mut header).map_err(|_| BackupError::NotABackup)?;
         let about = proto::Header::decode(&header[..]).ok().and_then(BackupInfo::read);
         let binding = sha256(&[&head[..], &header].concat());
-        Ok(Self { about: about.ok_or(BackupError::Foreign)?, binding, records })
+        Ok(Self { about: about.ok_or(BackupError::NotABackup)?, binding, records })
     }
 
     /// Returns the header, which is not verified yet.
@@ -128,7 +128,7 @@ impl<R: Read> Backup<BufReader<R>> {
         }
         let view = view.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
         if view.cluster_id() != Some(about.cluster) || view.region() != Some(&about.region) {
-            return Err(BackupError::Foreign);
+            return Err(BackupError::NotABackup);
         }
         Ok((about, view, keyring))
     }
@@ -222,7 +222,7 @@ impl<R: Read> Iterator for Records<R> {
 }
 
 fn read_part(reader: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
-    if length > MAX_VALUE {
+    if length > MAX_VALUE_LEN {
         return Err(io::ErrorKind::InvalidData.into());
     }
     let mut part = vec![0; length as usize];

@@ -10,17 +10,17 @@ use keystead_state::View;
 use tokio::sync::mpsc::{Sender, channel};
 
 /// The maximum number of chunks queued for the client. A slow client delays only the backup.
-const MAX_QUEUED_PARTS: usize = 4;
+const MAX_QUEUED_CHUNKS: usize = 4;
 
 /// Streams a backup of `view` in chunks. The stream ends after an error.
 pub fn stream(
     region: Arc<RegionServer>,
     view: Arc<View>,
 ) -> impl Stream<Item = io::Result<Vec<u8>>> + Send {
-    let (parts, received) = channel(MAX_QUEUED_PARTS);
+    let (parts, received) = channel(MAX_QUEUED_CHUNKS);
     let writing = tokio::task::spawn_blocking(move || {
         let term = region.node().status().term;
-        let output = Parts(parts.clone());
+        let output = ChunkWriter(parts.clone());
         if let Err(error) = super::write(&view, term, region.keyring(), output) {
             // Sending fails only if the operator has disconnected.
             let _ = parts.blocking_send(Err(error));
@@ -36,9 +36,9 @@ pub fn stream(
     })
 }
 
-struct Parts(Sender<io::Result<Vec<u8>>>);
+struct ChunkWriter(Sender<io::Result<Vec<u8>>>);
 
-impl Write for Parts {
+impl Write for ChunkWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let sent = self.0.blocking_send(Ok(bytes.to_vec()));
         sent.map(|()| bytes.len()).map_err(|_| io::ErrorKind::BrokenPipe.into())

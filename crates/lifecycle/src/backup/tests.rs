@@ -31,7 +31,7 @@ async fn region() -> (RegionServer, [Seal; 1]) {
     (region, seals)
 }
 
-fn written(region: &RegionServer) -> Vec<u8> {
+fn backup_bytes(region: &RegionServer) -> Vec<u8> {
     let mut bytes = Vec::new();
     write(&region.view(), 1, region.keyring(), &mut bytes).unwrap();
     bytes
@@ -44,7 +44,7 @@ fn read(bytes: &[u8], seals: &[Seal]) -> Result<View, BackupError> {
 #[tokio::test]
 async fn backup_round_trips_the_state_and_needs_the_right_seal() {
     let (region, seals) = region().await;
-    let (view, bytes) = (region.view(), written(&region));
+    let (view, bytes) = (region.view(), backup_bytes(&region));
     let restored = read(&bytes, &seals).unwrap();
     assert_eq!(restored.applied(), view.applied());
     assert!(restored.rows().eq(view.rows()));
@@ -58,16 +58,16 @@ async fn backup_of_a_view_from_before_a_root_rotation_is_readable() {
     let (view, cluster) = (region.view(), region.view().cluster_id().unwrap());
     let next = Arc::new(region.keyring().next_root().unwrap());
     let sealed = [seals[0].wrap(&next, cluster).unwrap()];
-    region.keyring().expect_root(next, sealed.to_vec());
-    region.keyring().follow(&sealed, cluster).unwrap();
-    let restored = read(&written(&region), &seals).unwrap();
+    region.keyring().add_pending_root(next, sealed.to_vec());
+    region.keyring().switch_root(&sealed, cluster).unwrap();
+    let restored = read(&backup_bytes(&region), &seals).unwrap();
     assert!(restored.rows().eq(view.rows()));
 }
 
 #[tokio::test]
 async fn bit_flips_truncation_and_trailing_bytes_are_detected() {
     let (region, seals) = region().await;
-    let mut bytes = written(&region);
+    let mut bytes = backup_bytes(&region);
     let mut dice = fastrand::Rng::with_seed(7);
     for _ in 0..10_000 {
         let (at, bit) = (dice.usize(..bytes.len()), 1 << dice.u8(..8));

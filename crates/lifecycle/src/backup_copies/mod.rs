@@ -18,13 +18,13 @@ use keystead_region::region::RegionServer;
 use keystead_types::NodeId;
 use tokio::time::sleep;
 
-use crate::backup_folder::newest_restored;
+use crate::backup_folder::newest_verified;
 use crate::backup_owner::{self, Owner, Writer};
 
 /// How often to check for a new backup.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The first retry delay. It doubles after each failure, up to `MAX_RETRY_DELAY`.
-const RETRY: Duration = Duration::from_secs(5);
+const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(5);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(600);
 
 enum Store {
@@ -35,13 +35,13 @@ enum Store {
 /// Copies scheduled backups to all configured destinations, forever.
 pub async fn run_copies(server: Arc<RegionServer>) {
     let Some(schedule) = &server.backups else { return };
-    join_all(schedule.copies.iter().map(|place| keep_copies(&server, schedule, place))).await;
+    join_all(schedule.copies.iter().map(|place| run_copies_to(&server, schedule, place))).await;
 }
 
-async fn keep_copies(server: &RegionServer, schedule: &Schedule, place: &CopyDestination) {
-    let (mut last, mut wait) = (None, RETRY);
+async fn run_copies_to(server: &RegionServer, schedule: &Schedule, place: &CopyDestination) {
+    let (mut last, mut wait) = (None, INITIAL_RETRY_DELAY);
     loop {
-        let newest = newest_restored(server).await;
+        let newest = newest_verified(server).await;
         let Some((owner, newest)) = newest.filter(|(_, name)| last.as_ref() != Some(name)) else {
             sleep(POLL_INTERVAL).await;
             continue;
@@ -50,7 +50,7 @@ async fn keep_copies(server: &RegionServer, schedule: &Schedule, place: &CopyDes
             Ok(names) => {
                 tracing::info!(%place, name = newest, "backup copied");
                 place.record_listing(Ok(names));
-                (last, wait) = (Some(newest), RETRY);
+                (last, wait) = (Some(newest), INITIAL_RETRY_DELAY);
             }
             Err(error) => {
                 metrics::counter!("keystead_backup_failures_total").increment(1);
@@ -80,7 +80,7 @@ async fn copy(
             Writer::OtherCluster => others.push(found),
         }
     }
-    backup_owner::report_others(place, copies.unproven.len() + others.len());
+    backup_owner::warn_about_foreign_backups(place, copies.unproven.len() + others.len());
     let target = owner.name_of_copy(name);
     let is_newest = |found: &String| found == name || *found == target;
     if !copies.own.iter().any(is_newest) {
@@ -109,7 +109,7 @@ impl Store {
     /// Lists the files at the destination, without subdirectories.
     async fn names(&self) -> io::Result<Vec<String>> {
         match self {
-            Self::Folder(folder) => on_disk(folder.clone(), backup_owner::file_names).await,
+            Self::Folder(folder) => run_blocking(folder.clone(), backup_owner::file_names).await,
             Self::S3(bucket) => bucket.names().await,
         }
     }
@@ -117,7 +117,7 @@ impl Store {
     /// Reads the start of a file, which contains the backup header.
     async fn head(&self, name: &str) -> io::Result<Vec<u8>> {
         match self {
-            Self::Folder(folder) => on_disk(folder.join(name), backup_owner::head).await,
+            Self::Folder(folder) => run_blocking(folder.join(name), backup_owner::head).await,
             Self::S3(bucket) => bucket.head(name, backup_owner::HEAD_BYTES).await,
         }
     }
@@ -126,7 +126,7 @@ impl Store {
         match self {
             Self::Folder(folder) => {
                 let from = from.to_owned();
-                on_disk(folder.join(name), move |path| folder::put(&from, path, node)).await
+                run_blocking(folder.join(name), move |path| folder::put(&from, path, node)).await
             }
             Self::S3(bucket) => bucket.put(name, from).await,
         }
@@ -134,14 +134,14 @@ impl Store {
 
     async fn remove(&self, name: &str) -> io::Result<()> {
         match self {
-            Self::Folder(folder) => on_disk(folder.join(name), backup_owner::remove).await,
+            Self::Folder(folder) => run_blocking(folder.join(name), backup_owner::remove).await,
             Self::S3(bucket) => bucket.remove(name).await,
         }
     }
 }
 
 /// Runs a file operation on a blocking thread, because the file server may hang.
-async fn on_disk<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     path: PathBuf,
     work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {

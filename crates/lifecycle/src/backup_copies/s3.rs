@@ -17,7 +17,7 @@ use keystead_region::backups::S3Location;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The largest object that S3 accepts in a single upload.
-const MAX_OBJECT: u64 = 5 << 30;
+const MAX_OBJECT_BYTES: u64 = 5 << 30;
 
 /// A bucket and a key prefix in it.
 pub(super) struct Bucket {
@@ -57,7 +57,7 @@ impl Bucket {
         let listing = self.client.list_objects_v2().bucket(&self.bucket).prefix(&self.prefix);
         let (mut pages, mut names) = (listing.delimiter("/").into_paginator().send(), Vec::new());
         while let Some(page) = pages.next().await {
-            let page = page.map_err(failed)?;
+            let page = page.map_err(to_io_error)?;
             let keys = page.contents().iter().filter_map(|object| object.key());
             names.extend(keys.filter_map(|key| key.strip_prefix(&self.prefix)).map(str::to_owned));
         }
@@ -68,7 +68,7 @@ impl Bucket {
     pub(super) async fn head(&self, name: &str, length: u64) -> io::Result<Vec<u8>> {
         let request = self.client.get_object().bucket(&self.bucket).key(self.key(name));
         let object = request.range(format!("bytes=0-{}", length - 1)).send().await;
-        let (mut body, mut head) = (object.map_err(failed)?.body, Vec::new());
+        let (mut body, mut head) = (object.map_err(to_io_error)?.body, Vec::new());
         // Stop at `length`, because a store may ignore the range and send the whole object.
         while (head.len() as u64) < length
             && let Some(bytes) = body.try_next().await.map_err(io::Error::other)?
@@ -79,7 +79,7 @@ impl Bucket {
     }
 
     pub(super) async fn put(&self, name: &str, from: &Path) -> io::Result<()> {
-        if tokio::fs::metadata(from).await?.len() > MAX_OBJECT {
+        if tokio::fs::metadata(from).await?.len() > MAX_OBJECT_BYTES {
             return Err(io::Error::other("S3 takes no objects above 5 GiB in one piece"));
         }
         let body = ByteStream::from_path(from).await.map_err(io::Error::other)?;
@@ -91,13 +91,13 @@ impl Bucket {
             .body(body)
             .send()
             .await
-            .map_err(failed)?;
+            .map_err(to_io_error)?;
         Ok(())
     }
 
     pub(super) async fn remove(&self, name: &str) -> io::Result<()> {
         let (client, key) = (&self.client, self.key(name));
-        client.delete_object().bucket(&self.bucket).key(key).send().await.map_err(failed)?;
+        client.delete_object().bucket(&self.bucket).key(key).send().await.map_err(to_io_error)?;
         Ok(())
     }
 
@@ -107,7 +107,7 @@ impl Bucket {
 }
 
 /// Converts an SDK error, using the store's error message or else the root cause.
-fn failed<E: Error + ProvideErrorMetadata + 'static>(error: SdkError<E>) -> io::Error {
+fn to_io_error<E: Error + ProvideErrorMetadata + 'static>(error: SdkError<E>) -> io::Error {
     if let (Some(code), Some(message)) = (error.code(), error.message()) {
         return io::Error::other(format!("{code}: {message}"));
     }

@@ -15,9 +15,9 @@ use time::{Duration, OffsetDateTime};
 use zeroize::Zeroizing;
 
 /// How long the CA certificate is valid.
-const AUTHORITY_VALID: Duration = Duration::days(20 * 365);
+const CA_VALIDITY: Duration = Duration::days(20 * 365);
 /// How long a node's certificate is valid. Members renew theirs after half of this time.
-const NODE_VALID: Duration = Duration::hours(24);
+const NODE_CERT_VALIDITY: Duration = Duration::hours(24);
 /// The clock difference between nodes that a new certificate tolerates.
 const CLOCK_SKEW: Duration = Duration::hours(24);
 /// The length of an uncompressed point on P-256.
@@ -92,7 +92,7 @@ impl Authority {
         node_parameters.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         node_parameters.use_authority_key_identifier_extension = true;
-        set_validity(&mut node_parameters, NODE_VALID);
+        set_validity(&mut node_parameters, NODE_CERT_VALIDITY);
         let issuer_parameters = parameters(self.realm.cluster);
         let issuer = Issuer::from_params(&issuer_parameters, &self.key);
         let signed = node_parameters.signed_by(&Point(public_key), &issuer)?;
@@ -115,7 +115,7 @@ fn parameters(cluster: ClusterId) -> CertificateParams {
     parameters.distinguished_name.push(DnType::CommonName, name);
     parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-    set_validity(&mut parameters, AUTHORITY_VALID);
+    set_validity(&mut parameters, CA_VALIDITY);
     parameters
 }
 
@@ -141,7 +141,7 @@ impl PublicKeyData for Point<'_> {
 ///
 /// # Errors
 /// The cluster has no CA yet, or the CA's key cannot be decrypted.
-pub fn authority_of(server: &RegionServer) -> Result<Authority, AuthorityError> {
+pub fn load_authority(server: &RegionServer) -> Result<Authority, AuthorityError> {
     let view = server.view();
     let stored = view.authority().ok_or(AuthorityError::Missing)?;
     let key = server.open_authority_key(&stored.sealed_key);

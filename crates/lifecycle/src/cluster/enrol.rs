@@ -12,7 +12,7 @@ use keystead_region::region::RegionServer;
 use super::identity::renew;
 
 /// How often a membership request is retried.
-const INTERVAL: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a member checks whether it has been removed.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -35,7 +35,7 @@ pub fn enrol<'a>(region: &'a RegionServer, seeds: &'a [String]) -> BoxFuture<'a,
 ///
 /// # Errors
 /// The disk was rolled back to such a copy. The node has stopped permanently.
-pub fn ask_who_joined<'a>(
+pub fn check_for_rollback<'a>(
     region: &'a RegionServer,
     identity: &'a PeerIdentity,
     data_dir: &'a Path,
@@ -79,6 +79,6 @@ async fn become_member(region: &RegionServer, seeds: &[String]) {
                 }
             }
         }
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }

@@ -14,7 +14,7 @@ use keystead_state::proto::{self, command};
 use keystead_types::NodeId;
 
 use super::token;
-use crate::cluster::authority::authority_of;
+use crate::cluster::authority::load_authority;
 use crate::seals;
 
 /// The timeout of the read barrier, which waits for a leader with a quorum.
@@ -25,18 +25,18 @@ pub struct MemberHost {
     region: Arc<RegionServer>,
     name: String,
     /// The audit trail that records each unsealing of another member. `None` disables the feature.
-    unseals: Option<Arc<AuditTrail>>,
+    unseal_audit: Option<Arc<AuditTrail>>,
 }
 
 impl MemberHost {
     pub fn new(region: Arc<RegionServer>, name: String) -> Self {
-        Self { region, name, unseals: None }
+        Self { region, name, unseal_audit: None }
     }
 
     /// Enables unsealing other members on an operator's request, and records each case in `audit`.
     #[must_use]
     pub fn with_unsealing(self, audit: Option<Arc<AuditTrail>>) -> Self {
-        Self { unseals: audit, ..self }
+        Self { unseal_audit: audit, ..self }
     }
 
     /// Marks a token as used. Call this first, so that no later failure leaves the token reusable.
@@ -85,14 +85,15 @@ impl JoinHost for MemberHost {
 
     async fn add_seal(&self, node: NodeId, token: &[u8], root: SealedRoot) -> Result<(), String> {
         let used = token::usage_record(token, node, false).ok_or("this is no join token")?;
-        if self.region.view().joined_by(&used.id) != Some(node) {
+        if self.region.view().node_for_join_token(&used.id) != Some(node) {
             return Err("the join token let another node in".to_owned());
         }
         seals::add_sealed_root(&self.region, root).await.map_err(|error| error.to_string())
     }
 
     async fn unseal(&self, node: NodeId, token: &[u8], keys: &[u8]) -> Result<Vec<u8>, String> {
-        let audit = self.unseals.as_ref().ok_or("it unseals nobody: see cluster.unseal_members")?;
+        let audit =
+            self.unseal_audit.as_ref().ok_or("it unseals nobody: see cluster.unseal_members")?;
         let used =
             token::usage_record(token, node, true).ok_or("the token is not for this node")?;
         if !self.region.node().status().members.iter().any(|member| member.id == node) {
@@ -102,7 +103,7 @@ impl JoinHost for MemberHost {
             return Err("a node of this id is connected: this one is a copy, or not sealed".into());
         }
         self.consume_token(used).await?;
-        let record = OperatorRecord::of_member(node, "UnsealMember", clock::now());
+        let record = OperatorRecord::for_member(node, "UnsealMember", clock::now());
         audit
             .append(&record.map_err(|error| error.to_string())?)
             .map_err(|error| error.to_string())?;
@@ -124,7 +125,7 @@ pub fn admission(
     if !view.is_initialised() {
         return Err("this member has not learnt its state yet".to_owned());
     }
-    let authority = authority_of(region).map_err(|error| error.to_string())?;
+    let authority = load_authority(region).map_err(|error| error.to_string())?;
     let certificate = authority.sign(node, public_key).map_err(|error| error.to_string())?;
     tracing::info!(%node, "a certificate was signed for a new node");
     Ok(Admission {

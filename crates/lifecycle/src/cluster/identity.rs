@@ -19,7 +19,7 @@ use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 use zeroize::Zeroizing;
 
 use super::authority::{self, Authority, AuthorityError};
-use crate::cluster::authority::authority_of;
+use crate::cluster::authority::load_authority;
 
 const FOLDER: &str = "peer";
 const AUTHORITY: &str = "authority.crt";
@@ -106,7 +106,7 @@ impl Credentials {
         let files = [(AUTHORITY, &*trusted), (KEY, &**key), (CERTIFICATE, &*pem(certificate))];
         for (name, text) in files {
             let path = folder.join(name);
-            replace(&path, text.as_bytes()).map_err(failed(path))?;
+            write_atomically(&path, text.as_bytes()).map_err(failed(path))?;
         }
         tracing::info!(node = %self.node, folder = %folder.display(), "a certificate is in place");
         Ok(())
@@ -184,7 +184,7 @@ pub(super) fn renew(
     identity: &PeerIdentity,
     data_dir: &Path,
 ) -> Result<(), IdentityFileError> {
-    let (view, authority) = (region.view(), authority_of(region)?);
+    let (view, authority) = (region.view(), load_authority(region)?);
     let stored = view.authority().ok_or(AuthorityError::Missing)?;
     let path = data_dir.join(FOLDER).join(AUTHORITY);
     let before = fs::read_to_string(&path);
@@ -216,7 +216,7 @@ pub async fn ensure_authority(region: &RegionServer) -> Result<Authority, Identi
         let operation = command::Operation::CreateAuthority(operation);
         region.apply_system(operation).await.map_err(boot)?;
     }
-    Ok(authority_of(region)?)
+    Ok(load_authority(region)?)
 }
 
 fn load(realm: Realm, node: NodeId, data_dir: &Path) -> Result<PeerIdentity, IdentityFileError> {
@@ -232,7 +232,7 @@ fn load(realm: Realm, node: NodeId, data_dir: &Path) -> Result<PeerIdentity, Ide
 }
 
 /// Writes a file atomically, accessible only to its owner.
-fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let draft = path.with_extension("tmp");
     let mut options = OpenOptions::new();
     let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&draft)?;

@@ -1,12 +1,12 @@
 //! Cluster membership: the certificate authority (CA), this node's certificate, and joining.
 //!
 //! ```text
-//! empty folder ─► assemble: ask the seeds ─► join (a member signs) or found (nobody is there)
-//!              ─► formatted, with a certificate ─► start ─► enrol: learner ─► voter
+//! no data yet ─► discovery: ask the seeds ─► join (a member signs) or create (no cluster found)
+//!             ─► formatted, with a certificate ─► start ─► enrol: learner ─► voter
 //! ```
 
-mod assemble;
 mod authority;
+mod discovery;
 mod enrol;
 mod host;
 mod identity;
@@ -14,9 +14,11 @@ mod new_authority;
 pub mod token;
 
 pub use crate::ticket::Ticket;
-pub use assemble::{AssembleError, Assembly, IssuedAdmission, admit_self, find_member_seed, join};
 pub use authority::{Authority, AuthorityError};
-pub use enrol::{ask_who_joined, enrol};
+pub use discovery::{
+    ClusterDiscovery, DiscoveryError, IssuedAdmission, find_member_seed, join, join_with_admission,
+};
+pub use enrol::{check_for_rollback, enrol};
 pub use host::{MemberHost, admission};
 pub use identity::ensure_authority;
 pub use identity::{Credentials, IdentityFileError, ensure_identity, has_identity, run_renewals};

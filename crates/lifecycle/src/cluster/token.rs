@@ -18,10 +18,10 @@ use keystead_types::{NodeId, UnixMillis};
 use zeroize::Zeroizing;
 
 use crate::cluster::Ticket;
-use crate::cluster::authority::{AuthorityError, authority_of};
+use crate::cluster::authority::{AuthorityError, load_authority};
 use crate::ticket::PREFIX;
 
-const ID: usize = 8;
+const ID_LEN: usize = 8;
 
 /// Issues a token that admits a new node or, if `sealed` is set, unseals that member.
 ///
@@ -32,17 +32,17 @@ pub fn issue(
     expires: UnixMillis,
     sealed: Option<NodeId>,
 ) -> Result<Zeroizing<String>, AuthorityError> {
-    let mut about = [random::bytes::<ID>()?, expires.0.to_be_bytes()].concat();
+    let mut about = [random::bytes::<ID_LEN>()?, expires.0.to_be_bytes()].concat();
     about.extend(sealed.iter().flat_map(|node| node.0.to_be_bytes()));
     let secret = region.keyring().join_secret(&about)?;
-    let authority = sha256(authority_of(region)?.certificate());
+    let authority = sha256(load_authority(region)?.certificate());
     let token = Zeroizing::new([&about[..], &secret[..], &authority].concat());
     Ok(Zeroizing::new([PREFIX, &URL_SAFE_NO_PAD.encode(&token)].concat()))
 }
 
 /// Derives a token's secret from `about`: the token's id, expiry and optional node id.
 pub(super) fn secret_of(region: &RegionServer, about: &[u8]) -> Result<Secret, CryptoError> {
-    Ok(Secret::of_token(about.to_vec(), &*region.keyring().join_secret(about)?))
+    Ok(Secret::from_token(about.to_vec(), &*region.keyring().join_secret(about)?))
 }
 
 /// Returns the record of a token's use, or `None` if the token is for another purpose or node.
@@ -51,7 +51,7 @@ pub(super) fn usage_record(
     node: NodeId,
     is_sealed: bool,
 ) -> Option<proto::UsedJoinToken> {
-    let (id, rest) = about.split_first_chunk::<ID>()?;
+    let (id, rest) = about.split_first_chunk::<ID_LEN>()?;
     let (expires, sealed) = rest.split_first_chunk()?;
     let meant: &[u8] = if is_sealed { &node.0.to_be_bytes() } else { &[] };
     if sealed != meant {

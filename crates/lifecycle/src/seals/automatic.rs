@@ -81,7 +81,7 @@ impl AutomaticSeals {
     /// Opens all configured seals, including those that do not wrap the cluster's root key yet.
     /// Creates a new seal for each key provider that opens none of `roots`. With `make_files`, also
     /// creates missing seal files.
-    pub fn open_or_make(
+    pub fn open_or_create(
         &self,
         roots: &[SealedRoot],
         make_files: bool,
@@ -92,10 +92,10 @@ impl AutomaticSeals {
             }
             let seal = file::open(path)?;
             let is_new = !roots.iter().any(|root| seal.matches(root));
-            if make_files && is_new { file::adopt(path) } else { Ok(seal) }
+            if make_files && is_new { file::open_for_new_seal(path) } else { Ok(seal) }
         };
         let kept = |provider: KeyProvider<'_>| {
-            provider.open_all(roots).find_map(Result::ok).map_or_else(|| provider.make(), Ok)
+            provider.open_all(roots).find_map(Result::ok).map_or_else(|| provider.create_seal(), Ok)
         };
         self.files.iter().map(file).chain(self.providers().map(kept))
     }
@@ -104,10 +104,10 @@ impl AutomaticSeals {
     ///
     /// # Errors
     /// No such provider is configured, or it rejects the request.
-    pub(super) fn make(&self, kind: Kind) -> Result<Seal, SealError> {
+    pub(super) fn create_seal(&self, kind: Kind) -> Result<Seal, SealError> {
         let provider = self.providers().find(|provider| provider.kind() == kind);
         let unset = || format!("the configuration of this node names none; see seal.{kind}_…");
-        provider.ok_or_else(|| SealError::External(unset()))?.make()
+        provider.ok_or_else(|| SealError::External(unset()))?.create_seal()
     }
 }
 
@@ -119,7 +119,7 @@ impl KeyProvider<'_> {
         }
     }
 
-    fn make(self) -> Result<Seal, SealError> {
+    fn create_seal(self) -> Result<Seal, SealError> {
         let seal = Seal::generate(self.kind())?;
         let (key, id) = (seal.key().expose(), seal.id());
         let parameters = match self {

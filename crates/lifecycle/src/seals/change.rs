@@ -53,7 +53,7 @@ pub async fn add_seal(
 ) -> Result<CreatedSeal, SealChangeError> {
     let cluster = server.view().cluster_id().ok_or(RegionError::NotInitialised)?;
     // Use a blocking thread: passphrase derivation and PKCS#11 calls are slow.
-    let made = tokio::task::spawn_blocking(move || make(new, &automatic)).await;
+    let made = tokio::task::spawn_blocking(move || create_seal(new, &automatic)).await;
     let (seal, shares) = made??;
     if server.view().sealed_roots().iter().any(|root| seal.matches(root)) {
         return Err(SealChangeError::Exists(seal.id().to_owned()));
@@ -88,7 +88,7 @@ pub async fn confirm_seal(
         let (mut secrets, roots) = (Secrets::default(), [root.clone()]);
         let mut opened = None;
         for share in shares {
-            opened = secrets.offer(share, &roots, cluster)?.1;
+            opened = secrets.submit(share, &roots, cluster)?.1;
         }
         if opened.is_none() {
             return Err(SealChangeError::TooFewShares);
@@ -133,7 +133,7 @@ pub async fn remove_seals(
     remove: Vec<String>,
 ) -> Result<(), SealChangeError> {
     if unverified_remaining_seals(server, &remove).is_some_and(|left| !has_manual_seal(&left)) {
-        return Err(SealChangeError::NoneLeft);
+        return Err(SealChangeError::NoUsableSealLeft);
     }
     let change = state::ChangeSeals { add: Vec::new(), remove };
     Ok(server.apply_system(command::Operation::ChangeSeals(change)).await?)
@@ -173,11 +173,11 @@ pub fn warnings(seals: &[SealState]) -> Vec<&'static str> {
     warnings
 }
 
-fn make(new: NewSeal, automatic: &AutomaticSeals) -> Result<(Seal, Vec<Share>), SealError> {
+fn create_seal(new: NewSeal, automatic: &AutomaticSeals) -> Result<(Seal, Vec<Share>), SealError> {
     match new {
-        NewSeal::File(path) => Ok((file::adopt(&path)?, Vec::new())),
+        NewSeal::File(path) => Ok((file::open_for_new_seal(&path)?, Vec::new())),
         NewSeal::Passphrase(text) => Ok((passphrase::create(&text)?, Vec::new())),
-        NewSeal::External(kind) => Ok((automatic.make(kind)?, Vec::new())),
+        NewSeal::External(kind) => Ok((automatic.create_seal(kind)?, Vec::new())),
         NewSeal::Shares(needed, count) => shares::create(needed, count),
     }
 }

@@ -39,7 +39,7 @@ pub enum SealChangeError {
         "the remaining seals could not open this node; nothing was changed: add another seal \
         first, or run this on a node that can use one of them"
     )]
-    NoneLeft,
+    NoUsableSealLeft,
     /// The read barrier failed, so the node may not have the latest state.
     #[error("{0}; nothing was changed")]
     Unavailable(#[from] Unavailable),
@@ -70,7 +70,7 @@ pub enum SealChangeError {
          nothing was changed",
         .open_errors.iter().map(|error| format!(" ({error})")).collect::<String>()
     )]
-    OpenedNowhere {
+    SealNotOpenOnAnyNode {
         id: String,
         /// Why this node failed to open its configured seals.
         open_errors: Vec<SealError>,

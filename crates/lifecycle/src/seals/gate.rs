@@ -11,7 +11,7 @@ use keystead_crypto::keyring::RootKey;
 use keystead_crypto::region::Receiver;
 use keystead_crypto::seal::{self, Kind, Seal, SealError, SealedRoot};
 use keystead_raft::Format;
-use keystead_raft::peer::join::{self, AskError, root_message_binding};
+use keystead_raft::peer::join::{self, JoinRequestError, root_message_binding};
 use keystead_types::ClusterId;
 use tokio::sync::{Notify, watch};
 
@@ -21,20 +21,20 @@ use crate::ticket::Ticket;
 /// The marker file of a node that an operator sealed. It prevents automatic unsealing.
 const SEALED_MARKER: &str = "sealed";
 /// How often automatic seals that failed to open are retried.
-const RETRY: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// How long automatic unsealing may take before manual unsealing is offered. Longer than the KMS
 /// timeout, so that a KMS error is logged first.
 const AUTO_UNSEAL_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Why a node was not sealed or unsealed.
 #[derive(Debug, thiserror::Error)]
-pub enum GateError {
+pub enum UnsealError {
     /// The node already has its root key, or is not waiting for it yet.
     #[error("this node is not sealed")]
     NotSealed,
     /// The limit on wrong secrets per minute was reached.
     #[error("too many wrong passphrases or shares; try again in one minute")]
-    TooMany,
+    TooManyAttempts,
     /// The passphrase or share is wrong.
     #[error(transparent)]
     Secret(#[from] SecretError),
@@ -61,7 +61,7 @@ pub struct OpenedSeal {
 }
 
 /// Seals and unseals a node.
-pub struct Gate {
+pub struct UnsealGate {
     folder: PathBuf,
     /// Addresses at which other members may be reached.
     seeds: Vec<String>,
@@ -69,17 +69,17 @@ pub struct Gate {
     state: Mutex<GateState>,
     secrets: Mutex<Secrets>,
     wake: Notify,
-    closing: watch::Sender<bool>,
+    seal_requested: watch::Sender<bool>,
 }
 
 #[derive(Default)]
 struct GateState {
     waiting: Option<Format>,
-    wrong: FailedAttempts,
+    failed_attempts: FailedAttempts,
     opened: Option<OpenedSeal>,
 }
 
-impl Gate {
+impl UnsealGate {
     /// Creates the gate for a node. `folder` is the node's data directory.
     pub fn new(folder: &Path, automatic: AutomaticSeals, seeds: &[String]) -> Self {
         Self {
@@ -89,7 +89,7 @@ impl Gate {
             state: Mutex::default(),
             secrets: Mutex::default(),
             wake: Notify::new(),
-            closing: watch::Sender::new(false),
+            seal_requested: watch::Sender::new(false),
         }
     }
 
@@ -140,8 +140,8 @@ impl Gate {
                 }
                 lock(&self.state).waiting = Some(format.clone());
                 // Wait until an operator unseals the node or the next retry is due.
-                let _ = tokio::time::timeout(RETRY, self.wake.notified()).await;
-                lock(&self.secrets).forget_old();
+                let _ = tokio::time::timeout(RETRY_DELAY, self.wake.notified()).await;
+                lock(&self.secrets).expire_shares();
                 let opened = lock(&self.state).opened.take();
                 if let Some(opened) = opened {
                     // A manual unseal also removes the marker that keeps the node sealed.
@@ -183,7 +183,7 @@ impl Gate {
     }
 
     /// Returns the seals and the unsealing progress, or `None` if the node is not sealed.
-    pub fn waiting(&self) -> Option<SealedStatus> {
+    pub fn sealed_status(&self) -> Option<SealedStatus> {
         let roots = lock(&self.state).waiting.clone()?.sealed_roots;
         let progress = lock(&self.secrets).progress(&roots);
         Some(SealedStatus { roots, progress })
@@ -192,18 +192,18 @@ impl Gate {
     /// Submits a passphrase or a share. Key derivation may make this call slow.
     ///
     /// # Errors
-    /// See [`GateError`].
-    pub fn offer(&self, secret: &str) -> Result<Progress, GateError> {
+    /// See [`UnsealError`].
+    pub fn submit(&self, secret: &str) -> Result<Progress, UnsealError> {
         // Serialise the attempts, so that concurrent ones cannot exceed the rate limit.
         let mut secrets = lock(&self.secrets);
         let format = {
             let mut state = lock(&self.state);
-            if state.wrong.are_too_many() {
-                return Err(GateError::TooMany);
+            if state.failed_attempts.is_limit_reached() {
+                return Err(UnsealError::TooManyAttempts);
             }
-            state.waiting.clone().ok_or(GateError::NotSealed)?
+            state.waiting.clone().ok_or(UnsealError::NotSealed)?
         };
-        match secrets.offer(secret, &format.sealed_roots, format.cluster_id) {
+        match secrets.submit(secret, &format.sealed_roots, format.cluster_id) {
             Ok((progress, opened)) => {
                 if let Some(seal) = opened {
                     self.open(OpenedSeal { seal, root: None });
@@ -211,7 +211,7 @@ impl Gate {
                 Ok(progress)
             }
             Err(error) => {
-                lock(&self.state).wrong.note();
+                lock(&self.state).failed_attempts.record_failure();
                 Err(error.into())
             }
         }
@@ -225,9 +225,9 @@ impl Gate {
     /// Requests the root key from the other members. The token in `ticket` authorises this node.
     ///
     /// # Errors
-    /// See [`GateError`].
-    pub async fn ask_members(&self, ticket: &Ticket) -> Result<Progress, GateError> {
-        let format = lock(&self.state).waiting.clone().ok_or(GateError::NotSealed)?;
+    /// See [`UnsealError`].
+    pub async fn unseal_through_members(&self, ticket: &Ticket) -> Result<Progress, UnsealError> {
+        let format = lock(&self.state).waiting.clone().ok_or(UnsealError::NotSealed)?;
         let mut failures = Vec::new();
         for seed in &self.seeds {
             match fetch_root_key(seed, ticket, &format).await {
@@ -242,16 +242,16 @@ impl Gate {
         if failures.is_empty() {
             failures.push("cluster.seeds names none".to_owned());
         }
-        Err(GateError::Members(failures.join("; ")))
+        Err(UnsealError::Members(failures.join("; ")))
     }
 
     /// Lets automatic seals open the node again after an operator sealed it.
     ///
     /// # Errors
-    /// See [`GateError`].
-    pub async fn unseal_automatically(&self) -> Result<(), GateError> {
+    /// See [`UnsealError`].
+    pub async fn unseal_automatically(&self) -> Result<(), UnsealError> {
         let waiting = lock(&self.state).waiting.clone();
-        let format = waiting.ok_or(GateError::NotSealed)?;
+        let format = waiting.ok_or(UnsealError::NotSealed)?;
         self.open_automatic_seal(&format.sealed_roots, format.cluster_id)
             .await
             .map_err(SecretError::from)?;
@@ -263,17 +263,17 @@ impl Gate {
     /// Seals the node: it stops, and does not unseal automatically after any restart.
     ///
     /// # Errors
-    /// [`GateError::Io`]. The node keeps running in that case.
-    pub fn seal_node(&self) -> Result<(), GateError> {
+    /// [`UnsealError::Io`]. The node keeps running in that case.
+    pub fn seal_node(&self) -> Result<(), UnsealError> {
         File::create(self.folder.join(SEALED_MARKER))?.sync_all()?;
         File::open(&self.folder)?.sync_all()?;
-        self.closing.send_replace(true);
+        self.seal_requested.send_replace(true);
         Ok(())
     }
 
     /// Returns a channel that becomes `true` when an operator seals the node, which must then stop.
     pub fn subscribe_to_sealing(&self) -> watch::Receiver<bool> {
-        self.closing.subscribe()
+        self.seal_requested.subscribe()
     }
 
     fn has_sealed_marker(&self) -> bool {
@@ -293,8 +293,8 @@ async fn fetch_root_key(
     seed: &str,
     ticket: &Ticket,
     format: &Format,
-) -> Result<OpenedSeal, AskError> {
-    let failed = |error: &dyn fmt::Display| AskError::NoAnswer(error.to_string());
+) -> Result<OpenedSeal, JoinRequestError> {
+    let failed = |error: &dyn fmt::Display| JoinRequestError::NoAnswer(error.to_string());
     let (cluster, node) = (format.cluster_id, format.node_id);
     let receiver = Receiver::generate().map_err(|error| failed(&error))?;
     let letter =

@@ -18,7 +18,7 @@ use tracing::subscriber::{NoSubscriber, with_default};
 use zeroize::Zeroizing;
 
 /// The encryption context key that names the seal, so that the other KMS records it.
-const CONTEXT: &str = "keystead:seal";
+const CONTEXT_KEY: &str = "keystead:seal";
 /// The timeout for a call to the other KMS, including retries.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -52,9 +52,9 @@ impl KmsKey {
     /// [`SealError::External`], with the error of the other KMS.
     pub(super) fn encrypt(&self, key: &[u8; 32], seal_id: &str) -> Result<Vec<u8>, SealError> {
         let plaintext = Blob::new(key.to_vec());
-        let encrypted = self.wait(async {
+        let encrypted = self.block_on(async {
             let call = self.client().await.encrypt().key_id(&self.key).plaintext(plaintext);
-            call.encryption_context(CONTEXT, seal_id).send().await
+            call.encryption_context(CONTEXT_KEY, seal_id).send().await
         })?;
         encrypted.ciphertext_blob.map(Blob::into_inner).ok_or_else(|| self.failed("no ciphertext"))
     }
@@ -69,9 +69,9 @@ impl KmsKey {
         seal_id: &str,
     ) -> Result<Zeroizing<[u8; 32]>, SealError> {
         let ciphertext = Blob::new(ciphertext);
-        let decrypted = self.wait(async {
+        let decrypted = self.block_on(async {
             let call = self.client().await.decrypt().key_id(&self.key).ciphertext_blob(ciphertext);
-            call.encryption_context(CONTEXT, seal_id).send().await
+            call.encryption_context(CONTEXT_KEY, seal_id).send().await
         })?;
         let plaintext = decrypted.plaintext.map(Blob::into_inner).map(Zeroizing::new);
         let key = plaintext.and_then(|bytes| bytes.as_slice().try_into().ok());
@@ -90,7 +90,7 @@ impl KmsKey {
     }
 
     /// Runs a call to completion on a new thread, because the caller's thread may be in a runtime.
-    fn wait<T, E>(
+    fn block_on<T, E>(
         &self,
         call: impl Future<Output = Result<T, SdkError<E>>> + Send,
     ) -> Result<T, SealError>

@@ -3,7 +3,7 @@
 //! ```text
 //! start ─► automatic seals ─► root key ─► the node runs
 //!              │ none opens                  ▲        │ keystead seal now
-//!              └─► Gate: passphrase, shares ─┘◄───────┘ (a new process)
+//!              └─► a passphrase, or shares ──┘◄───────┘ (a new process)
 //! ```
 
 mod automatic;
@@ -22,7 +22,7 @@ pub use change::{
     add_seal, add_sealed_root, confirm_seal, remove_seals, unverified_remaining_seals,
 };
 pub use error::SealChangeError;
-pub use gate::{Gate, GateError, OpenedSeal};
+pub use gate::{OpenedSeal, UnsealError, UnsealGate};
 pub use keystead_hsm::Pkcs11Key;
 pub use keystead_region::next_root::NextRootKey;
 pub use kms::KmsKey;

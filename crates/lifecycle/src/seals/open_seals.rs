@@ -14,28 +14,28 @@ use super::AutomaticSeals;
 /// How often the seals are checked.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The first delay before a seal that failed to open is retried.
-const INTERVAL: Duration = Duration::from_secs(60);
+const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// The maximum retry delay. It is long because the seal may be meant for another node, and the key
 /// provider logs every request.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(960);
 /// How often a new member checks whether it has received the state.
-const POLL: Duration = Duration::from_secs(1);
+const STARTUP_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Keeps open every seal that this node can open automatically, including seals that are added
 /// later or whose key provider was down. Runs forever.
 pub fn run_seals(server: Arc<RegionServer>, automatic: AutomaticSeals) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         while !server.view().is_initialised() {
-            sleep(POLL).await;
+            sleep(STARTUP_POLL_INTERVAL).await;
         }
-        let (mut missed, mut wait, mut due) = (Vec::new(), INTERVAL, Instant::now());
+        let (mut missed, mut wait, mut due) = (Vec::new(), INITIAL_RETRY_DELAY, Instant::now());
         let mut usable = None;
         loop {
             watch_seals(&server, &automatic, &mut usable).await;
             let closed = closed_seals(&server);
             let changed = closed != missed;
             if !closed.is_empty() && (changed || due <= Instant::now()) {
-                wait = if changed { INTERVAL } else { MAX_RETRY_DELAY.min(wait * 2) };
+                wait = if changed { INITIAL_RETRY_DELAY } else { MAX_RETRY_DELAY.min(wait * 2) };
                 due = Instant::now() + wait;
                 try_open_seals(&server, automatic.clone(), closed, changed).await;
                 missed = closed_seals(&server);

@@ -50,16 +50,16 @@ pub async fn prepare_root(
     let replaced = roots.iter().map(|root| root.seal_id.clone()).collect();
     // Use a blocking thread: passphrase derivation and PKCS#11 calls are slow.
     let made = tokio::task::spawn_blocking(move || next_seals(&roots, manual, &automatic));
-    let NextSeals { seals, shares, elsewhere, open_errors } = made.await??;
+    let NextSeals { seals, shares, unopened_seal_ids, open_errors } = made.await??;
     let (members, root) = (members(server), Arc::new(server.keyring().next_root()?));
     let sealed = seals.iter().map(|seal| seal.wrap(&root, cluster));
     let mut sealed = sealed.collect::<Result<Vec<_>, _>>()?;
-    if !elsewhere.is_empty() {
+    if !unopened_seal_ids.is_empty() {
         let (of_members, _) = server.node().send_next_root(&root, &sealed).await;
-        for id in elsewhere {
+        for id in unopened_seal_ids {
             let known = of_members.iter().find(|known| known.seal_id == id);
             let Some(known) = known.cloned() else {
-                return Err(SealChangeError::OpenedNowhere { id, open_errors });
+                return Err(SealChangeError::SealNotOpenOnAnyNode { id, open_errors });
             };
             sealed.push(known);
         }
@@ -88,7 +88,7 @@ pub async fn rotate_root(server: &RegionServer, id: &str) -> Result<Vec<NodeId>,
     if !server.node().is_majority_without(&unreached) {
         return Err(SealChangeError::TooFewReached);
     }
-    server.keyring().expect_root(Arc::clone(&next.root), next.sealed.clone());
+    server.keyring().add_pending_root(Arc::clone(&next.root), next.sealed.clone());
     let rotate = proto::RotateRoot {
         sealed_roots: next.sealed.iter().cloned().map(Into::into).collect(),
         replaced: next.replaced.clone(),
@@ -125,7 +125,7 @@ fn rewrap_domain_keys(
     for key in view.domain_keys() {
         keyring.add_domain_key(key.epoch, &key.wrapped).map_err(unreadable)?;
     }
-    let newest = keyring.current_epoch().ok_or(RegionError::NotInitialised)?;
+    let newest = keyring.domain_epoch().ok_or(RegionError::NotInitialised)?;
     let epoch = newest.checked_add(1).ok_or(RegionError::NotInitialised)?;
     let next = keyring.wrap_domain_key(&DomainKey::generate(epoch)?)?;
     keyring.add_domain_key(epoch, &next).map_err(unreadable)?;
@@ -141,7 +141,7 @@ struct NextSeals {
     shares: Vec<Share>,
     /// The ids of the automatic seals that this node cannot open. Another member must wrap for
     /// them.
-    elsewhere: Vec<String>,
+    unopened_seal_ids: Vec<String>,
     /// Why this node failed to open its configured seals.
     open_errors: Vec<SealError>,
 }
@@ -155,13 +155,13 @@ fn next_seals(
     let ManualSeals { shares: requested, passphrase: text } = manual;
     let (mut seals, open_errors) = automatic.open(roots);
     seals.retain(|seal| roots.iter().any(|root| seal.matches(root)));
-    let (mut division, mut elsewhere) = (requested, Vec::new());
+    let (mut scheme, mut unopened_seal_ids) = (requested, Vec::new());
     for root in roots.iter().filter(|root| !seals.iter().any(|seal| seal.matches(root))) {
         let id = &root.seal_id;
         let remedy = match Kind::of(id) {
-            Some(Kind::Shares) if division.is_none() => {
+            Some(Kind::Shares) if scheme.is_none() => {
                 let before = ShareScheme::read(root)?;
-                division = Some((before.needed, before.count));
+                scheme = Some((before.needed, before.count));
                 continue;
             }
             Some(Kind::Shares) if requested.is_some() => continue,
@@ -169,7 +169,7 @@ fn next_seals(
             Some(Kind::Passphrase) if text.is_some() => continue,
             Some(Kind::Passphrase) => "use --passphrase to set a new passphrase",
             _ => {
-                elsewhere.push(id.clone());
+                unopened_seal_ids.push(id.clone());
                 continue;
             }
         };
@@ -178,10 +178,10 @@ fn next_seals(
     if let Some(text) = text {
         seals.push(passphrase::create(&text)?);
     }
-    let Some((needed, count)) = division else {
-        return Ok(NextSeals { seals, shares: Vec::new(), elsewhere, open_errors });
+    let Some((needed, count)) = scheme else {
+        return Ok(NextSeals { seals, shares: Vec::new(), unopened_seal_ids, open_errors });
     };
     let (seal, shares) = shares::create(needed, count)?;
     seals.push(seal);
-    Ok(NextSeals { seals, shares, elsewhere, open_errors })
+    Ok(NextSeals { seals, shares, unopened_seal_ids, open_errors })
 }

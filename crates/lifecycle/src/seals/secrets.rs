@@ -19,14 +19,14 @@ pub struct FailedAttempts(VecDeque<Instant>);
 
 impl FailedAttempts {
     /// Whether further attempts must be rejected until the minute is over.
-    pub fn are_too_many(&mut self) -> bool {
+    pub fn is_limit_reached(&mut self) -> bool {
         while self.0.front().is_some_and(|wrong| wrong.elapsed() >= MINUTE) {
             self.0.pop_front();
         }
         self.0.len() >= MAX_FAILURES_PER_MINUTE
     }
 
-    pub fn note(&mut self) {
+    pub fn record_failure(&mut self) {
         self.0.push_back(Instant::now());
     }
 
@@ -69,17 +69,17 @@ impl Secrets {
     ///
     /// # Errors
     /// See [`SecretError`]. A wrong share does not discard the earlier ones.
-    pub fn offer(
+    pub fn submit(
         &mut self,
         secret: &str,
         roots: &[SealedRoot],
         cluster: ClusterId,
     ) -> Result<(Progress, Option<Seal>), SecretError> {
-        self.forget_old();
+        self.expire_shares();
         let (progress, opened) = match Share::parse(secret) {
             Ok(share) => self.add(share, roots)?,
             // Do not report a mistyped share as a wrong passphrase.
-            Err(error) => by_passphrase(secret, roots)
+            Err(error) => open_with_passphrase(secret, roots)
                 .map_err(|other| if looks_like_share(secret) { error.into() } else { other })?,
         };
         if let Some(seal) = &opened {
@@ -91,7 +91,7 @@ impl Secrets {
 
     /// Returns the progress of opening a share-based seal, if a share has been submitted.
     pub fn progress(&mut self, roots: &[SealedRoot]) -> Option<Progress> {
-        self.forget_old();
+        self.expire_shares();
         let seal_id = self.shares.first()?.seal_id();
         let root = roots.iter().find(|root| root.seal_id == seal_id)?;
         let needed = usize::from(ShareScheme::read(root).ok()?.needed);
@@ -117,14 +117,14 @@ impl Secrets {
     }
 
     /// Discards an incomplete set of shares after `SHARE_TIMEOUT`.
-    pub(super) fn forget_old(&mut self) {
+    pub(super) fn expire_shares(&mut self) {
         if self.last.is_some_and(|last| last.elapsed() >= SHARE_TIMEOUT) {
             *self = Self::default();
         }
     }
 }
 
-fn by_passphrase(
+fn open_with_passphrase(
     text: &str,
     roots: &[SealedRoot],
 ) -> Result<(Progress, Option<Seal>), SecretError> {
@@ -159,7 +159,7 @@ mod tests {
         let roots = [seal.wrap(&RootKey::generate().unwrap(), cluster).unwrap()];
         let mut secrets = Secrets::default();
         for share in &shares[..2] {
-            let (progress, opened) = secrets.offer(&share.to_text(), &roots, cluster).unwrap();
+            let (progress, opened) = secrets.submit(&share.to_text(), &roots, cluster).unwrap();
             assert_eq!((progress.given, opened.is_none()), (1, true));
             secrets.last = secrets.last.and_then(|last| last.checked_sub(SHARE_TIMEOUT));
         }

@@ -35,15 +35,17 @@ pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Op
     stream.read_exact(&mut addresses).await?;
     match (command & 0xF, family) {
         (LOCAL, _) => Ok(None),
-        (_, TCP4) => first(&addresses, 12).map(|bytes| Some(Ipv4Addr::from_octets(bytes).into())),
-        (_, TCP6) => first(&addresses, 36)
+        (_, TCP4) => {
+            source_address(&addresses, 12).map(|bytes| Some(Ipv4Addr::from_octets(bytes).into()))
+        }
+        (_, TCP6) => source_address(&addresses, 36)
             .map(|bytes| Some(IpAddr::from(Ipv6Addr::from_octets(bytes)).to_canonical())),
         _ => Ok(None),
     }
 }
 
 /// Returns the source address: the first `N` bytes of an address block of at least `all` bytes.
-fn first<const N: usize>(addresses: &[u8], all: usize) -> io::Result<[u8; N]> {
+fn source_address<const N: usize>(addresses: &[u8], all: usize) -> io::Result<[u8; N]> {
     let whole = addresses.get(..all).ok_or_else(malformed)?;
     whole.first_chunk().copied().ok_or_else(malformed)
 }

@@ -12,28 +12,28 @@ use keystead_region::region::RegionServer;
 use keystead_state::RegionPeer;
 use keystead_types::{KeyId, KeyState};
 
-use super::world::{HERE, THERE, World, fail_over, promote, replicate, rotate};
+use super::fixture::{HERE, THERE, TwoRegions, fail_over, promote, replicate, rotate};
 use crate::ExchangeError;
 use crate::transport::{LocalRegionTransport, RegionTransport};
 use crate::wire::Signed;
 
 /// The number of random runs. `KEYSTEAD_WORLDS` overrides it.
-const WORLDS: u64 = 3;
+const RUNS: u64 = 3;
 const DISASTERS: usize = 4;
 const KEYS: usize = 3;
 /// The number of operations before each outage, and again during the outage.
 const STEPS: usize = 8;
 
 struct BreakableTransport {
-    honest: LocalRegionTransport,
-    cut: Arc<AtomicBool>,
+    inner: LocalRegionTransport,
+    link_down: Arc<AtomicBool>,
 }
 
 impl BreakableTransport {
-    fn open(&self) -> Result<&LocalRegionTransport, ExchangeError> {
-        match self.cut.load(Ordering::Relaxed) {
+    fn link(&self) -> Result<&LocalRegionTransport, ExchangeError> {
+        match self.link_down.load(Ordering::Relaxed) {
             true => Err(ExchangeError::Peer("the way is cut".to_owned())),
-            false => Ok(&self.honest),
+            false => Ok(&self.inner),
         }
     }
 }
@@ -41,34 +41,34 @@ impl BreakableTransport {
 #[async_trait::async_trait]
 impl RegionTransport for BreakableTransport {
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError> {
-        self.open()?.greet(peer, greeting).await
+        self.link()?.greet(peer, greeting).await
     }
 
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError> {
-        let receipt = self.open()?.deliver(peer, delivery).await?;
+        let receipt = self.link()?.deliver(peer, delivery).await?;
         // The link may also break after the delivery, which loses the receipt.
-        self.open().map(|_| receipt)
+        self.link().map(|_| receipt)
     }
 
     async fn ask(&self, peer: &RegionPeer, question: Signed) -> Result<Signed, ExchangeError> {
-        self.open()?.ask(peer, question).await
+        self.link()?.ask(peer, question).await
     }
 }
 
 /// Encrypts with a key in a Region, if the key is usable there.
 fn encrypt(region: &RegionServer, id: KeyId) -> Option<Vec<u8>> {
     let view = region.view();
-    let key = view.key(&id).filter(|key| is_used(key.state))?;
+    let key = view.key(&id).filter(|key| is_usable(key.state))?;
     let record = key.current()?;
     let material = region.material(&view, key, record).unwrap();
     Some(blob::encrypt(&material, &id, &record.id, &CanonicalContext::empty(), b"kept").unwrap())
 }
 
-fn is_used(state: KeyState) -> bool {
+fn is_usable(state: KeyState) -> bool {
     matches!(state, KeyState::Enabled | KeyState::Updating)
 }
 
-fn opens(region: &RegionServer, id: KeyId, ciphertext: &[u8]) -> bool {
+fn decrypts(region: &RegionServer, id: KeyId, ciphertext: &[u8]) -> bool {
     let view = region.view();
     let key = view.key(&id).unwrap();
     let parsed = ParsedBlob::parse(ciphertext).unwrap();
@@ -78,7 +78,12 @@ fn opens(region: &RegionServer, id: KeyId, ciphertext: &[u8]) -> bool {
 }
 
 /// Runs a random operation on a key in a Region, and appends any new ciphertext to `kept`.
-async fn act(region: &RegionServer, id: KeyId, random: &mut Rng, kept: &mut Vec<(KeyId, Vec<u8>)>) {
+async fn random_operation(
+    region: &RegionServer,
+    id: KeyId,
+    random: &mut Rng,
+    kept: &mut Vec<(KeyId, Vec<u8>)>,
+) {
     match random.usize(0..6) {
         0 => drop(rotate(region, id).await),
         1 => {
@@ -92,20 +97,22 @@ async fn act(region: &RegionServer, id: KeyId, random: &mut Rng, kept: &mut Vec<
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failover_keeps_ciphertexts_decryptable_and_one_primary() {
-    let worlds = std::env::var("KEYSTEAD_WORLDS").map_or(WORLDS, |worlds| worlds.parse().unwrap());
+    let worlds = std::env::var("KEYSTEAD_WORLDS").map_or(RUNS, |worlds| worlds.parse().unwrap());
     let first = std::env::var("KEYSTEAD_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut ciphertexts = 0;
     for seed in first..first + worlds {
-        ciphertexts += one_world(seed).await;
+        ciphertexts += run_seed(seed).await;
     }
     println!("{worlds} worlds with {DISASTERS} disasters each: {ciphertexts} ciphertexts; 0 lost");
     assert!(ciphertexts > 0);
 }
 
-async fn one_world(seed: u64) -> usize {
-    let cut = Arc::new(AtomicBool::new(false));
-    let world =
-        World::new(|honest| Arc::new(BreakableTransport { honest, cut: Arc::clone(&cut) })).await;
+async fn run_seed(seed: u64) -> usize {
+    let link_down = Arc::new(AtomicBool::new(false));
+    let world = TwoRegions::new(|inner| {
+        Arc::new(BreakableTransport { inner, link_down: Arc::clone(&link_down) })
+    })
+    .await;
     world.start_exchanges();
     let regions = [&*world.here, &*world.there];
     let mut keys = Vec::new();
@@ -117,7 +124,7 @@ async fn one_world(seed: u64) -> usize {
     let (mut random, mut kept) = (Rng::with_seed(seed), Vec::new());
     for disaster in 0..DISASTERS {
         for _ in 0..STEPS {
-            act(
+            random_operation(
                 regions[random.usize(0..2)],
                 random.choice(&keys).copied().unwrap(),
                 &mut random,
@@ -126,11 +133,11 @@ async fn one_world(seed: u64) -> usize {
             .await;
             // While both Regions are healthy, each can decrypt the other's ciphertexts at once.
             if let Some((id, ciphertext)) = kept.last() {
-                let all = regions.iter().all(|region| opens(region, *id, ciphertext));
+                let all = regions.iter().all(|region| decrypts(region, *id, ciphertext));
                 assert!(all, "seed {seed}: a ciphertext of {id} opens in one region only");
             }
         }
-        cut.store(true, Ordering::Relaxed);
+        link_down.store(true, Ordering::Relaxed);
         let survivor = random.usize(0..2);
         // A Region that is declared lost may still be running, unaware of the failover.
         let is_dead = random.bool();
@@ -141,12 +148,21 @@ async fn one_world(seed: u64) -> usize {
                 assert!(fail_over(regions[survivor], lost).await);
             }
             let at = if is_dead { survivor } else { random.usize(0..2) };
-            act(regions[at], random.choice(&keys).copied().unwrap(), &mut random, &mut kept).await;
+            random_operation(
+                regions[at],
+                random.choice(&keys).copied().unwrap(),
+                &mut random,
+                &mut kept,
+            )
+            .await;
         }
         for (id, ciphertext) in &kept[..before] {
-            assert!(opens(regions[survivor], *id, ciphertext), "seed {seed}: lost with a region");
+            assert!(
+                decrypts(regions[survivor], *id, ciphertext),
+                "seed {seed}: lost with a region"
+            );
         }
-        cut.store(false, Ordering::Relaxed);
+        link_down.store(false, Ordering::Relaxed);
         world.wait_until_settled().await;
         for id in &keys {
             let primaries = regions.iter().filter(|region| {
@@ -155,7 +171,7 @@ async fn one_world(seed: u64) -> usize {
             assert_eq!(primaries.count(), 1, "seed {seed}: the primaries of {id}");
         }
         for (id, ciphertext) in &kept {
-            let all = regions.iter().all(|region| opens(region, *id, ciphertext));
+            let all = regions.iter().all(|region| decrypts(region, *id, ciphertext));
             assert!(all, "seed {seed}: a ciphertext of {id} is lost");
         }
     }

@@ -9,49 +9,49 @@ use keystead_region::region::RegionServer;
 use keystead_state::{Key, RegionPeer};
 use keystead_types::{KeyId, KeyState};
 
-use super::world::{HERE, THERE, World, promote, replicate, rotate};
+use super::fixture::{HERE, THERE, TwoRegions, promote, replicate, rotate};
 use crate::ExchangeError;
 use crate::transport::{LocalRegionTransport, RegionTransport};
 use crate::wire::Signed;
 
 /// The number of random runs. `KEYSTEAD_WORLDS` overrides it.
-const WORLDS: u64 = 3;
+const RUNS: u64 = 3;
 /// The number of operations in each run.
 const STEPS: usize = 60;
 const KEYS: usize = 4;
 
 /// A transport that drops, duplicates and delays messages until `faults_disabled` is set.
 struct UnreliableTransport {
-    honest: LocalRegionTransport,
+    inner: LocalRegionTransport,
     random: Mutex<Rng>,
-    good: Arc<AtomicBool>,
+    faults_disabled: Arc<AtomicBool>,
 }
 
 enum Fault {
-    Lost,
-    Unanswered,
-    Doubled,
-    Late(u64),
-    Carried,
+    DropRequest,
+    DropResponse,
+    Duplicate,
+    Delay(u64),
+    None,
 }
 
 impl UnreliableTransport {
     fn next_fault(&self) -> Fault {
-        if self.good.load(Ordering::Relaxed) {
-            return Fault::Carried;
+        if self.faults_disabled.load(Ordering::Relaxed) {
+            return Fault::None;
         }
         let mut random = self.random.lock().unwrap();
         match random.usize(0..10) {
-            0 | 1 => Fault::Lost,
-            2 | 3 => Fault::Unanswered,
-            4 | 5 => Fault::Doubled,
-            6 => Fault::Late(random.u64(1..30)),
-            _ => Fault::Carried,
+            0 | 1 => Fault::DropRequest,
+            2 | 3 => Fault::DropResponse,
+            4 | 5 => Fault::Duplicate,
+            6 => Fault::Delay(random.u64(1..30)),
+            _ => Fault::None,
         }
     }
 }
 
-fn lost() -> ExchangeError {
+fn dropped_error() -> ExchangeError {
     ExchangeError::Peer("it is lost".to_owned())
 }
 
@@ -59,39 +59,39 @@ fn lost() -> ExchangeError {
 impl RegionTransport for UnreliableTransport {
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError> {
         match self.next_fault() {
-            Fault::Lost | Fault::Unanswered => return Err(lost()),
-            Fault::Late(ms) => tokio::time::sleep(Duration::from_millis(ms)).await,
-            Fault::Doubled => drop(self.honest.greet(peer, greeting.clone()).await),
-            Fault::Carried => {}
+            Fault::DropRequest | Fault::DropResponse => return Err(dropped_error()),
+            Fault::Delay(ms) => tokio::time::sleep(Duration::from_millis(ms)).await,
+            Fault::Duplicate => drop(self.inner.greet(peer, greeting.clone()).await),
+            Fault::None => {}
         }
-        self.honest.greet(peer, greeting).await
+        self.inner.greet(peer, greeting).await
     }
 
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError> {
         match self.next_fault() {
-            Fault::Lost => return Err(lost()),
-            Fault::Late(ms) => tokio::time::sleep(Duration::from_millis(ms)).await,
-            Fault::Carried => {}
-            Fault::Unanswered => {
-                let _ = self.honest.deliver(peer, delivery).await;
-                return Err(lost());
+            Fault::DropRequest => return Err(dropped_error()),
+            Fault::Delay(ms) => tokio::time::sleep(Duration::from_millis(ms)).await,
+            Fault::None => {}
+            Fault::DropResponse => {
+                let _ = self.inner.deliver(peer, delivery).await;
+                return Err(dropped_error());
             }
-            Fault::Doubled => {
-                let first = self.honest.deliver(peer, delivery.clone()).await;
-                assert!(self.honest.deliver(peer, delivery).await.is_err(), "taken twice");
+            Fault::Duplicate => {
+                let first = self.inner.deliver(peer, delivery.clone()).await;
+                assert!(self.inner.deliver(peer, delivery).await.is_err(), "taken twice");
                 return first;
             }
         }
-        self.honest.deliver(peer, delivery).await
+        self.inner.deliver(peer, delivery).await
     }
 
     async fn ask(&self, peer: &RegionPeer, question: Signed) -> Result<Signed, ExchangeError> {
-        self.honest.ask(peer, question).await
+        self.inner.ask(peer, question).await
     }
 }
 
 /// Returns the primary Region of a key, or `None` unless there is exactly one.
-fn primary(world: &World, id: KeyId) -> Option<&Arc<RegionServer>> {
+fn primary(world: &TwoRegions, id: KeyId) -> Option<&Arc<RegionServer>> {
     let is_primary = |region: &RegionServer| {
         region.view().key(&id).is_some_and(|key| key.as_primary().is_some())
     };
@@ -104,7 +104,7 @@ fn primary(world: &World, id: KeyId) -> Option<&Arc<RegionServer>> {
 }
 
 /// Returns the properties of a key that must be equal in both Regions.
-fn shared(key: &Key) -> impl PartialEq + std::fmt::Debug + use<> {
+fn shared_properties(key: &Key) -> impl PartialEq + std::fmt::Debug + use<> {
     let materials: Vec<_> = key.materials.iter().map(|one| (one.id, one.state)).collect();
     let relatives = key.multi_region.as_deref().unwrap();
     (materials, key.current_material, key.rotation.clone(), relatives.primary.clone())
@@ -112,22 +112,26 @@ fn shared(key: &Key) -> impl PartialEq + std::fmt::Debug + use<> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn regions_converge_with_one_primary_despite_network_faults() {
-    let worlds = std::env::var("KEYSTEAD_WORLDS").map_or(WORLDS, |worlds| worlds.parse().unwrap());
+    let worlds = std::env::var("KEYSTEAD_WORLDS").map_or(RUNS, |worlds| worlds.parse().unwrap());
     let first = std::env::var("KEYSTEAD_SEED").map_or(1, |seed| seed.parse().unwrap());
     let (mut rotations, mut promotions) = (0, 0);
     for seed in first..first + worlds {
-        let done = one_world(seed).await;
+        let done = run_seed(seed).await;
         (rotations, promotions) = (rotations + done.0, promotions + done.1);
     }
     println!("{worlds} worlds: {rotations} rotations, {promotions} promotions; 0 lost");
     assert!(rotations > 0 && promotions > 0);
 }
 
-async fn one_world(seed: u64) -> (usize, usize) {
-    let good = Arc::new(AtomicBool::new(false));
-    let world = World::new(|honest| {
+async fn run_seed(seed: u64) -> (usize, usize) {
+    let faults_disabled = Arc::new(AtomicBool::new(false));
+    let world = TwoRegions::new(|inner| {
         let random = Mutex::new(Rng::with_seed(seed));
-        Arc::new(UnreliableTransport { honest, random, good: Arc::clone(&good) })
+        Arc::new(UnreliableTransport {
+            inner,
+            random,
+            faults_disabled: Arc::clone(&faults_disabled),
+        })
     })
     .await;
     world.start_exchanges();
@@ -148,14 +152,14 @@ async fn one_world(seed: u64) -> (usize, usize) {
         }
         tokio::time::sleep(Duration::from_millis(random.u64(0..40))).await;
     }
-    good.store(true, Ordering::Relaxed);
+    faults_disabled.store(true, Ordering::Relaxed);
     world.wait_until_settled().await;
     let mut rotations = 0;
     for (id, materials) in keys {
         assert!(primary(&world, id).is_some(), "seed {seed}: {id} has no one primary");
         let views = [world.here.view(), world.there.view()];
         let [here, there] = views.each_ref().map(|view| view.key(&id).unwrap());
-        assert_eq!(shared(here), shared(there), "seed {seed}: {id}");
+        assert_eq!(shared_properties(here), shared_properties(there), "seed {seed}: {id}");
         assert_eq!([here.state, there.state], [KeyState::Enabled; 2]);
         assert_eq!(here.materials.len(), materials, "seed {seed}: rotations of {id}");
         rotations += materials - 1;

@@ -7,8 +7,10 @@ use keystead_state::{RegionPeer, View};
 use keystead_types::{KeyId, KeyState};
 use prost::Message;
 
-use super::world::{Kind, Recorder, THERE, Transcript, World, peer_of, region, replicate, rotate};
-use crate::tests::world::trail;
+use super::fixture::{
+    MessageKind, Recorder, THERE, Transcript, TwoRegions, peer_of, region, replicate, rotate,
+};
+use crate::tests::fixture::null_audit_trail;
 use crate::transport::RegionTransport;
 use crate::wire::{Between, Delivery, Greeting, Receipt, Signed, Welcome};
 use crate::{Exchange, ExchangeError, ensure_identity};
@@ -17,15 +19,19 @@ use crate::{Exchange, ExchangeError, ensure_identity};
 const FORGERIES: usize = 3_000;
 
 /// Returns the part of a Region's state that a message could change.
-fn shared_of(view: &View, peer: &str, id: KeyId) -> impl PartialEq + std::fmt::Debug + use<> {
+fn replicated_state(
+    view: &View,
+    peer: &str,
+    id: KeyId,
+) -> impl PartialEq + std::fmt::Debug + use<> {
     let peer = peer.parse().unwrap();
     (view.region_stream(&peer).copied(), view.key(&id).cloned(), view.outbox_len(&peer))
 }
 
 /// Forges a signed message: flips a bit, truncates it, or mixes it with another message.
-fn altered(random: &mut Rng, said: &[(Kind, Signed)], of: &Signed) -> Signed {
+fn forge(random: &mut Rng, recorded: &[(MessageKind, Signed)], of: &Signed) -> Signed {
     let mut forged = of.clone();
-    let other = &said[random.usize(0..said.len())].1;
+    let other = &recorded[random.usize(0..recorded.len())].1;
     match random.usize(0..8) {
         0 => flip(random, &mut forged.from),
         1 | 2 => flip(random, &mut forged.statement),
@@ -48,7 +54,7 @@ fn flip(random: &mut Rng, bytes: &mut [u8]) {
 
 /// A transport that returns a prepared response once.
 struct ForgingTransport {
-    honest: Recorder,
+    recorder: Recorder,
     welcome: Mutex<Option<Signed>>,
     receipt: Mutex<Option<Signed>>,
 }
@@ -59,7 +65,7 @@ impl RegionTransport for ForgingTransport {
         let lie = self.welcome.lock().unwrap().take();
         match lie {
             Some(lie) => Ok(lie),
-            None => self.honest.greet(peer, greeting).await,
+            None => self.recorder.greet(peer, greeting).await,
         }
     }
 
@@ -68,28 +74,30 @@ impl RegionTransport for ForgingTransport {
         match lie {
             // The delivery never reaches the peer.
             Some(lie) => Ok(lie),
-            None => self.honest.deliver(peer, delivery).await,
+            None => self.recorder.deliver(peer, delivery).await,
         }
     }
 
     async fn ask(&self, peer: &RegionPeer, question: Signed) -> Result<Signed, ExchangeError> {
-        self.honest.ask(peer, question).await
+        self.recorder.ask(peer, question).await
     }
 }
 
-fn count() -> usize {
+fn forgery_count() -> usize {
     std::env::var("KEYSTEAD_FORGERIES").map_or(FORGERIES, |count| count.parse().unwrap())
 }
 
-fn seeded() -> Rng {
+fn seeded_rng() -> Rng {
     let seed = std::env::var("KEYSTEAD_SEED").map_or(1, |seed| seed.parse().unwrap());
     Rng::with_seed(seed)
 }
 
 #[tokio::test]
 async fn forged_and_replayed_requests_are_rejected() {
-    let heard = Arc::new(Transcript::default());
-    let world = World::new(|inner| Arc::new(Recorder { inner, heard: Arc::clone(&heard) })).await;
+    let transcript = Arc::new(Transcript::default());
+    let world =
+        TwoRegions::new(|inner| Arc::new(Recorder { inner, transcript: Arc::clone(&transcript) }))
+            .await;
     let id = replicate(&world.here, THERE).await;
     world.settle().await;
     for _ in 0..5 {
@@ -100,21 +108,23 @@ async fn forged_and_replayed_requests_are_rejected() {
     let (view, peer) = (world.here.view(), peer_of(&world.here, &world.there));
     let standing = world.here.describe_replica(&view, &peer, id).await.unwrap().unwrap();
     assert_eq!(standing.state, KeyState::Enabled);
-    let said = heard.all();
-    let before = shared_of(&world.there.view(), "us-east-1", id);
-    let mut random = seeded();
+    let recorded = transcript.all();
+    let before = replicated_state(&world.there.view(), "us-east-1", id);
+    let mut random = seeded_rng();
     let (mut tried, mut taken) = (0, 0);
-    while tried < count() {
-        let (kind, signed) = &said[random.usize(0..said.len())];
+    while tried < forgery_count() {
+        let (kind, signed) = &recorded[random.usize(0..recorded.len())];
         let replayed = random.usize(0..4) == 0;
-        let forged = if replayed { signed.clone() } else { altered(&mut random, &said, signed) };
-        let is_said = |kind: Kind| said.iter().any(|(known, one)| *known == kind && *one == forged);
+        let forged = if replayed { signed.clone() } else { forge(&mut random, &recorded, signed) };
+        let is_said = |kind: MessageKind| {
+            recorded.iter().any(|(known, one)| *known == kind && *one == forged)
+        };
         // A replayed greeting is answered, but an attacker cannot sign a delivery for that session.
-        if !is_said(Kind::Greeting) {
+        if !is_said(MessageKind::Greeting) {
             tried += 1;
-            taken += usize::from(world.from_there.welcome(&forged).await.is_ok());
+            taken += usize::from(world.from_there.answer_greeting(&forged).await.is_ok());
         }
-        if *kind != Kind::Greeting {
+        if *kind != MessageKind::Greeting {
             tried += 1;
             taken += usize::from(world.from_there.receive_delivery(&forged).await.is_ok());
             taken += usize::from(world.from_there.answer_question(&forged).await.is_ok());
@@ -122,44 +132,46 @@ async fn forged_and_replayed_requests_are_rejected() {
     }
     println!("{tried} altered or replayed: {taken} taken");
     assert_eq!(taken, 0);
-    assert_eq!(shared_of(&world.there.view(), "us-east-1", id), before);
+    assert_eq!(replicated_state(&world.there.view(), "us-east-1", id), before);
     world.settle().await;
     assert_eq!(world.there.view().key(&id).unwrap().materials.len(), 7);
 }
 
 #[tokio::test]
 async fn forged_and_replayed_responses_are_rejected() {
-    let heard = Arc::new(Transcript::default());
+    let transcript = Arc::new(Transcript::default());
     let liars = Mutex::new(Vec::new());
-    let world = World::new(|inner| {
-        let honest = Recorder { inner, heard: Arc::clone(&heard) };
+    let world = TwoRegions::new(|inner| {
+        let recorder = Recorder { inner, transcript: Arc::clone(&transcript) };
         let (welcome, receipt) = (Mutex::default(), Mutex::default());
-        let liar = Arc::new(ForgingTransport { honest, welcome, receipt });
+        let liar = Arc::new(ForgingTransport { recorder, welcome, receipt });
         liars.lock().unwrap().push(Arc::clone(&liar));
         liar
     })
     .await;
     let id = replicate(&world.here, THERE).await;
     world.settle().await;
-    let said = heard.all();
+    let recorded = transcript.all();
     let liar = Arc::clone(&liars.lock().unwrap()[0]);
     assert!(rotate(&world.here, id).await);
     let peer = peer_of(&world.here, &world.there);
-    let before = shared_of(&world.here.view(), THERE, id);
-    let mut random = seeded();
+    let before = replicated_state(&world.here.view(), THERE, id);
+    let mut random = seeded_rng();
     let mut believed = 0;
-    for _ in 0..count() / 10 {
-        let answers: Vec<_> =
-            said.iter().filter(|(kind, _)| matches!(kind, Kind::Welcome | Kind::Receipt)).collect();
+    for _ in 0..forgery_count() / 10 {
+        let answers: Vec<_> = recorded
+            .iter()
+            .filter(|(kind, _)| matches!(kind, MessageKind::Welcome | MessageKind::Receipt))
+            .collect();
         let signed = &answers[random.usize(0..answers.len())].1;
         let replayed = random.usize(0..4) == 0;
-        let lie = if replayed { signed.clone() } else { altered(&mut random, &said, signed) };
+        let lie = if replayed { signed.clone() } else { forge(&mut random, &recorded, signed) };
         let place = if random.bool() { &liar.welcome } else { &liar.receipt };
         *place.lock().unwrap() = Some(lie);
         believed += usize::from(world.from_here.exchange(&peer).await.is_ok());
     }
     assert_eq!(believed, 0);
-    assert_eq!(shared_of(&world.here.view(), THERE, id), before);
+    assert_eq!(replicated_state(&world.here.view(), THERE, id), before);
     world.settle().await;
     assert_eq!(world.there.view().key(&id).unwrap().materials.len(), 2);
 }
@@ -167,10 +179,10 @@ async fn forged_and_replayed_responses_are_rejected() {
 /// Messages signed by a Region that is not a peer are rejected, whichever sender they name.
 #[tokio::test]
 async fn messages_from_a_non_peer_region_are_rejected() {
-    let world = World::new(|inner| Arc::new(inner)).await;
+    let world = TwoRegions::new(|inner| Arc::new(inner)).await;
     let stranger = region("ap-south-1").await;
     ensure_identity(&stranger).await.unwrap();
-    let exchange = Exchange::new(Arc::clone(&stranger), trail());
+    let exchange = Exchange::new(Arc::clone(&stranger), null_audit_trail());
     let view = stranger.view();
     let to = world.there.view().cluster_id().unwrap().bytes().to_vec();
     let own = view.cluster_id().unwrap().bytes().to_vec();
@@ -180,7 +192,7 @@ async fn messages_from_a_non_peer_region_are_rejected() {
         let greeting = Greeting { between: between.clone(), nonce: vec![7; 32] };
         let delivery = Delivery { between: between.clone(), ..Delivery::default() };
         let forged = exchange.sign(&view, &greeting).unwrap();
-        assert!(world.from_there.welcome(&forged).await.is_err());
+        assert!(world.from_there.answer_greeting(&forged).await.is_err());
         let forged = exchange.sign(&view, &delivery).unwrap();
         assert!(world.from_there.receive_delivery(&forged).await.is_err());
     }
@@ -189,9 +201,9 @@ async fn messages_from_a_non_peer_region_are_rejected() {
 /// A message signed as one type is rejected as another type, even if its bytes decode as both.
 #[tokio::test]
 async fn signatures_are_valid_for_one_message_type_only() {
-    let world = World::new(|inner| Arc::new(inner)).await;
+    let world = TwoRegions::new(|inner| Arc::new(inner)).await;
     let view = world.here.view();
-    let between = world.from_here.between(&view, &peer_of(&world.here, &world.there)).unwrap();
+    let between = world.from_here.addressing(&view, &peer_of(&world.here, &world.there)).unwrap();
     let (between, session) = (Some(between), vec![7; 16]);
     let receipt = Receipt { between: between.clone(), session: session.clone(), through: 0 };
     let delivery = Delivery { between: between.clone(), session, letter: Vec::new() };
@@ -201,8 +213,8 @@ async fn signatures_are_valid_for_one_message_type_only() {
     ];
     assert_eq!(receipt.statement, delivery.statement);
     let there = world.there.view();
-    assert!(world.from_there.read_statement::<Delivery>(&there, &delivery).is_ok());
-    assert!(world.from_there.read_statement::<Delivery>(&there, &receipt).is_err());
-    assert!(world.from_there.read_statement::<Welcome>(&there, &delivery).is_err());
+    assert!(world.from_there.verify_message::<Delivery>(&there, &delivery).is_ok());
+    assert!(world.from_there.verify_message::<Delivery>(&there, &receipt).is_err());
+    assert!(world.from_there.verify_message::<Welcome>(&there, &delivery).is_err());
     assert!(Signed::decode(&*delivery.encode_to_vec()).is_ok());
 }

@@ -2,7 +2,7 @@
 
 mod disasters;
 mod faults;
+mod fixture;
 mod forgeries;
 mod secrecy;
 mod start;
-mod world;

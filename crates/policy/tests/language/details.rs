@@ -6,7 +6,7 @@ use keystead_policy::{
     Source, StatementRef, Verdict, decide, may_retire,
 };
 
-use crate::traps::ask;
+use crate::traps::allows_encrypt;
 use crate::{KEY, alice, key, statement};
 
 const ALLOW: &str = r#""Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": "*""#;
@@ -140,7 +140,7 @@ fn action_and_resource_syntax_is_validated_strictly() {
     }
     let wildcard =
         r#""Effect": "Allow", "Principal": "*", "Action": "kms:*cryp?", "Resource": "*""#;
-    assert!(ask(&alice(), wildcard, &Context::new(), KEY));
+    assert!(allows_encrypt(&alice(), wildcard, &Context::new(), KEY));
 }
 
 #[test]
@@ -158,9 +158,9 @@ fn deny_all_fallback_policy_denies_explicitly() {
     let (caller, context, open) = (alice(), Context::new(), key(&statement(ALLOW)));
     let query = query(&caller, "kms:Encrypt", &context);
     let denies = |policies| matches!(decide(&query, &policies), Verdict::ExplicitDeny(_));
-    let of_key = Document::denying(Kind::Key);
+    let of_key = Document::deny_all(Kind::Key);
     assert!(denies(Policies { key: Some(&of_key), ..Policies::default() }));
-    let own = Document::denying(Kind::Identity);
+    let own = Document::deny_all(Kind::Identity);
     let identity = [Attached { name: "lost", document: &own }];
     assert!(denies(Policies { key: Some(&open), identity: &identity, ..Policies::default() }));
 }
@@ -189,7 +189,7 @@ fn condition_key_syntax_and_default_values_are_handled() {
     }
 
     let holds = |condition: &str, context: &Context| {
-        ask(&alice(), &format!(r#"{ALLOW}, "Condition": {condition}"#), context, KEY)
+        allows_encrypt(&alice(), &format!(r#"{ALLOW}, "Condition": {condition}"#), context, KEY)
     };
     let mut context = Context::new();
     context.add("app:done", "false");

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use crate::alice;
 
 /// Generates JSON that often resembles a policy.
-fn nearly_a_policy() -> impl Strategy<Value = serde_json::Value> {
+fn policy_like_json() -> impl Strategy<Value = serde_json::Value> {
     use serde_json::Value;
     let words = prop::sample::select(vec![
         "*",
@@ -75,7 +75,7 @@ proptest! {
     }
 
     #[test]
-    fn parsing_arbitrary_json_never_panics(json in nearly_a_policy(), wrap in any::<bool>()) {
+    fn parsing_arbitrary_json_never_panics(json in policy_like_json(), wrap in any::<bool>()) {
         let json = if wrap {
             serde_json::json!({"Statement": {"Effect": "Allow", "Principal": "*",
                 "Action": json, "Resource": json, "Condition": {"StringLike": {"aws:a": json}}}})

@@ -5,7 +5,12 @@ use keystead_policy::{Caller, Context, Policies, Query, Rules, Verdict, decide};
 use crate::{KEY, alice, key, statement};
 
 /// Whether the statement with body `rest` allows `kms:Encrypt`. A deny is added to an allow-all.
-pub(super) fn ask(caller: &Caller, rest: &str, context: &Context, resource: &str) -> bool {
+pub(super) fn allows_encrypt(
+    caller: &Caller,
+    rest: &str,
+    context: &Context,
+    resource: &str,
+) -> bool {
     let text = if rest.contains("Deny") {
         format!(
             r#"{{"Version": "2012-10-17", "Statement": [{{"Effect": "Allow", "Principal": "*",
@@ -59,8 +64,8 @@ fn wildcards_in_variable_values_are_literal() {
         "Resource": "arn:aws:kms:us-east-1:111122223333:key/${aws:username}""#;
     let mut context = Context::new();
     context.add("aws:username", "*");
-    assert!(!ask(&alice(), rest, &context, KEY));
-    assert!(ask(&alice(), rest, &context, "arn:aws:kms:us-east-1:111122223333:key/*"));
+    assert!(!allows_encrypt(&alice(), rest, &context, KEY));
+    assert!(allows_encrypt(&alice(), rest, &context, "arn:aws:kms:us-east-1:111122223333:key/*"));
 }
 
 #[test]
@@ -69,8 +74,8 @@ fn arn_equals_supports_wildcards() {
         "Condition": {"ArnEquals": {"aws:PrincipalArn": "arn:aws:iam::111122223333:user/*"}}"#;
     let mut context = Context::new();
     context.add("aws:PrincipalArn", alice().principal_arn());
-    assert!(!ask(&alice(), rest, &context, KEY));
-    assert!(ask(&alice(), rest, &Context::new(), KEY));
+    assert!(!allows_encrypt(&alice(), rest, &context, KEY));
+    assert!(allows_encrypt(&alice(), rest, &Context::new(), KEY));
 }
 
 #[test]
@@ -80,7 +85,7 @@ fn bool_conditions_match_strings_ignoring_case() {
     for (given, allowed) in [("false", false), ("False", false), ("true", true)] {
         let mut context = Context::new();
         context.add("aws:securetransport", given);
-        assert_eq!(ask(&alice(), rest, &context, KEY), allowed, "{given}");
+        assert_eq!(allows_encrypt(&alice(), rest, &context, KEY), allowed, "{given}");
     }
 }
 
@@ -91,7 +96,7 @@ fn binary_equals_is_case_sensitive() {
     for (given, allowed) in [("QUJD", true), ("qujd", false)] {
         let mut context = Context::new();
         context.add("app:digest", given);
-        assert_eq!(ask(&alice(), rest, &context, KEY), allowed, "{given}");
+        assert_eq!(allows_encrypt(&alice(), rest, &context, KEY), allowed, "{given}");
     }
 }
 
@@ -101,10 +106,10 @@ fn roles_match_their_sessions_and_principal_types_can_be_combined() {
     let rest = r#""Effect": "Allow", "Action": "kms:*", "Resource": "*", "Principal": {
         "AWS": "arn:aws:iam::111122223333:role/path/app", "Service": "logs.amazonaws.com"}"#;
     let none = Context::new();
-    assert!(ask(&Caller::session(account, "path/app", "s"), rest, &none, KEY));
-    assert!(!ask(&Caller::session(account, "app", "s"), rest, &none, KEY));
-    assert!(ask(&Caller::service("logs.amazonaws.com"), rest, &none, KEY));
-    assert!(!ask(&Caller::service("s3.amazonaws.com"), rest, &none, KEY));
+    assert!(allows_encrypt(&Caller::session(account, "path/app", "s"), rest, &none, KEY));
+    assert!(!allows_encrypt(&Caller::session(account, "app", "s"), rest, &none, KEY));
+    assert!(allows_encrypt(&Caller::service("logs.amazonaws.com"), rest, &none, KEY));
+    assert!(!allows_encrypt(&Caller::service("s3.amazonaws.com"), rest, &none, KEY));
 }
 
 #[test]

@@ -3,11 +3,11 @@
 use fastrand::Rng;
 use serde_json::{Map, Value, json};
 
-use super::{Case, GivenGrant, Who};
+use super::{Case, TestCaller, TestGrant};
 
-const HOME: &str = "111122223333";
-const AWAY: &str = "444455556666";
-const ACCOUNTS: [&str; 2] = [HOME, AWAY];
+const OWN_ACCOUNT: &str = "111122223333";
+const OTHER_ACCOUNT: &str = "444455556666";
+const ACCOUNTS: [&str; 2] = [OWN_ACCOUNT, OTHER_ACCOUNT];
 const NAMES: [&str; 2] = ["alice", "team/bob"];
 const ROLES: [&str; 2] = ["app", "path/ops"];
 const SESSIONS: [&str; 2] = ["one", "two"];
@@ -66,7 +66,7 @@ const RESOURCE_PATTERNS: [&str; 13] = [
     "arn:aws:kms:us-*:b",
 ];
 
-const TEXT_KEYS: [&str; 8] = [
+const STRING_KEYS: [&str; 8] = [
     "aws:username",
     "aws:PrincipalTag/team",
     "kms:EncryptionContext:App",
@@ -76,7 +76,7 @@ const TEXT_KEYS: [&str; 8] = [
     "kms:GrantOperations",
     "aws:TagKeys",
 ];
-const TEXTS: [&str; 14] = [
+const POLICY_STRINGS: [&str; 14] = [
     "a",
     "A",
     "ab",
@@ -92,7 +92,7 @@ const TEXTS: [&str; 14] = [
     "a${?}",
     "\u{e4}",
 ];
-const GIVEN_TEXTS: [&str; 12] =
+const REQUEST_STRINGS: [&str; 12] =
     ["a", "A", "ab", "a*", "x", "", "dflt", "*", "alice", "b:c", "\u{e4}", "\u{c4}"];
 const NUMBERS: [&str; 6] = ["1", "2", "2.5", "10", "-1", "01"];
 const DATES: [&str; 6] = [
@@ -119,7 +119,7 @@ const ARNS: [&str; 8] = [
     "arn:aws:iam::111122223333:user/b:c",
     "arn:aws:sns:*:1:t",
 ];
-const GIVEN_ARNS: [&str; 8] = [
+const REQUEST_ARNS: [&str; 8] = [
     "arn:aws:iam::111122223333:user/alice",
     "arn:aws:iam::111122223333:user/b:c",
     "arn:aws:iam::444455556666:role/app",
@@ -151,7 +151,7 @@ fn chance(rng: &mut dyn Draw, percent: usize) -> bool {
 }
 
 /// Returns the wildcard `likely` 50% of the time, so that statements often match a request.
-fn often(rng: &mut dyn Draw, likely: &'static str, pool: &[&'static str]) -> &'static str {
+fn pick_biased(rng: &mut dyn Draw, likely: &'static str, pool: &[&'static str]) -> &'static str {
     if chance(rng, 50) { likely } else { pick(rng, pool) }
 }
 
@@ -162,15 +162,15 @@ pub fn case(seed: u64) -> Case {
 
 /// Generates a case from a source of choices.
 pub fn drawn(rng: &mut dyn Draw) -> Case {
-    let who = who(rng);
+    let who = random_caller(rng);
     let unique_id = match who {
-        Who::User(..) => Some(USER_ID),
-        Who::Role(..) | Who::Session(..) => Some(ROLE_ID),
+        TestCaller::User(..) => Some(USER_ID),
+        TestCaller::Role(..) | TestCaller::Session(..) => Some(ROLE_ID),
         _ => None,
     };
     let trust = chance(rng, 15);
     let (own, of_resource) =
-        (DocumentTarget { resource: false, trust }, DocumentTarget { resource: true, trust });
+        (PolicyKind { resource: false, trust }, PolicyKind { resource: true, trust });
     let identities = |rng: &mut dyn Draw, most: usize| {
         let count = rng.below(most + 1);
         (0..count).map(|_| document(rng, own)).collect::<Vec<_>>()
@@ -180,9 +180,9 @@ pub fn drawn(rng: &mut dyn Draw) -> Case {
         action: if trust { pick(rng, &TRUST_ACTIONS) } else { pick(rng, &ACTIONS) },
         resource: if trust { ROLE } else { pick(rng, &RESOURCES) },
         trust,
-        owner: if chance(rng, 85) { HOME } else { AWAY },
+        owner: if chance(rng, 85) { OWN_ACCOUNT } else { OTHER_ACCOUNT },
         context: context(rng),
-        encryption_context: pairs(rng),
+        encryption_context: encryption_context(rng),
         key: (trust || chance(rng, 90)).then(|| document(rng, of_resource)),
         identity: identities(rng, 2),
         boundary: chance(rng, 25).then(|| document(rng, own)),
@@ -192,38 +192,38 @@ pub fn drawn(rng: &mut dyn Draw) -> Case {
     }
 }
 
-fn who(rng: &mut dyn Draw) -> Who {
-    let account = if chance(rng, 75) { HOME } else { AWAY };
+fn random_caller(rng: &mut dyn Draw) -> TestCaller {
+    let account = if chance(rng, 75) { OWN_ACCOUNT } else { OTHER_ACCOUNT };
     match rng.below(16) {
-        0 | 1 => Who::Root(account),
-        2..=6 => Who::User(account, pick(rng, &NAMES)),
-        7 => Who::Role(account, pick(rng, &ROLES)),
-        8..=12 => Who::Session(account, pick(rng, &ROLES), pick(rng, &SESSIONS)),
-        13 => Who::Service(pick(rng, &SERVICES)),
-        14 => Who::Provider(pick(rng, &PROVIDERS)),
-        _ => Who::Nobody,
+        0 | 1 => TestCaller::Root(account),
+        2..=6 => TestCaller::User(account, pick(rng, &NAMES)),
+        7 => TestCaller::Role(account, pick(rng, &ROLES)),
+        8..=12 => TestCaller::Session(account, pick(rng, &ROLES), pick(rng, &SESSIONS)),
+        13 => TestCaller::Service(pick(rng, &SERVICES)),
+        14 => TestCaller::Provider(pick(rng, &PROVIDERS)),
+        _ => TestCaller::Anonymous,
     }
 }
 
-fn pairs(rng: &mut dyn Draw) -> Vec<(&'static str, &'static str)> {
+fn encryption_context(rng: &mut dyn Draw) -> Vec<(&'static str, &'static str)> {
     let pool = [("App", "a"), ("app", "a"), ("App", "b"), ("Tier", "x")];
     (0..rng.below(3)).map(|_| pick(rng, &pool)).collect()
 }
 
-fn grant(rng: &mut dyn Draw) -> GivenGrant {
+fn grant(rng: &mut dyn Draw) -> TestGrant {
     let pool = ["Encrypt", "Decrypt", "ReEncryptFrom", "DescribeKey", "RetireGrant"];
-    let account = if chance(rng, 75) { HOME } else { AWAY };
+    let account = if chance(rng, 75) { OWN_ACCOUNT } else { OTHER_ACCOUNT };
     let grantee = match rng.below(10) {
         0..=6 => aws_principal(rng, account),
         7 => account.to_owned(),
         _ => pick(rng, &SERVICES).to_owned(),
     };
-    GivenGrant {
+    TestGrant {
         grantee: if grantee == "*" { account.to_owned() } else { grantee },
         operations: (0..=rng.below(3)).map(|_| pick(rng, &pool)).collect(),
-        equals: chance(rng, 30).then(|| pairs(rng)),
-        subset: chance(rng, 30).then(|| pairs(rng)),
-        source_arn: chance(rng, 25).then(|| pick(rng, &GIVEN_ARNS[3..5])),
+        equals: chance(rng, 30).then(|| encryption_context(rng)),
+        subset: chance(rng, 30).then(|| encryption_context(rng)),
+        source_arn: chance(rng, 25).then(|| pick(rng, &REQUEST_ARNS[3..5])),
     }
 }
 
@@ -259,7 +259,7 @@ fn principal(rng: &mut dyn Draw) -> Value {
     let mut element = Map::new();
     if chance(rng, 85) {
         let make = |rng: &mut dyn Draw| {
-            let account = if chance(rng, 75) { HOME } else { pick(rng, &ACCOUNTS) };
+            let account = if chance(rng, 75) { OWN_ACCOUNT } else { pick(rng, &ACCOUNTS) };
             json!(aws_principal(rng, account))
         };
         element.insert("AWS".to_owned(), one_or_many(rng, 5, make));
@@ -281,23 +281,23 @@ fn not_principal(rng: &mut dyn Draw) -> Value {
         return principal(rng);
     }
     json!({"AWS": [
-        HOME,
-        format!("arn:aws:iam::{HOME}:user/alice"),
-        format!("arn:aws:iam::{HOME}:role/app"),
-        format!("arn:aws:sts::{HOME}:assumed-role/app/{}", pick(rng, &SESSIONS)),
+        OWN_ACCOUNT,
+        format!("arn:aws:iam::{OWN_ACCOUNT}:user/alice"),
+        format!("arn:aws:iam::{OWN_ACCOUNT}:role/app"),
+        format!("arn:aws:sts::{OWN_ACCOUNT}:assumed-role/app/{}", pick(rng, &SESSIONS)),
     ]})
 }
 
 /// The kind of document to generate.
 #[derive(Clone, Copy)]
-struct DocumentTarget {
+struct PolicyKind {
     /// Whether it is the resource's policy, which names principals.
     resource: bool,
     /// Whether the resource is a role.
     trust: bool,
 }
 
-fn document(rng: &mut dyn Draw, of: DocumentTarget) -> Value {
+fn document(rng: &mut dyn Draw, of: PolicyKind) -> Value {
     let mut document = Map::new();
     match rng.below(10) {
         0 => {}
@@ -313,7 +313,7 @@ fn document(rng: &mut dyn Draw, of: DocumentTarget) -> Value {
     Value::Object(document)
 }
 
-fn statement(rng: &mut dyn Draw, of: DocumentTarget) -> Value {
+fn statement(rng: &mut dyn Draw, of: PolicyKind) -> Value {
     let key = of.resource;
     let mut statement = Map::new();
     let mut put = |name: &str, value| {
@@ -327,14 +327,14 @@ fn statement(rng: &mut dyn Draw, of: DocumentTarget) -> Value {
         put("Principal", principal(rng));
     }
     if of.trust {
-        put("Action", one_or_many(rng, 3, |rng| json!(often(rng, "sts:*", &TRUST_PATTERNS))));
+        put("Action", one_or_many(rng, 3, |rng| json!(pick_biased(rng, "sts:*", &TRUST_PATTERNS))));
     } else if !key || chance(rng, 95) {
         let name = if chance(rng, 88) { "Action" } else { "NotAction" };
-        put(name, one_or_many(rng, 3, |rng| json!(often(rng, "kms:*", &ACTION_PATTERNS))));
+        put(name, one_or_many(rng, 3, |rng| json!(pick_biased(rng, "kms:*", &ACTION_PATTERNS))));
     }
     if !key || (!of.trust && chance(rng, 95)) {
         let name = if chance(rng, 88) { "Resource" } else { "NotResource" };
-        put(name, one_or_many(rng, 3, |rng| json!(often(rng, "*", &RESOURCE_PATTERNS))));
+        put(name, one_or_many(rng, 3, |rng| json!(pick_biased(rng, "*", &RESOURCE_PATTERNS))));
     }
     if chance(rng, 35) {
         put("Condition", conditions(rng));
@@ -358,9 +358,9 @@ fn condition(rng: &mut dyn Draw) -> (String, String, Value) {
         pick(rng, &["Equals", "LessThan", "LessThanEquals", "GreaterThan", "GreaterThanEquals"]);
     let order = if chance(rng, 15) { "NotEquals" } else { order };
     let (operator, keys, pool): (String, &[&str], &[&str]) = match rng.below(14) {
-        0 | 1 => (format!("String{not}Equals"), &TEXT_KEYS, &TEXTS),
-        2 => (format!("String{not}EqualsIgnoreCase"), &TEXT_KEYS, &TEXTS),
-        3 | 4 => (format!("String{not}Like"), &TEXT_KEYS, &TEXTS),
+        0 | 1 => (format!("String{not}Equals"), &STRING_KEYS, &POLICY_STRINGS),
+        2 => (format!("String{not}EqualsIgnoreCase"), &STRING_KEYS, &POLICY_STRINGS),
+        3 | 4 => (format!("String{not}Like"), &STRING_KEYS, &POLICY_STRINGS),
         5 => (format!("Numeric{order}"), &["kms:RotationPeriodInDays"], &NUMBERS),
         6 => (format!("Date{order}"), &["aws:CurrentTime"], &DATES),
         7 => ("Bool".to_owned(), &["aws:SecureTransport"], &BOOLS),
@@ -368,10 +368,10 @@ fn condition(rng: &mut dyn Draw) -> (String, String, Value) {
         9 => (format!("{not}IpAddress"), &["aws:SourceIp"], &NETWORKS),
         10 => (format!("Arn{not}Equals"), &["aws:SourceArn", "aws:PrincipalArn"], &ARNS),
         11 => (format!("Arn{not}Like"), &["aws:SourceArn", "aws:PrincipalArn"], &ARNS),
-        _ => ("Null".to_owned(), &TEXT_KEYS, &BOOLS),
+        _ => ("Null".to_owned(), &STRING_KEYS, &BOOLS),
     };
     let key = pick(rng, keys);
-    let operator = decorate(rng, operator, key);
+    let operator = add_operator_qualifiers(rng, operator, key);
     let key = if chance(rng, 20) { key.to_uppercase() } else { key.to_owned() };
     let values = one_or_many(rng, 3, |rng| {
         let text = pick(rng, pool);
@@ -384,7 +384,7 @@ fn condition(rng: &mut dyn Draw) -> (String, String, Value) {
     (operator, key, values)
 }
 
-fn decorate(rng: &mut dyn Draw, operator: String, key: &str) -> String {
+fn add_operator_qualifiers(rng: &mut dyn Draw, operator: String, key: &str) -> String {
     if operator == "Null" {
         return operator;
     }
@@ -406,11 +406,11 @@ fn context(rng: &mut dyn Draw) -> Vec<(String, Vec<String>, bool)> {
             context.push((key.to_owned(), values, default));
         }
     };
-    for key in TEXT_KEYS {
+    for key in STRING_KEYS {
         let multi =
             matches!(key, "kms:EncryptionContextKeys" | "kms:GrantOperations" | "aws:TagKeys");
         let default = key == "kms:ExpirationModel" && chance(rng, 50);
-        put(rng, key, &GIVEN_TEXTS, if multi { 3 } else { 1 }, default);
+        put(rng, key, &REQUEST_STRINGS, if multi { 3 } else { 1 }, default);
     }
     let mut numbers = NUMBERS.to_vec();
     numbers.push("abc");
@@ -419,7 +419,7 @@ fn context(rng: &mut dyn Draw) -> Vec<(String, Vec<String>, bool)> {
     put(rng, "aws:SecureTransport", &["true", "false", "True", "x"], 1, false);
     put(rng, "aws:userid", &BINARIES, 2, false);
     put(rng, "aws:SourceIp", &ADDRESSES, 1, false);
-    put(rng, "aws:SourceArn", &GIVEN_ARNS, 1, false);
-    put(rng, "aws:PrincipalArn", &GIVEN_ARNS, 1, false);
+    put(rng, "aws:SourceArn", &REQUEST_ARNS, 1, false);
+    put(rng, "aws:PrincipalArn", &REQUEST_ARNS, 1, false);
     context
 }

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 pub mod cases;
-pub mod given;
+pub mod json_cases;
 pub mod naive;
 
 use keystead_policy::{
@@ -14,18 +14,18 @@ use serde_json::Value;
 
 /// The caller, as the reference evaluator represents it.
 #[derive(Debug, Clone)]
-pub enum Who {
+pub enum TestCaller {
     Root(&'static str),
     User(&'static str, &'static str),
     Role(&'static str, &'static str),
     Session(&'static str, &'static str, &'static str),
     Service(&'static str),
     Provider(&'static str),
-    Nobody,
+    Anonymous,
 }
 
 #[derive(Debug, Clone)]
-pub struct GivenGrant {
+pub struct TestGrant {
     pub grantee: String,
     pub operations: Vec<&'static str>,
     pub equals: Option<Vec<(&'static str, &'static str)>>,
@@ -36,7 +36,7 @@ pub struct GivenGrant {
 /// A request with all policies and grants that apply to it.
 #[derive(Debug, Clone)]
 pub struct Case {
-    pub who: Who,
+    pub who: TestCaller,
     pub unique_id: Option<&'static str>,
     pub action: &'static str,
     pub resource: &'static str,
@@ -50,7 +50,7 @@ pub struct Case {
     pub identity: Vec<Value>,
     pub boundary: Option<Value>,
     pub session: Vec<Value>,
-    pub grants: Vec<GivenGrant>,
+    pub grants: Vec<TestGrant>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -101,7 +101,7 @@ impl Compiled {
     }
 
     /// Evaluates the case under `rules`.
-    pub fn by(&self, case: &Case, rules: Rules) -> Answer {
+    pub fn answer_with_rules(&self, case: &Case, rules: Rules) -> Answer {
         self.with(case, |query, policies| {
             Answer::from(decide(&Query { rules, ..*query }, policies))
         })
@@ -143,12 +143,12 @@ impl From<Verdict<'_>> for Answer {
     }
 }
 
-fn grantee(grant: &GivenGrant) -> NamedPrincipal {
+fn grantee(grant: &TestGrant) -> NamedPrincipal {
     NamedPrincipal::parse_aws(&grant.grantee)
         .unwrap_or_else(|_| NamedPrincipal::Service(grant.grantee.clone()))
 }
 
-fn grant<'a>((given, grantee): (&'a GivenGrant, &'a NamedPrincipal)) -> Grant<'a> {
+fn grant<'a>((given, grantee): (&'a TestGrant, &'a NamedPrincipal)) -> Grant<'a> {
     Grant {
         id: "g",
         grantee,
@@ -162,13 +162,13 @@ fn grant<'a>((given, grantee): (&'a GivenGrant, &'a NamedPrincipal)) -> Grant<'a
 pub fn caller(case: &Case) -> Caller {
     let account = |text: &str| text.parse().unwrap();
     let caller = match &case.who {
-        Who::Root(a) => Caller::root(account(a)),
-        Who::User(a, name) => Caller::user(account(a), name),
-        Who::Role(a, name) => Caller::role(account(a), name),
-        Who::Session(a, role, session) => Caller::session(account(a), role, session),
-        Who::Service(name) => Caller::service(name),
-        Who::Provider(name) => Caller::federated_provider(name),
-        Who::Nobody => Caller::anonymous(),
+        TestCaller::Root(a) => Caller::root(account(a)),
+        TestCaller::User(a, name) => Caller::user(account(a), name),
+        TestCaller::Role(a, name) => Caller::role(account(a), name),
+        TestCaller::Session(a, role, session) => Caller::session(account(a), role, session),
+        TestCaller::Service(name) => Caller::service(name),
+        TestCaller::Provider(name) => Caller::federated_provider(name),
+        TestCaller::Anonymous => Caller::anonymous(),
     };
     match case.unique_id {
         Some(id) => caller.with_unique_id(id),

@@ -4,7 +4,7 @@
 
 use serde_json::{Map, Value};
 
-use super::{Answer, Case, GivenGrant, Who};
+use super::{Answer, Case, TestCaller, TestGrant};
 
 /// The operations on keys that AWS KMS's API reference marks "Cross-account use: Yes".
 const CROSS_ACCOUNT: [&str; 22] = [
@@ -49,25 +49,30 @@ pub fn answer(case: &Case) -> Answer {
     // The boundary and the session policies must allow the request.
     let limits = (boundary.is_empty() || !matching(case, &boundary, "Allow").is_empty())
         && (session.is_empty() || !matching(case, &session, "Allow").is_empty());
-    let root = matches!(case.who, Who::Root(_));
+    let root = matches!(case.who, TestCaller::Root(_));
     let own = root || !matching(case, &identity, "Allow").is_empty();
     // Callers without an account have no identity policies, so naming them is enough.
-    let service =
-        matches!(case.who, Who::Service(_)) || (case.trust && matches!(case.who, Who::Provider(_)));
+    let service = matches!(case.who, TestCaller::Service(_))
+        || (case.trust && matches!(case.who, TestCaller::Provider(_)));
     let yes = |condition| if condition { Answer::Allow } else { Answer::ImplicitDeny };
     if case.key.is_none() {
         return yes(home && own && limits);
     }
     // Check the allows in the resource policy.
     for statement in matching(case, &key, "Allow") {
-        let named = |test: &dyn Fn(&str, &str) -> bool| lists(&statement["Principal"], test);
+        let named =
+            |test: &dyn Fn(&str, &str) -> bool| any_principal(&statement["Principal"], test);
         let everybody = named(&|kind, text| kind == "AWS" && text == "*");
         let unlimited = (everybody && by_principal_arn(statement))
-            || named(&|kind, text| kind == "AWS" && itself(case, text));
+            || named(&|kind, text| kind == "AWS" && is_user_or_session(case, text));
         let direct = named(&|kind, text| match kind {
             "AWS" if text == "*" => account(&case.who).is_some(),
-            "AWS" => itself(case, text) || is_role(case, text) || (root && is_account(case, text)),
-            _ => service && is_other(case, kind, text),
+            "AWS" => {
+                is_user_or_session(case, text)
+                    || is_role(case, text)
+                    || (root && is_account(case, text))
+            }
+            _ => service && is_service_or_provider(case, kind, text),
         });
         let foreign = !home && !service;
         if unlimited && !foreign {
@@ -97,20 +102,23 @@ fn by_principal_arn(statement: &Value) -> bool {
     keys.any(|(key, _)| key.eq_ignore_ascii_case("aws:PrincipalArn"))
 }
 
-fn account(who: &Who) -> Option<&'static str> {
+fn account(who: &TestCaller) -> Option<&'static str> {
     match who {
-        Who::Root(a) | Who::User(a, _) | Who::Role(a, _) | Who::Session(a, ..) => Some(a),
+        TestCaller::Root(a)
+        | TestCaller::User(a, _)
+        | TestCaller::Role(a, _)
+        | TestCaller::Session(a, ..) => Some(a),
         _ => None,
     }
 }
 
 /// Whether `text` names exactly the calling user or session.
-fn itself(case: &Case, text: &str) -> bool {
+fn is_user_or_session(case: &Case, text: &str) -> bool {
     match &case.who {
-        Who::User(a, name) => {
+        TestCaller::User(a, name) => {
             text == format!("arn:aws:iam::{a}:user/{name}") || Some(text) == case.unique_id
         }
-        Who::Session(a, role, session) => {
+        TestCaller::Session(a, role, session) => {
             let role = role.split('/').next_back().unwrap();
             text == format!("arn:aws:sts::{a}:assumed-role/{role}/{session}")
         }
@@ -120,7 +128,7 @@ fn itself(case: &Case, text: &str) -> bool {
 
 fn is_role(case: &Case, text: &str) -> bool {
     match &case.who {
-        Who::Role(a, role) | Who::Session(a, role, _) => {
+        TestCaller::Role(a, role) | TestCaller::Session(a, role, _) => {
             text == format!("arn:aws:iam::{a}:role/{role}") || Some(text) == case.unique_id
         }
         _ => false,
@@ -131,10 +139,10 @@ fn is_account(case: &Case, text: &str) -> bool {
     account(&case.who).is_some_and(|a| text == a || text == format!("arn:aws:iam::{a}:root"))
 }
 
-fn is_other(case: &Case, kind: &str, text: &str) -> bool {
+fn is_service_or_provider(case: &Case, kind: &str, text: &str) -> bool {
     match &case.who {
-        Who::Service(name) => kind == "Service" && text == *name,
-        Who::Provider(name) => kind == "Federated" && text == *name,
+        TestCaller::Service(name) => kind == "Service" && text == *name,
+        TestCaller::Provider(name) => kind == "Federated" && text == *name,
         _ => false,
     }
 }
@@ -147,7 +155,7 @@ fn values(value: &Value) -> Vec<&Value> {
     }
 }
 
-fn lists(element: &Value, test: &dyn Fn(&str, &str) -> bool) -> bool {
+fn any_principal(element: &Value, test: &dyn Fn(&str, &str) -> bool) -> bool {
     match element {
         Value::String(text) => test("AWS", text),
         Value::Object(kinds) => kinds.iter().any(|(kind, list)| {
@@ -180,11 +188,14 @@ fn applies(case: &Case, statement: &Value, variables: bool) -> bool {
         return false;
     }
     if has("Principal") {
-        let named = lists(&statement["Principal"], &|kind, text| match kind {
+        let named = any_principal(&statement["Principal"], &|kind, text| match kind {
             "AWS" => {
-                text == "*" || itself(case, text) || is_role(case, text) || is_account(case, text)
+                text == "*"
+                    || is_user_or_session(case, text)
+                    || is_role(case, text)
+                    || is_account(case, text)
             }
-            _ => is_other(case, kind, text),
+            _ => is_service_or_provider(case, kind, text),
         });
         if !named {
             return false;
@@ -202,7 +213,7 @@ fn applies(case: &Case, statement: &Value, variables: bool) -> bool {
         return false;
     }
     let resource = |value: &&Value| {
-        tokens(case, &completed(value.as_str().unwrap()), true, variables)
+        tokens(case, &pad_arn(value.as_str().unwrap()), true, variables)
             .map(|pattern| glob(&pattern, case.resource))
     };
     let results = |name: &str| values(&statement[name]).iter().map(resource).collect::<Vec<_>>();
@@ -225,21 +236,23 @@ fn applies(case: &Case, statement: &Value, variables: bool) -> bool {
 /// Whether `NotPrincipal` exempts the caller: its account, role and session must all be listed.
 fn exempt(case: &Case, element: &Value) -> bool {
     let listed = |test: &dyn Fn(&Case, &str) -> bool| {
-        lists(element, &|kind, text| kind == "AWS" && test(case, text))
+        any_principal(element, &|kind, text| kind == "AWS" && test(case, text))
     };
     if listed(&|_, text| text == "*") {
         return true;
     }
     match &case.who {
-        Who::Root(_) => listed(&is_account),
-        Who::User(..) => listed(&is_account) && listed(&itself),
-        Who::Role(..) => listed(&is_account) && listed(&is_role),
-        Who::Session(..) => listed(&is_account) && listed(&is_role) && listed(&itself),
-        _ => lists(element, &|kind, text| is_other(case, kind, text)),
+        TestCaller::Root(_) => listed(&is_account),
+        TestCaller::User(..) => listed(&is_account) && listed(&is_user_or_session),
+        TestCaller::Role(..) => listed(&is_account) && listed(&is_role),
+        TestCaller::Session(..) => {
+            listed(&is_account) && listed(&is_role) && listed(&is_user_or_session)
+        }
+        _ => any_principal(element, &|kind, text| is_service_or_provider(case, kind, text)),
     }
 }
 
-fn completed(arn: &str) -> String {
+fn pad_arn(arn: &str) -> String {
     if arn == "*" {
         return arn.to_owned();
     }
@@ -265,7 +278,7 @@ fn completed(arn: &str) -> String {
 #[derive(Clone, Copy, PartialEq)]
 enum Token {
     /// A literal character, and whether it came from a variable's value.
-    Is(char, bool),
+    Literal(char, bool),
     One,
     Any,
 }
@@ -282,14 +295,14 @@ fn tokens(case: &Case, text: &str, wildcards: bool, variables: bool) -> Option<V
                 "*" | "?" | "$" => inside,
                 _ => substitute(case, &inside)?,
             };
-            out.extend(value.chars().map(|c| Token::Is(c, true)));
+            out.extend(value.chars().map(|c| Token::Literal(c, true)));
             i = end + 1;
             continue;
         }
         out.push(match chars[i] {
             '*' if wildcards => Token::Any,
             '?' if wildcards => Token::One,
-            c => Token::Is(c, false),
+            c => Token::Literal(c, false),
         });
         i += 1;
     }
@@ -324,7 +337,9 @@ fn glob_chars(pattern: &[Token], text: &[char]) -> bool {
         None => text.is_empty(),
         Some((Token::Any, rest)) => (0..=text.len()).any(|skip| glob_chars(rest, &text[skip..])),
         Some((Token::One, rest)) => !text.is_empty() && glob_chars(rest, &text[1..]),
-        Some((Token::Is(c, _), rest)) => text.first() == Some(c) && glob_chars(rest, &text[1..]),
+        Some((Token::Literal(c, _), rest)) => {
+            text.first() == Some(c) && glob_chars(rest, &text[1..])
+        }
     }
 }
 
@@ -385,7 +400,7 @@ fn compare(case: &Case, base: &str, given: &str, wanted: &str, variables: bool) 
         "StringEquals" => glob(&pattern(false), given),
         "StringEqualsIgnoreCase" => {
             let lower = |token| match token {
-                Token::Is(c, _) => c.to_lowercase().collect::<String>(),
+                Token::Literal(c, _) => c.to_lowercase().collect::<String>(),
                 _ => unreachable!(),
             };
             pattern(false).into_iter().map(lower).collect::<String>() == given.to_lowercase()
@@ -412,7 +427,8 @@ fn arn_like(pattern: &[Token], given: &str) -> bool {
     if pattern == [Token::Any] {
         return true;
     }
-    let sections: Vec<_> = pattern.splitn(6, |token| *token == Token::Is(':', false)).collect();
+    let sections: Vec<_> =
+        pattern.splitn(6, |token| *token == Token::Literal(':', false)).collect();
     sections.len() == 6 && sections.iter().zip(parts).all(|(pattern, part)| glob(pattern, part))
 }
 
@@ -472,13 +488,13 @@ fn in_network(given: &str, network: &str) -> bool {
     given.len() == address.len() && given.iter().zip(&address).take(prefix).all(|(a, b)| a == b)
 }
 
-fn covers(case: &Case, grant: &GivenGrant) -> bool {
+fn covers(case: &Case, grant: &TestGrant) -> bool {
     let Some(operation) = case.action.strip_prefix("kms:") else { return false };
     let grantee = grant.grantee.as_str();
-    let named = itself(case, grantee)
+    let named = is_user_or_session(case, grantee)
         || is_role(case, grantee)
         || is_account(case, grantee)
-        || is_other(case, "Service", grantee);
+        || is_service_or_provider(case, "Service", grantee);
     if !named || !grant.operations.contains(&operation) {
         return false;
     }

@@ -64,7 +64,7 @@ impl Flusher {
     /// Calls must be in the same order as their writes.
     pub(super) fn submit(&self, done: SyncWaiter) {
         let Some(thread) = &self.thread else {
-            return self.syncer.begin(done);
+            return self.syncer.start_sync(done);
         };
         let sender = thread.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         let refused = match &*sender {
@@ -72,7 +72,7 @@ impl Flusher {
             None => Some(done),
         };
         if let Some(done) = refused {
-            done.answer(Err(io::Error::other("the flusher has stopped")));
+            done.complete(Err(io::Error::other("the flusher has stopped")));
         }
     }
 
@@ -104,13 +104,13 @@ impl Syncer {
         while let Ok(first) = arrivals.recv() {
             let mut waiting = vec![first];
             waiting.extend(arrivals.try_iter());
-            self.round(waiting);
+            self.sync_batch(waiting);
         }
     }
 
-    fn round(&self, waiting: Vec<SyncWaiter>) {
+    fn sync_batch(&self, waiting: Vec<SyncWaiter>) {
         let began = self.clock.monotonic();
-        self.end(began, waiting, || {
+        self.finish_sync(began, waiting, || {
             crash_point(failpoint::SYNC_BEFORE);
             self.store.sync()?;
             crash_point(failpoint::SYNC_AFTER);
@@ -118,12 +118,18 @@ impl Syncer {
         });
     }
 
-    fn begin(self: &Arc<Self>, done: SyncWaiter) {
+    fn start_sync(self: &Arc<Self>, done: SyncWaiter) {
         let (syncer, began) = (Arc::clone(self), self.clock.monotonic());
-        self.store.sync_then(Box::new(move |synced| syncer.end(began, vec![done], || synced)));
+        self.store
+            .sync_then(Box::new(move |synced| syncer.finish_sync(began, vec![done], || synced)));
     }
 
-    fn end(&self, began: Instant, waiting: Vec<SyncWaiter>, sync: impl FnOnce() -> io::Result<()>) {
+    fn finish_sync(
+        &self,
+        began: Instant,
+        waiting: Vec<SyncWaiter>,
+        sync: impl FnOnce() -> io::Result<()>,
+    ) {
         let synced = self.health.run("syncing the disk", sync);
         let synced = synced
             .and_then(|()| self.health.run("noting what is promised", || self.record(&waiting)));
@@ -134,7 +140,7 @@ impl Syncer {
         metrics::histogram!("keystead_raft_sync_seconds").record(took.as_secs_f64());
         metrics::histogram!("keystead_raft_sync_batch").record(entries as f64);
         for done in waiting {
-            done.answer(match &synced {
+            done.complete(match &synced {
                 Ok(()) => Ok(()),
                 Err(error) => Err(io::Error::new(error.kind(), error.to_string())),
             });
@@ -170,7 +176,7 @@ impl SyncWaiter {
         }
     }
 
-    fn answer(self, result: io::Result<()>) {
+    fn complete(self, result: io::Result<()>) {
         match self {
             Self::Append { callback, .. } => callback.io_completed(result),
             Self::Vote { waiter, .. } => {

@@ -252,8 +252,8 @@ impl State {
         let purged = read_meta::<LogId>(store, &meta::PURGED, "purge marker")?;
         let vote = read_meta::<Vote>(store, &meta::VOTE, "vote")?;
         let committed = read_meta::<LogId>(store, &meta::COMMITTED, "commit index")?;
-        let first = read_end(store, Order::Ascending)?;
-        let last = read_end(store, Order::Descending)?;
+        let first = first_entry_in_order(store, Order::Ascending)?;
+        let last = first_entry_in_order(store, Order::Descending)?;
         let expected = purged.map_or(0, |log_id| log_id.index.saturating_add(1));
         if let Some(first) = &first
             && first.log_id.index != expected
@@ -353,7 +353,7 @@ fn read_meta<T: Wire>(store: &dyn Store, key: &[u8], what: &str) -> io::Result<O
     store.get(Column::RaftMeta, key)?.map(|bytes| T::decode(bytes, what)).transpose()
 }
 
-fn read_end(store: &dyn Store, order: Order) -> io::Result<Option<Entry>> {
+fn first_entry_in_order(store: &dyn Store, order: Order) -> io::Result<Option<Entry>> {
     let everything = (Bound::Unbounded, Bound::Unbounded);
     let rows = store.scan(Column::RaftLog, everything, order, 1)?;
     rows.into_iter().next().map(decode_row).transpose()

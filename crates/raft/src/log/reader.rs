@@ -15,7 +15,7 @@ use crate::seams::{Column, Order};
 use crate::types::{Entry, TypeConfig, Vote};
 
 /// The size limit of a chunked read, chosen to fit well into one message to a peer.
-const LIMITED_BYTES: usize = 2 << 20;
+const MAX_READ_BYTES: usize = 2 << 20;
 /// How many rows are fetched from the store at a time.
 const ROWS_PER_SCAN: u64 = super::ROWS_PER_SCAN as u64;
 
@@ -36,11 +36,11 @@ impl LogReader {
         self.shared.health.check()?;
         loop {
             let part = CachedRange::take(&self.shared, start, end, max_bytes);
-            if part.start == part.from_memory {
+            if part.start == part.first_cached {
                 return Ok(part.entries);
             }
             let removals = part.removals;
-            let entries = self.complete(part, max_bytes).await;
+            let entries = self.prepend_from_store(part, max_bytes).await;
             // Retry if entries were removed or replaced between reading the cache and the store.
             if self.shared.lock().removals == removals {
                 return entries;
@@ -48,9 +48,13 @@ impl LogReader {
         }
     }
 
-    async fn complete(&self, part: CachedRange, max_bytes: usize) -> io::Result<Vec<Entry>> {
+    async fn prepend_from_store(
+        &self,
+        part: CachedRange,
+        max_bytes: usize,
+    ) -> io::Result<Vec<Entry>> {
         let shared = Arc::clone(&self.shared);
-        let (start, end) = (part.start, part.from_memory);
+        let (start, end) = (part.start, part.first_cached);
         let blocks = self.shared.store.blocks();
         let mut entries =
             run_blocking(blocks, move || read_rows(&shared, start, end, max_bytes)).await?;
@@ -78,7 +82,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.read(start, end, LIMITED_BYTES).await
+        self.read(start, end, MAX_READ_BYTES).await
     }
 
     /// Reads in chunks, because after a restart the range may cover most of the log.
@@ -97,7 +101,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
                 if at >= end {
                     return Ok(None);
                 }
-                let entries = reader.read(at, end, LIMITED_BYTES).await?;
+                let entries = reader.read(at, end, MAX_READ_BYTES).await?;
                 let next = entries.last().map(|entry| entry.log_id.index.saturating_add(1));
                 Ok::<_, io::Error>(next.map(|next| (stream::iter(entries).map(Ok), next)))
             }
@@ -111,7 +115,7 @@ struct CachedRange {
     // The first requested index that the log still has.
     start: u64,
     // The index of the first entry that is read from the cache.
-    from_memory: u64,
+    first_cached: u64,
     entries: Vec<Entry>,
     removals: u64,
 }
@@ -121,14 +125,14 @@ impl CachedRange {
         let state = shared.lock();
         let start = start.max(state.first);
         let end = end.min(state.next_index());
-        let from_memory = state.cache.first().clamp(start, end.max(start));
+        let first_cached = state.cache.first().clamp(start, end.max(start));
         let mut entries = Vec::new();
         if start < end {
-            let count = usize::try_from(end - from_memory).unwrap_or(usize::MAX);
-            let cached = state.cache.from(from_memory).take(count).cloned();
+            let count = usize::try_from(end - first_cached).unwrap_or(usize::MAX);
+            let cached = state.cache.from(first_cached).take(count).cloned();
             take_bytes(&mut entries, cached, max_bytes);
         }
-        Self { start, from_memory, entries, removals: state.removals }
+        Self { start, first_cached, entries, removals: state.removals }
     }
 }
 

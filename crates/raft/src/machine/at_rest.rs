@@ -12,7 +12,7 @@ use openraft::EntryPayload;
 use openraft::vote::RaftLeaderId;
 
 use super::snapshot::SnapshotStore;
-use super::{Position, apply_command, install, rows};
+use super::{AppliedPosition, apply_command, install, rows};
 use crate::codec::Codec;
 use crate::format::{Format, FormatError};
 use crate::health::Health;
@@ -46,7 +46,7 @@ pub fn read(
     keyring: Arc<Keyring>,
 ) -> io::Result<AtRest> {
     let codec = Codec::new(keyring, format.cluster_id);
-    install::complete(store, &codec, &Health::new(), &Arc::new(snapshots))?;
+    install::install_if_needed(store, &codec, &Health::new(), &Arc::new(snapshots))?;
     let (position, mut view) = rows::load(&**store, &codec)?;
     let mut membership = position.membership.membership().clone();
     let mut last = position.applied;
@@ -56,7 +56,7 @@ pub fn read(
         match &entry.payload {
             EntryPayload::Normal(proposal) => {
                 apply_command(&mut view, &codec, index, proposal)?;
-                codec.follow(view.sealed_roots())?;
+                codec.switch_root(view.sealed_roots())?;
             }
             EntryPayload::Blank => view = view.at_index(index),
             EntryPayload::Membership(changed) => {
@@ -94,7 +94,7 @@ pub fn write(
     let membership = Membership::new(voters, nodes).map_err(io::Error::other)?;
     let membership = StoredMembership::new(Some(last), membership);
     let mut batch = Batch::default();
-    rows::write_position(&mut batch, &Position { applied: Some(last), membership });
+    rows::write_position(&mut batch, &AppliedPosition { applied: Some(last), membership });
     log::begin_after(&mut batch, last, &Vote::new(term, node));
     store.write(batch)?;
     store.sync()?;

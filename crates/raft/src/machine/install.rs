@@ -6,7 +6,7 @@ use std::sync::Arc;
 use keystead_state::View;
 
 use super::snapshot::{self, SnapshotStore};
-use super::{Position, rows};
+use super::{AppliedPosition, rows};
 use crate::codec::Codec;
 use crate::failpoint::{self, crash_point};
 use crate::format;
@@ -20,7 +20,7 @@ const INSTALLING: [u8; 1] = [0x05];
 
 const MARK: [u8; 1] = [1];
 
-const GONE: &str = "the state was being replaced by a snapshot, which is gone: empty the data directory, and the node \
+const SNAPSHOT_MISSING: &str = "the state was being replaced by a snapshot, which is gone: empty the data directory, and the node \
                     joins again";
 
 /// One snapshot to install.
@@ -39,20 +39,21 @@ impl Installation {
     /// A snapshot that is damaged or does not match `meta` changes nothing. A disk failure stops
     /// the node.
     pub(super) fn run(self, data: &SnapshotData) -> io::Result<View> {
-        self.follow(data)?;
+        self.switch_root(data)?;
         let view = snapshot::read(data, &self.meta, &self.codec)?;
-        self.health.run("keeping a snapshot", || self.snapshots.keep(self.meta.clone(), data))?;
+        self.health
+            .run("keeping a snapshot", || self.snapshots.store_received(self.meta.clone(), data))?;
         self.health.run("installing a snapshot", || self.replace(&view))?;
         Ok(view)
     }
 
     /// Switches to the snapshot's root key, which may have been rotated while this node was down.
-    fn follow(&self, data: &SnapshotData) -> io::Result<()> {
+    fn switch_root(&self, data: &SnapshotData) -> io::Result<()> {
         let sealed_roots = snapshot::sealed_roots(data, self.codec.cluster_id())?;
-        let Err(error) = self.codec.follow(&sealed_roots) else { return Ok(()) };
+        let Err(error) = self.codec.switch_root(&sealed_roots) else { return Ok(()) };
         // The next start unseals the node with one of these wrapped root keys, so verify the
         // snapshot before they replace the stored ones.
-        snapshot::check_bytes(data)?;
+        snapshot::verify_digest(data)?;
         let mut batch = Batch::default();
         format::put_sealed_roots(&mut batch, &sealed_roots);
         self.store.write(batch)?;
@@ -77,7 +78,7 @@ impl Installation {
         rows::put_all(&*self.store, &self.codec, view)?;
         crash_point(failpoint::INSTALL_AFTER_ROWS);
 
-        let position = Position {
+        let position = AppliedPosition {
             applied: self.meta.last_log_id,
             membership: self.meta.last_membership.clone(),
         };
@@ -97,7 +98,7 @@ impl Installation {
 ///
 /// # Errors
 /// The snapshot is not there any more, or the store failed.
-pub(super) fn complete(
+pub(super) fn install_if_needed(
     store: &Arc<dyn Store>,
     codec: &Codec,
     health: &Health,
@@ -105,7 +106,7 @@ pub(super) fn complete(
 ) -> io::Result<()> {
     let is_interrupted = store.get(Column::RaftMeta, &INSTALLING)?.is_some();
     let Some(current) = snapshots.current() else {
-        return if is_interrupted { Err(io::Error::other(GONE)) } else { Ok(()) };
+        return if is_interrupted { Err(io::Error::other(SNAPSHOT_MISSING)) } else { Ok(()) };
     };
     if !is_interrupted && current.meta.last_log_id <= rows::last_applied(&**store)? {
         return Ok(());
@@ -124,12 +125,12 @@ pub(super) fn complete(
 ///
 /// # Errors
 /// The snapshot is not there any more, or the store failed.
-pub(super) fn finish_interrupted(store: &dyn Store, snapshots: &SnapshotStore) -> io::Result<()> {
+pub(super) fn wipe_if_interrupted(store: &dyn Store, snapshots: &SnapshotStore) -> io::Result<()> {
     if store.get(Column::RaftMeta, &INSTALLING)?.is_none() {
         return Ok(());
     }
     if snapshots.current().is_none() {
-        return Err(io::Error::other(GONE));
+        return Err(io::Error::other(SNAPSHOT_MISSING));
     }
     tracing::warn!("the installation of a snapshot was interrupted: the state is wiped");
     let mut batch = Batch::default();

@@ -39,10 +39,10 @@ use crate::types::{
     Entry, LogId, Proposal, Reply, Snapshot, SnapshotMeta, StoredMembership, TypeConfig,
 };
 
-pub(crate) use published::Published;
-pub(crate) use replace::Replacer;
+pub(crate) use published::ViewPublisher;
+pub(crate) use replace::StateReplacer;
 pub use snapshot::SnapshotStore;
-pub(crate) use snapshot::check_bytes;
+pub(crate) use snapshot::verify_digest;
 
 /// How many entries go into one batch at most.
 const MAX_BATCH_ENTRIES: usize = 4096;
@@ -55,8 +55,8 @@ pub(crate) struct Machine {
     codec: Codec,
     health: Health,
     snapshots: Arc<SnapshotStore>,
-    published: Arc<Published>,
-    position: Position,
+    published: Arc<ViewPublisher>,
+    position: AppliedPosition,
     removed_members: Arc<RemovedMembers>,
     /// Read-locked while the state is changed or snapshotted. A [`StateReplacer`] write-locks it.
     in_use: Arc<RwLock<()>>,
@@ -78,12 +78,12 @@ impl StopSignal {
 
 /// The last applied log id and membership.
 #[derive(Debug, Clone, Default)]
-struct Position {
+struct AppliedPosition {
     applied: Option<LogId>,
     membership: StoredMembership,
 }
 
-impl Position {
+impl AppliedPosition {
     /// Returns the metadata of a snapshot at this position.
     fn meta(&self) -> SnapshotMeta {
         SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() }
@@ -107,11 +107,11 @@ impl Machine {
         let (blocks, load_store, load_codec) = (store.blocks(), Arc::clone(&store), codec.clone());
         let kept = Arc::clone(&snapshots);
         let (position, view) = run_blocking(blocks, move || {
-            install::finish_interrupted(&*load_store, &kept)?;
+            install::wipe_if_interrupted(&*load_store, &kept)?;
             rows::load(&*load_store, &load_codec)
         })
         .await?;
-        let published = Arc::new(Published::new(view, position.applied));
+        let published = Arc::new(ViewPublisher::new(view, position.applied));
         let removed_members = Arc::new(RemovedMembers::load(&*store)?);
         let (alive, ended) = oneshot::channel();
         let machine = Self {
@@ -129,13 +129,13 @@ impl Machine {
     }
 
     /// Returns the handle through which the current View is read.
-    pub(crate) fn published(&self) -> Arc<Published> {
+    pub(crate) fn published(&self) -> Arc<ViewPublisher> {
         Arc::clone(&self.published)
     }
 
     /// Returns a handle that can replace the state while the machine runs.
-    pub(crate) fn replacer(&self) -> Replacer {
-        Replacer {
+    pub(crate) fn replacer(&self) -> StateReplacer {
+        StateReplacer {
             store: Arc::clone(&self.store),
             codec: self.codec.clone(),
             health: self.health.clone(),
@@ -151,7 +151,7 @@ impl Machine {
 
     /// Writes one batch, publishes the View, and responds to the proposers, in this order.
     fn commit(&mut self, pending: PendingBatch) -> io::Result<()> {
-        if pending.answers.is_empty() {
+        if pending.replies.is_empty() {
             return Ok(());
         }
         let mut batch = Batch::default();
@@ -171,7 +171,7 @@ impl Machine {
         })?;
         self.position = pending.position;
         self.published.publish(pending.view, self.position.applied, &pending.digests);
-        for (responder, reply) in pending.answers {
+        for (responder, reply) in pending.replies {
             if let Some(responder) = responder {
                 responder.send(reply);
             }
@@ -184,7 +184,7 @@ impl Machine {
             view: (*self.published.view()).clone(),
             position: self.position.clone(),
             changes: Changes::default(),
-            answers: Vec::new(),
+            replies: Vec::new(),
             digests: Vec::new(),
             former: Vec::new(),
         }
@@ -194,9 +194,9 @@ impl Machine {
 /// Entries that have been applied in memory only.
 struct PendingBatch {
     view: View,
-    position: Position,
+    position: AppliedPosition,
     changes: Changes,
-    answers: Vec<(Option<ApplyResponder<TypeConfig>>, Reply)>,
+    replies: Vec<(Option<ApplyResponder<TypeConfig>>, Reply)>,
     digests: Vec<(u64, StateDigest)>,
     /// The memberships that entries of this batch replaced.
     former: Vec<StoredMembership>,
@@ -227,10 +227,10 @@ impl PendingBatch {
             }
         };
         self.position.applied = Some(entry.log_id);
-        self.answers.push((responder, reply));
+        self.replies.push((responder, reply));
         self.digests.push((index, self.view.digest()));
         // The entry stays applied even if this fails, so that the next start can use the new seals.
-        Ok(codec.follow(self.view.sealed_roots())?)
+        Ok(codec.switch_root(self.view.sealed_roots())?)
     }
 
     /// Advances the View past an entry without a command. Right after an election, readers wait for
@@ -241,7 +241,7 @@ impl PendingBatch {
     }
 
     fn is_full(&self) -> bool {
-        self.answers.len() >= MAX_BATCH_ENTRIES || self.changes.bytes() >= MAX_BATCH_BYTES
+        self.replies.len() >= MAX_BATCH_ENTRIES || self.changes.bytes() >= MAX_BATCH_BYTES
     }
 }
 
@@ -322,7 +322,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         self.removed_members.record(&mut batch, &self.position.membership, &meta.last_membership);
         self.health.run("writing who has left", || self.store.write(batch))?;
         self.position =
-            Position { applied: meta.last_log_id, membership: meta.last_membership.clone() };
+            AppliedPosition { applied: meta.last_log_id, membership: meta.last_membership.clone() };
         self.published.replace(view, self.position.applied);
         Ok(())
     }
@@ -338,7 +338,7 @@ pub(crate) struct Builder {
     /// Blocks repairs, so that a snapshot of the old state cannot overwrite the repaired one.
     in_use: Option<OwnedRwLockReadGuard<()>>,
     view: Arc<View>,
-    position: Position,
+    position: AppliedPosition,
     codec: Codec,
     snapshots: Arc<SnapshotStore>,
 }

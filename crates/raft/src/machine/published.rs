@@ -11,9 +11,9 @@ use crate::types::LogId;
 
 /// The current View, and a way to wait for one that includes an index.
 #[derive(Debug)]
-pub(crate) struct Published {
+pub(crate) struct ViewPublisher {
     current: ArcSwap<PublishedView>,
-    moved: Notify,
+    changed: Notify,
     digests: Mutex<RecentDigests>,
 }
 
@@ -30,14 +30,14 @@ impl PublishedView {
     }
 }
 
-impl Published {
+impl ViewPublisher {
     pub(crate) fn new(view: View, applied: Option<LogId>) -> Self {
         let mut digests = RecentDigests::default();
         if let Some(applied) = applied {
             digests.push(applied.index, view.digest());
         }
         let current = ArcSwap::from_pointee(PublishedView::new(view, applied));
-        Self { current, moved: Notify::new(), digests: Mutex::new(digests) }
+        Self { current, changed: Notify::new(), digests: Mutex::new(digests) }
     }
 
     pub(crate) fn view(&self) -> Arc<View> {
@@ -77,20 +77,20 @@ impl Published {
         let current = PublishedView::new(view, applied);
         metrics::gauge!("keystead_raft_applied_index").set(current.applied.unwrap_or(0) as f64);
         self.current.store(Arc::new(current));
-        self.moved.notify_waiters();
+        self.changed.notify_waiters();
     }
 
     /// Waits until the View includes this index, and returns the View.
     pub(crate) async fn wait_for(&self, index: u64) -> Arc<View> {
         loop {
             // This future sees every later notification, even before it is polled.
-            let moved = self.moved.notified();
+            let changed = self.changed.notified();
             let current = self.current.load();
             if current.applied.is_some_and(|applied| applied >= index) {
                 return Arc::clone(&current.view);
             }
             drop(current);
-            moved.await;
+            changed.await;
         }
     }
 }

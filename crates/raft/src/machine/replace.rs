@@ -14,7 +14,7 @@ use openraft::EntryPayload;
 use tokio::sync::RwLock;
 
 use super::install::Installation;
-use super::{Published, SnapshotStore, apply_command, rows, snapshot};
+use super::{SnapshotStore, ViewPublisher, apply_command, rows, snapshot};
 use crate::blocking::run_blocking;
 use crate::codec::Codec;
 use crate::health::Health;
@@ -23,16 +23,16 @@ use crate::seams::{PeerSnapshot, Store};
 
 /// A handle for exporting or replacing the state of a running state machine.
 #[derive(Clone)]
-pub(crate) struct Replacer {
+pub(crate) struct StateReplacer {
     pub(super) store: Arc<dyn Store>,
     pub(super) codec: Codec,
     pub(super) health: Health,
     pub(super) snapshots: Arc<SnapshotStore>,
-    pub(super) published: Arc<Published>,
+    pub(super) published: Arc<ViewPublisher>,
     pub(super) in_use: Arc<RwLock<()>>,
 }
 
-impl Replacer {
+impl StateReplacer {
     /// Replaces the state with a snapshot plus the later log entries. This node must have applied
     /// the snapshot's last entry. Returns the log index at which the state was replaced.
     ///

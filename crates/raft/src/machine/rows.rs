@@ -6,7 +6,7 @@ use std::ops::Bound;
 
 use keystead_state::{ROW_KEYS, RowChange, View};
 
-use super::Position;
+use super::AppliedPosition;
 use crate::codec::Codec;
 use crate::seams::{Batch, Column, Order, Row, Store};
 use crate::types::{LogId, StoredMembership};
@@ -79,7 +79,7 @@ pub(super) fn put_all(store: &dyn Store, codec: &Codec, view: &View) -> io::Resu
     store.write(batch)
 }
 
-pub(super) fn write_position(batch: &mut Batch, position: &Position) {
+pub(super) fn write_position(batch: &mut Batch, position: &AppliedPosition) {
     match &position.applied {
         Some(log_id) => batch.put(Column::State, LAST_APPLIED, log_id.encode()),
         None => batch.delete(Column::State, LAST_APPLIED),
@@ -96,7 +96,7 @@ pub(super) fn wipe(batch: &mut Batch) {
 ///
 /// # Errors
 /// A row is damaged, is under the wrong key, or was encrypted with another root key.
-pub(super) fn load(store: &dyn Store, codec: &Codec) -> io::Result<(Position, View)> {
+pub(super) fn load(store: &dyn Store, codec: &Codec) -> io::Result<(AppliedPosition, View)> {
     let position = position(store)?;
     let mut rows = StateRows::new(store, codec);
     let loaded = View::from_rows(&mut rows, position.applied.map_or(0, |log_id| log_id.index));
@@ -109,13 +109,13 @@ pub(super) fn load(store: &dyn Store, codec: &Codec) -> io::Result<(Position, Vi
 ///
 /// # Errors
 /// A row is damaged.
-pub(super) fn position(store: &dyn Store) -> io::Result<Position> {
+pub(super) fn position(store: &dyn Store) -> io::Result<AppliedPosition> {
     let membership = store
         .get(Column::State, &MEMBERSHIP)?
         .map(|bytes| StoredMembership::decode(bytes, "membership"))
         .transpose()?
         .unwrap_or_default();
-    Ok(Position { applied: last_applied(store)?, membership })
+    Ok(AppliedPosition { applied: last_applied(store)?, membership })
 }
 
 /// The last entry that the stored state includes.

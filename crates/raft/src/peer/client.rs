@@ -45,7 +45,7 @@ use crate::types::{Proposal, RpcError, StreamingError, TypeConfig, Vote};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long to try a member's known address before also searching the seeds.
-const HEAD_START: Duration = Duration::from_millis(150);
+const SEED_SEARCH_DELAY: Duration = Duration::from_millis(150);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// How long a peer may take to put entries on its disk.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
@@ -65,7 +65,7 @@ impl GrpcTransport {
     }
 
     /// Sets the certificate of this node.
-    pub fn identify(&self, identity: Arc<PeerIdentity>) {
+    pub fn set_identity(&self, identity: Arc<PeerIdentity>) {
         self.identity.store(Some(identity));
     }
 }
@@ -81,7 +81,11 @@ impl Transport for GrpcTransport {
         let (identity, seeds) = (Arc::clone(&self.identity), Arc::clone(&self.seeds));
         let (address, search) = (address.to_owned(), Arc::default());
         let connect = Connector { identity, address, node_id, seeds, search };
-        Box::new(GrpcPeer { node_id, client: connect.client(), questions: Multiplexer::default() })
+        Box::new(GrpcPeer {
+            node_id,
+            client: connect.client(),
+            multiplexer: Multiplexer::default(),
+        })
     }
 }
 
@@ -126,7 +130,7 @@ impl Connector {
         };
         let Some(node) = self.node_id else { return known.await };
         let moved = async {
-            sleep(HEAD_START).await;
+            sleep(SEED_SEARCH_DELAY).await;
             self.search.find(node, &self.seeds, &identity).await
         };
         match future::select(pin!(known), pin!(moved)).await {
@@ -141,7 +145,7 @@ struct GrpcPeer {
     node_id: Option<NodeId>,
     // `None` if the address is invalid.
     client: Option<PeerClient<Channel>>,
-    questions: Multiplexer,
+    multiplexer: Multiplexer,
 }
 
 impl GrpcPeer {
@@ -165,7 +169,7 @@ impl GrpcPeer {
             let (mut client, request) = (self.client()?, self.request(questions));
             Ok(async move { client.ask(request).await })
         };
-        self.questions.ask(asked, limit, open).await
+        self.multiplexer.ask(asked, limit, open).await
     }
 }
 
@@ -360,7 +364,7 @@ impl Peer for GrpcPeer {
         Ok(answer.keys.into())
     }
 
-    async fn expect_root(
+    async fn add_pending_root(
         &self,
         next: NextRoot,
         limit: Duration,
@@ -403,7 +407,7 @@ impl Pipeline for GrpcPeer {
     ) -> Result<AppendResponses, RpcError> {
         let (mut client, request) = (self.client()?, self.request(Outgoing(requests)));
         let call = client.append(request);
-        Ok(read(await_response(limit.max(APPEND_TIMEOUT), call).await?))
+        Ok(decode_append_responses(await_response(limit.max(APPEND_TIMEOUT), call).await?))
     }
 }
 
@@ -420,7 +424,7 @@ impl Stream for Outgoing {
     }
 }
 
-fn read(answers: Streaming<proto::AppendResponse>) -> AppendResponses {
+fn decode_append_responses(answers: Streaming<proto::AppendResponse>) -> AppendResponses {
     let answers = stream::unfold(Some(answers), |answers| async {
         let mut answers = answers?;
         let answer = match answers.next().await? {

@@ -36,12 +36,12 @@ pub use crate::realm::root_message_binding;
 /// The TLS server name that selects a join connection instead of a member connection.
 pub(super) const SERVER_NAME: &str = "join.keystead.internal";
 const EXPORT_LABEL: &[u8] = b"EXPORTER-keystead-join-v1";
-const CALLER: &[u8] = b"keystead.v1.join.caller";
-const HOST: &[u8] = b"keystead.v1.join.host";
+const CALLER_LABEL: &[u8] = b"keystead.v1.join.caller";
+const HOST_LABEL: &[u8] = b"keystead.v1.join.host";
 /// How long a seed may take to respond.
-const ASK_TIMEOUT: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The minimum length of a secret: 32 hexadecimal characters are 128 bits.
-const MIN_SECRET: usize = 32;
+const MIN_SECRET_LEN: usize = 32;
 
 /// The secret that authenticates a joining node: the join secret of the cluster, or the secret of a
 /// token, which admits one node.
@@ -54,7 +54,7 @@ pub struct Secret {
 
 /// The error for a secret that is too short.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a join secret has at least {MIN_SECRET} random characters")]
+#[error("a join secret has at least {MIN_SECRET_LEN} random characters")]
 pub struct WeakSecret;
 
 impl Secret {
@@ -64,19 +64,19 @@ impl Secret {
     /// The secret is too short.
     pub fn new(bytes: &[u8]) -> Result<Self, WeakSecret> {
         let trimmed = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes).trim_ascii();
-        if trimmed.len() < MIN_SECRET {
+        if trimmed.len() < MIN_SECRET_LEN {
             return Err(WeakSecret);
         }
         Ok(Self { bytes: Arc::new(Zeroizing::new(trimmed.to_vec())), token: Bytes::new() })
     }
 
     /// Creates the secret of a token whose public part is `about`.
-    pub fn of_token(about: Vec<u8>, secret: &[u8; 32]) -> Self {
+    pub fn from_token(about: Vec<u8>, secret: &[u8; 32]) -> Self {
         Self { bytes: Arc::new(Zeroizing::new(secret.to_vec())), token: about.into() }
     }
 
     /// Whether this secret belongs to a token.
-    pub fn is_of_token(&self) -> bool {
+    pub fn is_token(&self) -> bool {
         !self.token.is_empty()
     }
 
@@ -84,7 +84,7 @@ impl Secret {
         hmac_sha256(&self.bytes, &[label, &binding.0].concat()).to_vec().into()
     }
 
-    fn is_proven(&self, label: &[u8], binding: &ChannelBinding, proof: &[u8]) -> bool {
+    fn verify_proof(&self, label: &[u8], binding: &ChannelBinding, proof: &[u8]) -> bool {
         constant_time_eq(&self.prove(label, binding), proof)
     }
 }
@@ -175,13 +175,13 @@ pub trait JoinHost: Send + Sync + 'static {
 
 /// A failed request of the join protocol.
 #[derive(Debug, thiserror::Error)]
-pub enum AskError {
+pub enum JoinRequestError {
     /// The other node did not respond.
     #[error("{0}")]
     NoAnswer(String),
     /// The other node has a different secret.
     #[error("the join secret does not match the one of the member")]
-    Unproven,
+    SecretMismatch,
     /// The other node rejected the request.
     #[error("the member refused: {0}")]
     Refused(String),
@@ -190,18 +190,18 @@ pub enum AskError {
 /// Asks the node at an address to describe itself.
 ///
 /// # Errors
-/// See [`AskError`].
+/// See [`JoinRequestError`].
 pub fn greet<'a>(
     address: &'a str,
     secret: &'a Secret,
-) -> BoxFuture<'a, Result<Greeting, AskError>> {
+) -> BoxFuture<'a, Result<Greeting, JoinRequestError>> {
     Box::pin(async move {
         let (mut client, binding) = connect(address).await?;
-        let (proof, token) = (secret.prove(CALLER, &binding), secret.token.clone());
+        let (proof, token) = (secret.prove(CALLER_LABEL, &binding), secret.token.clone());
         let request = proto::GreetRequest { proof, token };
         let answer = await_response(client.greet(request)).await?;
-        if !secret.is_proven(HOST, &binding, &answer.proof) {
-            return Err(AskError::Unproven);
+        if !secret.verify_proof(HOST_LABEL, &binding, &answer.proof) {
+            return Err(JoinRequestError::SecretMismatch);
         }
         Ok(Greeting { name: answer.name, member: answer.member, life: answer.life })
     })
@@ -210,50 +210,51 @@ pub fn greet<'a>(
 /// Asks the member at an address to admit a new node.
 ///
 /// # Errors
-/// See [`AskError`].
+/// See [`JoinRequestError`].
 pub fn ask<'a>(
     address: &'a str,
     secret: &'a Secret,
     applicant: Applicant,
-) -> BoxFuture<'a, Result<Admission, AskError>> {
+) -> BoxFuture<'a, Result<Admission, JoinRequestError>> {
     Box::pin(async move {
         let (mut client, binding) = connect(address).await?;
         let request = proto::JoinRequest {
-            proof: secret.prove(CALLER, &binding),
+            proof: secret.prove(CALLER_LABEL, &binding),
             node_id: applicant.node.0,
             public_key: applicant.public_key.into(),
             token: secret.token.clone(),
             letter_keys: applicant.letter_keys.into(),
         };
         let answer = await_response(client.join(request)).await?;
-        if !secret.is_proven(HOST, &binding, &answer.proof) {
-            return Err(AskError::Unproven);
+        if !secret.verify_proof(HOST_LABEL, &binding, &answer.proof) {
+            return Err(JoinRequestError::SecretMismatch);
         }
-        read_admission(answer).ok_or_else(|| AskError::NoAnswer("its answer is malformed".into()))
+        read_admission(answer)
+            .ok_or_else(|| JoinRequestError::NoAnswer("its answer is malformed".into()))
     })
 }
 
 /// Asks the member at an address to add a seal of a new node to the cluster's seals.
 ///
 /// # Errors
-/// See [`AskError`].
+/// See [`JoinRequestError`].
 pub fn add_seal<'a>(
     address: &'a str,
     secret: &'a Secret,
     node: NodeId,
     root: SealedRoot,
-) -> BoxFuture<'a, Result<(), AskError>> {
+) -> BoxFuture<'a, Result<(), JoinRequestError>> {
     Box::pin(async move {
         let (mut client, binding) = connect(address).await?;
         let request = proto::AddSealRequest {
-            proof: secret.prove(CALLER, &binding),
+            proof: secret.prove(CALLER_LABEL, &binding),
             token: secret.token.clone(),
             node_id: node.0,
             root: Some(root.into()),
         };
         let answer = await_response(client.add_seal(request)).await?;
-        if !secret.is_proven(HOST, &binding, &answer.proof) {
-            return Err(AskError::Unproven);
+        if !secret.verify_proof(HOST_LABEL, &binding, &answer.proof) {
+            return Err(JoinRequestError::SecretMismatch);
         }
         Ok(())
     })
@@ -262,24 +263,24 @@ pub fn add_seal<'a>(
 /// Requests the root key for a member that is still sealed, encrypted for these public keys.
 ///
 /// # Errors
-/// See [`AskError`].
+/// See [`JoinRequestError`].
 pub fn request_root_key<'a>(
     address: &'a str,
     secret: &'a Secret,
     node: NodeId,
     letter_keys: Vec<u8>,
-) -> BoxFuture<'a, Result<Vec<u8>, AskError>> {
+) -> BoxFuture<'a, Result<Vec<u8>, JoinRequestError>> {
     Box::pin(async move {
         let (mut client, binding) = connect(address).await?;
         let request = proto::UnsealRequest {
-            proof: secret.prove(CALLER, &binding),
+            proof: secret.prove(CALLER_LABEL, &binding),
             token: secret.token.clone(),
             node_id: node.0,
             letter_keys: letter_keys.into(),
         };
         let answer = await_response(client.unseal(request)).await?;
-        if !secret.is_proven(HOST, &binding, &answer.proof) {
-            return Err(AskError::Unproven);
+        if !secret.verify_proof(HOST_LABEL, &binding, &answer.proof) {
+            return Err(JoinRequestError::SecretMismatch);
         }
         Ok(answer.letter.into())
     })
@@ -300,29 +301,31 @@ fn read_admission(answer: proto::JoinResponse) -> Option<Admission> {
 
 async fn await_response<T>(
     call: impl Future<Output = Result<Response<T>, Status>>,
-) -> Result<T, AskError> {
-    match timeout(ASK_TIMEOUT, call).await {
+) -> Result<T, JoinRequestError> {
+    match timeout(REQUEST_TIMEOUT, call).await {
         Ok(Ok(answer)) => Ok(answer.into_inner()),
         Ok(Err(status)) if status.code() == tonic::Code::FailedPrecondition => {
-            Err(AskError::Refused(status.message().to_owned()))
+            Err(JoinRequestError::Refused(status.message().to_owned()))
         }
-        Ok(Err(status)) if status.code() == tonic::Code::Unauthenticated => Err(AskError::Unproven),
-        Ok(Err(status)) => Err(AskError::NoAnswer(status.message().to_owned())),
-        Err(_) => Err(AskError::NoAnswer("it did not answer in time".into())),
+        Ok(Err(status)) if status.code() == tonic::Code::Unauthenticated => {
+            Err(JoinRequestError::SecretMismatch)
+        }
+        Ok(Err(status)) => Err(JoinRequestError::NoAnswer(status.message().to_owned())),
+        Err(_) => Err(JoinRequestError::NoAnswer("it did not answer in time".into())),
     }
 }
 
-async fn connect(address: &str) -> Result<(JoinClient<Channel>, ChannelBinding), AskError> {
-    let failed = |error: &dyn std::fmt::Display| AskError::NoAnswer(error.to_string());
+async fn connect(address: &str) -> Result<(JoinClient<Channel>, ChannelBinding), JoinRequestError> {
+    let failed = |error: &dyn std::fmt::Display| JoinRequestError::NoAnswer(error.to_string());
     let config = anonymous_client().map_err(|error| failed(&error))?;
     let name = ServerName::try_from(SERVER_NAME).map_err(|error| failed(&error))?;
     let connecting = async {
         let stream = TcpStream::connect(address).await?;
         TlsConnector::from(config).connect(name, stream).await
     };
-    let stream = timeout(ASK_TIMEOUT, connecting).await;
+    let stream = timeout(REQUEST_TIMEOUT, connecting).await;
     let stream = stream
-        .map_err(|_| AskError::NoAnswer("it did not answer in time".into()))?
+        .map_err(|_| JoinRequestError::NoAnswer("it did not answer in time".into()))?
         .map_err(|error| failed(&error))?;
     let exported = stream.get_ref().1.export_keying_material([0; 32], EXPORT_LABEL, None);
     let binding = exported.map(ChannelBinding).map_err(|error| failed(&error))?;
@@ -349,7 +352,7 @@ impl JoinService {
     }
 
     /// Verifies the caller's proof. Returns the channel binding, and the join or token secret.
-    fn proven<T>(
+    fn authenticate<T>(
         &self,
         request: &Request<T>,
         proof: &[u8],
@@ -359,7 +362,9 @@ impl JoinService {
         let binding = binding.ok_or_else(|| Status::internal("a connection without a binding"))?;
         let secret =
             if token.is_empty() { self.secret.clone() } else { self.host.secret_of(token) };
-        if let Some(secret) = secret.filter(|secret| secret.is_proven(CALLER, &binding, proof)) {
+        if let Some(secret) =
+            secret.filter(|secret| secret.verify_proof(CALLER_LABEL, &binding, proof))
+        {
             return Ok((binding, secret));
         }
         tracing::warn!("rejected a join request with a wrong join secret or token");
@@ -374,9 +379,9 @@ impl proto::join_server::Join for JoinService {
         request: Request<proto::GreetRequest>,
     ) -> Result<Response<proto::GreetResponse>, Status> {
         let proto::GreetRequest { proof, token } = request.get_ref();
-        let (binding, secret) = self.proven(&request, proof, token)?;
+        let (binding, secret) = self.authenticate(&request, proof, token)?;
         let Greeting { name, member, life } = self.host.greet();
-        let proof = secret.prove(HOST, &binding);
+        let proof = secret.prove(HOST_LABEL, &binding);
         Ok(Response::new(proto::GreetResponse { proof, name, member, life }))
     }
 
@@ -385,7 +390,7 @@ impl proto::join_server::Join for JoinService {
         request: Request<proto::JoinRequest>,
     ) -> Result<Response<proto::JoinResponse>, Status> {
         let proto::JoinRequest { proof, token, .. } = request.get_ref();
-        let (binding, secret) = self.proven(&request, proof, token)?;
+        let (binding, secret) = self.authenticate(&request, proof, token)?;
         let proto::JoinRequest { node_id, public_key, letter_keys, token, .. } =
             request.into_inner();
         let (public_key, letter_keys) = (public_key.into(), letter_keys.into());
@@ -394,7 +399,7 @@ impl proto::join_server::Join for JoinService {
         let admission = self.host.admit(applicant, token).await;
         let admission = admission.map_err(Status::failed_precondition)?;
         Ok(Response::new(proto::JoinResponse {
-            proof: secret.prove(HOST, &binding),
+            proof: secret.prove(HOST_LABEL, &binding),
             cluster_id: admission.realm.cluster.bytes().to_vec().into(),
             incarnation: admission.realm.incarnation.0,
             region: admission.region.to_string(),
@@ -410,12 +415,12 @@ impl proto::join_server::Join for JoinService {
         request: Request<proto::AddSealRequest>,
     ) -> Result<Response<proto::AddSealResponse>, Status> {
         let proto::AddSealRequest { proof, token, .. } = request.get_ref();
-        let (binding, secret) = self.proven(&request, proof, token)?;
+        let (binding, secret) = self.authenticate(&request, proof, token)?;
         let proto::AddSealRequest { token, node_id, root, .. } = request.into_inner();
         let root = root.ok_or_else(|| Status::invalid_argument("there is no seal"))?;
         let added = self.host.add_seal(NodeId(node_id), &token, root.into()).await;
         added.map_err(Status::failed_precondition)?;
-        Ok(Response::new(proto::AddSealResponse { proof: secret.prove(HOST, &binding) }))
+        Ok(Response::new(proto::AddSealResponse { proof: secret.prove(HOST_LABEL, &binding) }))
     }
 
     async fn unseal(
@@ -423,10 +428,13 @@ impl proto::join_server::Join for JoinService {
         request: Request<proto::UnsealRequest>,
     ) -> Result<Response<proto::UnsealResponse>, Status> {
         let proto::UnsealRequest { proof, token, node_id, letter_keys } = request.get_ref();
-        let (binding, secret) = self.proven(&request, proof, token)?;
+        let (binding, secret) = self.authenticate(&request, proof, token)?;
         let letter = self.host.unseal(NodeId(*node_id), token, letter_keys).await;
         let letter = letter.map_err(Status::failed_precondition)?.into();
-        Ok(Response::new(proto::UnsealResponse { proof: secret.prove(HOST, &binding), letter }))
+        Ok(Response::new(proto::UnsealResponse {
+            proof: secret.prove(HOST_LABEL, &binding),
+            letter,
+        }))
     }
 }
 
@@ -468,7 +476,7 @@ pub fn serves_member<'a>(
             let chain = stream.get_ref().1.peer_certificates()?;
             Some(is_member(cluster, authority, chain))
         };
-        timeout(ASK_TIMEOUT, shown).await.ok().flatten().unwrap_or_default()
+        timeout(REQUEST_TIMEOUT, shown).await.ok().flatten().unwrap_or_default()
     })
 }
 
@@ -528,20 +536,20 @@ mod tests {
 
     #[test]
     fn proof_is_bound_to_connection_role_and_secret() {
-        let secret = Secret::new(&[b'x'; MIN_SECRET]).unwrap();
+        let secret = Secret::new(&[b'x'; MIN_SECRET_LEN]).unwrap();
         let (one, other) = (ChannelBinding([1; 32]), ChannelBinding([2; 32]));
-        let proof = secret.prove(CALLER, &one);
-        assert!(secret.is_proven(CALLER, &one, &proof));
-        assert!(!secret.is_proven(CALLER, &other, &proof));
-        assert!(!secret.is_proven(HOST, &one, &proof));
-        let stranger = Secret::new(&[b'y'; MIN_SECRET]).unwrap();
-        assert!(!stranger.is_proven(CALLER, &one, &proof));
+        let proof = secret.prove(CALLER_LABEL, &one);
+        assert!(secret.verify_proof(CALLER_LABEL, &one, &proof));
+        assert!(!secret.verify_proof(CALLER_LABEL, &other, &proof));
+        assert!(!secret.verify_proof(HOST_LABEL, &one, &proof));
+        let stranger = Secret::new(&[b'y'; MIN_SECRET_LEN]).unwrap();
+        assert!(!stranger.verify_proof(CALLER_LABEL, &one, &proof));
     }
 
     #[test]
     fn short_secrets_are_rejected() {
         assert_eq!(Secret::new(&[b' '; 100]).unwrap_err(), WeakSecret);
-        assert_eq!(Secret::new(&[b'x'; MIN_SECRET - 1]).unwrap_err(), WeakSecret);
+        assert_eq!(Secret::new(&[b'x'; MIN_SECRET_LEN - 1]).unwrap_err(), WeakSecret);
         assert!(Secret::new(b"0123456789abcdef0123456789abcdef\n").is_ok());
     }
 }

@@ -40,8 +40,8 @@ const MAX_LOGGED: usize = 256;
 /// How many accepted connections may wait to be served.
 const BACKLOG: usize = 16;
 /// Join calls are open to anyone, so concurrent calls and message sizes are tightly limited.
-const JOIN_CALLS: u32 = 2;
-const JOIN_BYTES: u32 = 64 * 1024;
+const MAX_JOIN_CALLS: u32 = 2;
+const MAX_JOIN_BYTES: u32 = 64 * 1024;
 
 /// A bound listener for members and joining nodes.
 pub struct PeerListener {
@@ -183,34 +183,38 @@ impl ConnectionRouter {
     async fn route(&self, stream: TcpStream, slot: Slot) -> io::Result<()> {
         stream.set_nodelay(true)?;
         let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream);
-        let hello = within(HANDSHAKE_TIMEOUT, hello).await?;
+        let hello = with_timeout(HANDSHAKE_TIMEOUT, hello).await?;
         let joins = hello.client_hello().server_name() == Some(join::SERVER_NAME);
         if joins {
             let config = Arc::clone(&self.anonymous);
-            let stream = within(HANDSHAKE_TIMEOUT, hello.into_stream(config)).await?;
+            let stream = with_timeout(HANDSHAKE_TIMEOUT, hello.into_stream(config)).await?;
             let caller = join::ChannelBinding::of(stream.get_ref().1)?;
             return self
                 .joiners
                 .send((Accepted { stream, caller }, slot))
                 .await
-                .map_err(|_| gone());
+                .map_err(|_| listener_closed());
         }
         let identity = self.identity.as_ref();
         let identity = identity.ok_or_else(|| io::Error::other("this node is no member yet"))?;
-        let stream = within(HANDSHAKE_TIMEOUT, hello.into_stream(identity.server_config())).await?;
+        let stream =
+            with_timeout(HANDSHAKE_TIMEOUT, hello.into_stream(identity.server_config())).await?;
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let caller = certificate.and_then(|found| identity.realm().node_of(found));
         let caller = caller.ok_or_else(|| io::Error::other("the certificate names no node"))?;
         let caller = CallerNodeId(caller);
-        self.peers.send((Accepted { stream, caller }, slot)).await.map_err(|_| gone())
+        self.peers.send((Accepted { stream, caller }, slot)).await.map_err(|_| listener_closed())
     }
 }
 
-fn gone() -> io::Error {
+fn listener_closed() -> io::Error {
     io::Error::other("the listener is closing")
 }
 
-async fn within<T>(limit: Duration, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+async fn with_timeout<T>(
+    limit: Duration,
+    step: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
     timeout(limit, step).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
@@ -235,10 +239,10 @@ async fn serve_joiners(
     streams: mpsc::Receiver<(Accepted<join::ChannelBinding>, Slot)>,
 ) {
     let service = JoinServer::new(JoinService::new(secret, host))
-        .max_decoding_message_size(JOIN_BYTES as usize);
+        .max_decoding_message_size(MAX_JOIN_BYTES as usize);
     let served = Server::builder()
-        .max_concurrent_streams(JOIN_CALLS)
-        .initial_connection_window_size(JOIN_BYTES)
+        .max_concurrent_streams(MAX_JOIN_CALLS)
+        .initial_connection_window_size(MAX_JOIN_BYTES)
         .timeout(HANDSHAKE_TIMEOUT)
         .add_service(service)
         .serve_with_incoming(incoming(streams));

@@ -29,7 +29,7 @@ pub(super) struct Multiplexer {
 
 struct OpenStream {
     outgoing: UnboundedSender<Question>,
-    last: u64,
+    last_id: u64,
     waiting: HashMap<u64, oneshot::Sender<Told>>,
 }
 
@@ -45,7 +45,7 @@ impl Multiplexer {
     where
         C: Future<Output = Result<Response<Streaming<Answer>>, Status>> + Send + 'static,
     {
-        let answered = self.put(asked, open)?;
+        let answered = self.enqueue(asked, open)?;
         match timeout(limit, answered).await {
             Ok(Ok(Told::Refused(why))) => Err(NoAnswer(why)),
             Ok(Ok(told)) => Ok(told),
@@ -54,7 +54,7 @@ impl Multiplexer {
         }
     }
 
-    fn put<C>(
+    fn enqueue<C>(
         &self,
         asked: Asked,
         open: impl FnOnce(UnboundedReceiver<Question>) -> Result<C, NoAnswer>,
@@ -69,17 +69,17 @@ impl Multiplexer {
                 let (outgoing, questions) = unbounded();
                 let call = open(questions)?;
                 tokio::spawn(receive(call, Arc::clone(&self.stream)));
-                none.insert(OpenStream { outgoing, last: 0, waiting: HashMap::new() })
+                none.insert(OpenStream { outgoing, last_id: 0, waiting: HashMap::new() })
             }
         };
         let (answer, answered) = oneshot::channel();
-        open.last += 1;
+        open.last_id += 1;
         if open.waiting.len() >= PRUNE_THRESHOLD {
             open.waiting.retain(|_, answer| !answer.is_closed());
         }
-        open.waiting.insert(open.last, answer);
+        open.waiting.insert(open.last_id, answer);
         // If the stream has ended, all waiters are dropped and see an error.
-        let _ = open.outgoing.unbounded_send(Question { id: open.last, asked: Some(asked) });
+        let _ = open.outgoing.unbounded_send(Question { id: open.last_id, asked: Some(asked) });
         Ok(answered)
     }
 }

@@ -50,7 +50,7 @@ impl SeedSearch {
             return Err(io::Error::other("it was looked for a moment ago"));
         }
         let asked = addresses(seeds).await.into_iter();
-        let asked = asked.map(|address| Box::pin(connect_if(address, node, identity)));
+        let asked = asked.map(|address| Box::pin(connect_to_node(address, node, identity)));
         let asked: Vec<_> = asked.collect();
         if asked.is_empty() {
             return Err(io::Error::other("there are no seeds"));
@@ -70,7 +70,7 @@ impl SeedSearch {
 
 /// Connects to an address, and fails unless `node` responds. The node id is checked after the
 /// handshake, because a member logs every client that rejects its certificate.
-async fn connect_if(
+async fn connect_to_node(
     address: String,
     node: NodeId,
     identity: &PeerIdentity,

@@ -21,7 +21,7 @@ use crate::types::Vote;
 pub(super) struct CallerNodeId(pub(super) NodeId);
 
 /// How many requests of one stream are processed concurrently.
-const MAX_QUESTIONS: usize = 1024;
+const MAX_CONCURRENT_REQUESTS: usize = 1024;
 
 #[derive(Clone)]
 pub(super) struct PeerService {
@@ -35,15 +35,15 @@ impl PeerService {
 
     /// Returns the caller's id. Rejects a removed node, which may still have a valid certificate.
     fn caller<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
-        let caller = self.identity(request)?;
-        if self.inbox.has_left(caller) {
+        let caller = self.authenticate(request)?;
+        if self.inbox.is_removed(caller) {
             return Err(Status::permission_denied(format!("node {caller} was removed")));
         }
         Ok(caller)
     }
 
     /// Returns the caller's id. Rejects a call that is addressed to another node.
-    fn identity<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
+    fn authenticate<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let own = self.inbox.node_id().to_string();
         if request
             .metadata()
@@ -88,7 +88,11 @@ impl PeerService {
             }
             Asked::ReadIndex(asked) => {
                 self.require_member(caller)?;
-                let answer = self.inbox.read_index(limit(asked.limit_ms)).await.map_err(stopped)?;
+                let answer = self
+                    .inbox
+                    .read_index(duration_from_millis(asked.limit_ms))
+                    .await
+                    .map_err(stopped)?;
                 Ok(Told::ReadIndex(convert::read_index_response(answer)))
             }
             Asked::Understands(proto::UnderstandsRequest {}) => {
@@ -131,13 +135,13 @@ impl PeerService {
                 self.require_member(caller)?;
                 let sealed = sealed.into_iter().map(Into::into).collect();
                 let next = NextRoot { letter: letter.into(), sealed };
-                let sealed = self.inbox.expect_root(next).map_err(stopped)?;
+                let sealed = self.inbox.add_pending_root(next).map_err(stopped)?;
                 let sealed = sealed.into_iter().map(Into::into).collect();
                 Ok(Told::ExpectRoot(proto::ExpectRootResponse { sealed }))
             }
             Asked::Propose(asked) => {
                 self.require_member(caller)?;
-                let limit = limit(asked.limit_ms);
+                let limit = duration_from_millis(asked.limit_ms);
                 let command = convert::read_propose_request(asked).map_err(invalid)?;
                 let answer = self.inbox.propose(command, limit).await;
                 Ok(Told::Propose(convert::propose_response(answer)))
@@ -267,7 +271,7 @@ impl proto::peer_server::Peer for PeerService {
         let answers = request
             .into_inner()
             .map_ok(move |question| service.clone().answer(caller, question))
-            .try_buffer_unordered(MAX_QUESTIONS);
+            .try_buffer_unordered(MAX_CONCURRENT_REQUESTS);
         Ok(Response::new(answers.boxed()))
     }
 
@@ -276,7 +280,7 @@ impl proto::peer_server::Peer for PeerService {
         request: Request<proto::ChangeRequest>,
     ) -> Result<Response<proto::ChangeResponse>, Status> {
         // Accept a removed node here, so that the response can report its removal.
-        let caller = self.identity(&request)?;
+        let caller = self.authenticate(&request)?;
         let change = convert::read_change_request(request.into_inner()).map_err(invalid)?;
         let is_member = self.inbox.standing(caller) != Standing::Absent;
         let own = matches!(change, Change::Enrol { id, .. } | Change::Stay(id) if id == caller);
@@ -291,6 +295,6 @@ impl proto::peer_server::Peer for PeerService {
     }
 }
 
-fn limit(millis: u32) -> Duration {
+fn duration_from_millis(millis: u32) -> Duration {
     Duration::from_millis(millis.into())
 }

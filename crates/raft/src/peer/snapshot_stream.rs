@@ -7,7 +7,7 @@ use futures::{Stream, StreamExt, future, stream};
 use tonic::{Status, Streaming};
 
 use super::{convert, proto};
-use crate::machine::check_bytes;
+use crate::machine::verify_digest;
 use crate::seams::PeerSnapshot;
 use crate::snapshot_data::{IncomingSnapshot, SnapshotData};
 use crate::types::{LogId, SnapshotMeta, StoredMembership};
@@ -91,7 +91,7 @@ pub(super) async fn receive(
     let data = incoming.into_data().map_err(failed)?;
     // Verify now: otherwise damage on the leader's disk would fail the installation and stop this
     // node.
-    let checking = tokio::task::spawn_blocking(move || check_bytes(&data).map(|()| data));
+    let checking = tokio::task::spawn_blocking(move || verify_digest(&data).map(|()| data));
     let checked = checking.await.map_err(|error| Status::internal(error.to_string()))?;
     checked.map_err(|error| Status::data_loss(error.to_string()))
 }

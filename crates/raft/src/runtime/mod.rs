@@ -15,21 +15,21 @@ use openraft::impls::TokioRuntime;
 use openraft::rt::deterministic_rng::DeterministicRng;
 
 thread_local! {
-    static NEXT: Cell<Option<u64>> = const { Cell::new(None) };
+    static NEXT_SEED: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
 /// Derives all further randomness of openraft on this thread from `seed`.
 pub fn seed_elections(seed: u64) {
-    NEXT.set(Some(seed));
+    NEXT_SEED.set(Some(seed));
 }
 
 /// The tokio runtime with seedable randomness. Without a seed it is as random as tokio's own.
 #[derive(Debug)]
-pub struct Seedable(TokioRuntime);
+pub struct SeedableRuntime(TokioRuntime);
 
 type Seeded = DeterministicRng<TokioRuntime>;
 
-impl AsyncRuntime for Seedable {
+impl AsyncRuntime for SeedableRuntime {
     type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
     type JoinHandle<T: Send + 'static> = <TokioRuntime as AsyncRuntime>::JoinHandle<T>;
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
@@ -43,9 +43,9 @@ impl AsyncRuntime for Seedable {
     type Mutex<T: Send + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;
 
     fn thread_rng() -> Self::ThreadLocalRng {
-        let seed = match NEXT.get() {
+        let seed = match NEXT_SEED.get() {
             Some(seed) => {
-                NEXT.set(Some(seed.wrapping_add(1)));
+                NEXT_SEED.set(Some(seed.wrapping_add(1)));
                 seed
             }
             // The keys of a new hasher are random.
@@ -109,6 +109,6 @@ mod tests {
 
     #[test]
     fn passes_the_openraft_runtime_suite() {
-        Suite::<Seedable>::test_all();
+        Suite::<SeedableRuntime>::test_all();
     }
 }

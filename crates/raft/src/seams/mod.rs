@@ -15,6 +15,6 @@ pub use store::{Batch, Column, KeyRange, Operation, Order, Row, Store, SyncCallb
 pub use transport::{
     AppendRequest, AppendRequests, AppendResponse, AppendResponses, Cancel, Confirmation, Link,
     NoAnswer, NoPeers, Peer, PeerSnapshot, Pipeline, Proposal, ReplicationClosed, RpcError,
-    SnapshotResponse, StreamAppended, StreamingError, TransferRequest, TransferResponse, Transport,
-    Vote, VoteRequest, VoteResponse,
+    SnapshotResponse, StreamAppendResponse, StreamingError, TransferRequest, TransferResponse,
+    Transport, Vote, VoteRequest, VoteResponse,
 };

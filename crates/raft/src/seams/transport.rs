@@ -20,7 +20,7 @@ use crate::types::{Snapshot, TypeConfig};
 /// The messages, so that a transport outside of this crate can name them.
 pub use crate::types::{
     AppendRequest, AppendResponse, Proposal, ReplicationClosed, RpcError, SnapshotResponse,
-    StreamAppended, StreamingError, TransferRequest, TransferResponse, Vote, VoteRequest,
+    StreamAppendResponse, StreamingError, TransferRequest, TransferResponse, Vote, VoteRequest,
     VoteResponse,
 };
 
@@ -34,7 +34,7 @@ pub type Cancel = Pin<Box<dyn Future<Output = ReplicationClosed> + Send>>;
 pub type AppendRequests = BoxStream<'static, AppendRequest>;
 
 /// The responses to a stream of append requests, in the same order.
-pub type AppendResponses = BoxStream<'static, Result<StreamAppended, RpcError>>;
+pub type AppendResponses = BoxStream<'static, Result<StreamAppendResponse, RpcError>>;
 
 /// The purpose of a connection. Each purpose has its own connection, so that a large transfer never
 /// delays the small messages that keep a leader in office.
@@ -149,7 +149,7 @@ pub trait Peer: Send + Sync + 'static {
     async fn new_receiver_keys(&self, limit: Duration) -> Result<Vec<u8>, NoAnswer>;
 
     /// Sends a member the next root key. Returns the key wrapped by that member's open seals.
-    async fn expect_root(
+    async fn add_pending_root(
         &self,
         next: NextRoot,
         limit: Duration,
@@ -289,7 +289,7 @@ impl Peer for UnreachablePeer {
         Err(NoAnswer(self.why()))
     }
 
-    async fn expect_root(
+    async fn add_pending_root(
         &self,
         _next: NextRoot,
         _limit: Duration,

@@ -9,7 +9,7 @@ use keystead_crypto::digest::sha256;
 
 /// The size limit of the contents. The file must fit in one sector, which is written atomically.
 const MAX_BYTES: usize = 500;
-const CHECK_BYTES: usize = 8;
+const CHECKSUM_BYTES: usize = 8;
 
 /// The file holds the length of the contents, a prefix of their SHA-256, and the contents.
 #[derive(Debug)]
@@ -26,12 +26,12 @@ impl MarkerFile {
 
     /// Returns the contents, or `None` if the file is new or damaged.
     pub(super) fn read(&self) -> io::Result<Option<Vec<u8>>> {
-        let mut bytes = [0; 2 + CHECK_BYTES + MAX_BYTES];
+        let mut bytes = [0; 2 + CHECKSUM_BYTES + MAX_BYTES];
         let read = self.file.read_at(&mut bytes, 0)?;
         let marker = bytes[..read].split_first_chunk::<2>().and_then(|(length, rest)| {
-            let (check, rest) = rest.split_first_chunk::<CHECK_BYTES>()?;
+            let (check, rest) = rest.split_first_chunk::<CHECKSUM_BYTES>()?;
             let marker = rest.get(..usize::from(u16::from_be_bytes(*length)))?;
-            (*check == check_of(marker)).then(|| marker.to_vec())
+            (*check == checksum(marker)).then(|| marker.to_vec())
         });
         if marker.is_none() && read > 0 {
             tracing::warn!("ignored a damaged record of acknowledged log positions");
@@ -43,14 +43,14 @@ impl MarkerFile {
     pub(super) fn write(&self, marker: &[u8], durably: bool) -> io::Result<()> {
         let length = u16::try_from(marker.len()).ok().filter(|_| marker.len() <= MAX_BYTES);
         let length = length.ok_or_else(|| io::Error::other("the note is too long"))?;
-        let bytes = [&length.to_be_bytes()[..], &check_of(marker), marker].concat();
+        let bytes = [&length.to_be_bytes()[..], &checksum(marker), marker].concat();
         self.file.write_all_at(&bytes, 0)?;
         if durably { self.file.sync_data() } else { Ok(()) }
     }
 }
 
-fn check_of(marker: &[u8]) -> [u8; CHECK_BYTES] {
-    let mut check = [0; CHECK_BYTES];
-    check.copy_from_slice(&sha256(marker)[..CHECK_BYTES]);
+fn checksum(marker: &[u8]) -> [u8; CHECKSUM_BYTES] {
+    let mut check = [0; CHECKSUM_BYTES];
+    check.copy_from_slice(&sha256(marker)[..CHECKSUM_BYTES]);
     check
 }

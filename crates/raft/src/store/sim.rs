@@ -9,7 +9,7 @@ use super::memory::Tables;
 use crate::seams::{Batch, Column, KeyRange, Order, Row, Store};
 
 /// How many of the most recently synced batches a damaged disk can lose.
-const LOSABLE: usize = 64;
+const MAX_LOSABLE_BATCHES: usize = 64;
 /// How many unsynced watermarks are kept.
 const MAX_WATERMARKS: usize = 16;
 
@@ -60,17 +60,21 @@ impl SimStore {
         let batches = state.synced.len().saturating_add(survivors);
         // Any of the watermarks may be on the disk.
         let watermark = state.watermarks.get(survivors % state.watermarks.len().max(1));
-        self.after(&state, batches, watermark)
+        self.recovered_with(&state, batches, watermark)
     }
 
     /// Returns the disk after the process was killed and the device lost the last `lost` synced
     /// batches, and all later ones.
     pub fn damage(&self, lost: usize) -> Self {
         let state = self.lock();
-        self.after(&state, state.synced.len().saturating_sub(lost), state.watermarks.last())
+        self.recovered_with(
+            &state,
+            state.synced.len().saturating_sub(lost),
+            state.watermarks.last(),
+        )
     }
 
-    fn after(&self, state: &State, batches: usize, watermark: Option<&Vec<u8>>) -> Self {
+    fn recovered_with(&self, state: &State, batches: usize, watermark: Option<&Vec<u8>>) -> Self {
         let mut durable = state.durable.clone();
         for batch in state.synced.iter().chain(&state.unsynced).take(batches) {
             durable.apply(batch);
@@ -157,7 +161,7 @@ impl Store for SimStore {
         }
         let synced = state.unsynced.drain(..promised).collect::<Vec<_>>();
         state.synced.extend(synced);
-        while state.synced.len() > LOSABLE {
+        while state.synced.len() > MAX_LOSABLE_BATCHES {
             if let Some(batch) = state.synced.pop_front() {
                 state.durable.apply(&batch);
             }

@@ -4,17 +4,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::common::{World, create_account, created_at, soon, tick};
+use crate::common::{TestCluster, create_account, created_at, test_deadline, tick};
 use keystead_raft::{DiskGuard, MemStore, MinFree, Node, ProposeError, SnapshotStore, Space};
 use tokio::time::{Instant, timeout};
 
-async fn founded() -> Arc<Node> {
-    Arc::new(World::new().found(Arc::new(MemStore::new())).await)
+async fn bootstrapped_node() -> Arc<Node> {
+    Arc::new(TestCluster::new().bootstrap(Arc::new(MemStore::new())).await)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn barrier_view_includes_all_acknowledged_writes() {
-    let node = founded().await;
+    let node = bootstrapped_node().await;
     let acknowledged = Arc::new(AtomicU64::new(0));
     let done = Arc::new(AtomicBool::new(false));
     let readers: Vec<_> = (0..16)
@@ -25,7 +25,7 @@ async fn barrier_view_includes_all_acknowledged_writes() {
                 let mut count = 0u64;
                 while !done.load(Ordering::SeqCst) {
                     let before = acknowledged.load(Ordering::SeqCst);
-                    let view = node.barrier(soon()).await.unwrap();
+                    let view = node.barrier(test_deadline()).await.unwrap();
                     assert!(view.applied() >= before, "{} < {before}", view.applied());
                     count += 1;
                     // A sole voter returns without waiting, so yield to let the writer run.
@@ -49,15 +49,16 @@ async fn barrier_view_includes_all_acknowledged_writes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn entries_without_commands_advance_the_applied_index() {
-    let node =
-        Node::start(World::new().options(Arc::new(MemStore::new()), SnapshotStore::in_memory()))
-            .await
-            .unwrap();
+    let node = Node::start(
+        TestCluster::new().options(Arc::new(MemStore::new()), SnapshotStore::in_memory()),
+    )
+    .await
+    .unwrap();
     node.initialize().await.unwrap();
     // The log has only the membership at 0 and the leader's blank entry at 1. No call waits for the
     // blank entry, so poll for it.
     let moved = async {
-        while node.barrier(soon()).await.unwrap().applied() != 1 {
+        while node.barrier(test_deadline()).await.unwrap().applied() != 1 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
@@ -67,9 +68,9 @@ async fn entries_without_commands_advance_the_applied_index() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_fail_after_shutdown_instead_of_hanging() {
-    let node = founded().await;
+    let node = bootstrapped_node().await;
     node.shutdown().await.unwrap();
-    assert!(timeout(Duration::from_secs(5), node.barrier(soon())).await.unwrap().is_err());
+    assert!(timeout(Duration::from_secs(5), node.barrier(test_deadline())).await.unwrap().is_err());
     assert_eq!(node.propose(tick()).await.unwrap_err(), ProposeError::Stopped);
     let stopped = timeout(Duration::from_millis(200), node.stopped()).await;
     assert!(stopped.is_err(), "an orderly stop is no failure");
@@ -77,7 +78,7 @@ async fn requests_fail_after_shutdown_instead_of_hanging() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_panic_in_consensus_stops_the_node() {
-    let node = founded().await;
+    let node = bootstrapped_node().await;
     node.panic_in_consensus().await;
     let stopped = timeout(Duration::from_secs(5), node.stopped()).await;
     assert!(stopped.is_ok(), "a node that can do nothing goes on");
@@ -88,12 +89,12 @@ async fn a_full_disk_rejects_writes_but_serves_reads() {
     let free = Arc::new(AtomicU64::new(1000));
     let seen = Arc::clone(&free);
     let probe = move || Ok(Space { free: seen.load(Ordering::SeqCst), total: 10_000 });
-    let world = World::new();
-    let mut options = world.options(Arc::new(MemStore::new()), SnapshotStore::in_memory());
+    let cluster = TestCluster::new();
+    let mut options = cluster.options(Arc::new(MemStore::new()), SnapshotStore::in_memory());
     options.disk = DiskGuard::with_probe(probe, MinFree::Bytes(100));
     let node = Node::start(options).await.unwrap();
     node.initialize().await.unwrap();
-    node.propose(world.initialise()).await.unwrap();
+    node.propose(cluster.initialise()).await.unwrap();
 
     free.store(99, Ordering::SeqCst);
     tokio::time::sleep(Duration::from_millis(600)).await;
@@ -101,7 +102,7 @@ async fn a_full_disk_rejects_writes_but_serves_reads() {
     assert_eq!(refused, ProposeError::DiskFull);
     assert!(!refused.may_take_effect());
     assert!(node.status().disk_full);
-    node.barrier(soon()).await.unwrap();
+    node.barrier(test_deadline()).await.unwrap();
 
     free.store(1000, Ordering::SeqCst);
     tokio::time::sleep(Duration::from_millis(600)).await;
@@ -112,7 +113,7 @@ async fn a_full_disk_rejects_writes_but_serves_reads() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a measurement"]
 async fn barriers_per_second() {
-    let node = founded().await;
+    let node = bootstrapped_node().await;
     for tasks in [1, 32, 256] {
         let began = Instant::now();
         let workers: Vec<_> = (0..tasks)
@@ -121,7 +122,7 @@ async fn barriers_per_second() {
                 tokio::spawn(async move {
                     let mut count = 0u64;
                     while began.elapsed() < Duration::from_secs(2) {
-                        node.barrier(soon()).await.unwrap();
+                        node.barrier(test_deadline()).await.unwrap();
                         count += 1;
                     }
                     count

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use std::sync::Arc;
 
-use crate::common::{World, check_state, create_account, created_at, rows, soon};
+use crate::common::{TestCluster, check_state, create_account, created_at, rows, test_deadline};
 use keystead_crypto::keyring::RootKey;
 use keystead_crypto::seal;
 use keystead_raft::seams::Store;
@@ -23,7 +23,7 @@ use tempfile::TempDir;
 const FOLDER: &str = "KEYSTEAD_TEST_FOLDER";
 const CRASH_AT: &str = "KEYSTEAD_CRASH_AT";
 const ROUNDS: u64 = 12;
-const AT_ONCE: u64 = 4;
+const CONCURRENT_PROPOSALS: u64 = 4;
 const SIGABRT: i32 = 6;
 
 /// A data directory with its seal file.
@@ -36,13 +36,13 @@ impl Folder {
         let this = Self { path: path.to_owned() };
         let root = RootKey::generate().unwrap();
         let seal = seal::file::create(&this.path.join("seal")).unwrap();
-        let mut world = World::with_root(&root);
-        let sealed = seal.wrap(&root, world.format.cluster_id).unwrap();
-        world.format.sealed_roots = vec![sealed];
+        let mut cluster = TestCluster::with_root(&root);
+        let sealed = seal.wrap(&root, cluster.format.cluster_id).unwrap();
+        cluster.format.sealed_roots = vec![sealed];
         let store = this.store();
-        world.format.write(&*store).unwrap();
+        cluster.format.write(&*store).unwrap();
         store.close().unwrap();
-        fs::write(this.path.join("domain"), &world.wrapped_domain_key).unwrap();
+        fs::write(this.path.join("domain"), &cluster.wrapped_domain_key).unwrap();
         this
     }
 
@@ -51,18 +51,18 @@ impl Folder {
     }
 
     /// Unseals the root key from the unencrypted format, then starts the node.
-    async fn start(&self) -> (World, Node) {
+    async fn start(&self) -> (TestCluster, Node) {
         let store = self.store();
         let format = Format::read(&*store).unwrap().unwrap();
         let seal = seal::file::open(&self.path.join("seal")).unwrap();
         let root = seal.unwrap(&format.sealed_roots[0], format.cluster_id).unwrap();
-        let mut world = World::with_root(&root);
-        world.format = format;
-        world.wrapped_domain_key = fs::read(self.path.join("domain")).unwrap();
-        world.timings = Timings { snapshot_every: 10, keep_entries: 3, ..world.timings };
+        let mut cluster = TestCluster::with_root(&root);
+        cluster.format = format;
+        cluster.wrapped_domain_key = fs::read(self.path.join("domain")).unwrap();
+        cluster.timings = Timings { snapshot_every: 10, keep_entries: 3, ..cluster.timings };
         let snapshots = SnapshotStore::in_folder(&self.path.join("snapshots")).unwrap();
-        let node = Node::start(world.options(store, snapshots)).await.unwrap();
-        (world, node)
+        let node = Node::start(cluster.options(store, snapshots)).await.unwrap();
+        (cluster, node)
     }
 
     fn acknowledgements(&self) -> PathBuf {
@@ -100,24 +100,24 @@ impl Folder {
     /// Starts a node on the data that the child left, and checks its state.
     async fn check(&self) {
         let acknowledged = self.acknowledged();
-        let (world, node) = self.start().await;
+        let (cluster, node) = self.start().await;
         if acknowledged.is_empty() {
             // The child may have crashed before it initialised the cluster or the Region.
             let _ = node.initialize().await;
-            node.propose(world.initialise()).await.unwrap();
+            node.propose(cluster.initialise()).await.unwrap();
         }
-        let view = node.barrier(soon()).await.unwrap();
-        check_state(&world, &view, &acknowledged);
+        let view = node.barrier(test_deadline()).await.unwrap();
+        check_state(&cluster, &view, &acknowledged);
         assert_eq!(node.status().applied, Some(view.applied()));
 
         let (_, index) = node.propose(create_account(1_000_000)).await.unwrap();
-        let view = node.barrier(soon()).await.unwrap();
+        let view = node.barrier(test_deadline()).await.unwrap();
         assert_eq!(created_at(&view, 1_000_000), Some(index));
         node.shutdown().await.unwrap();
 
         // A second start finds the same rows, so recovery itself loses nothing.
         let (_, node) = self.start().await;
-        assert_eq!(rows(&node.barrier(soon()).await.unwrap()), rows(&view));
+        assert_eq!(rows(&node.barrier(test_deadline()).await.unwrap()), rows(&view));
         node.shutdown().await.unwrap();
     }
 }
@@ -133,18 +133,18 @@ fn child() {
 }
 
 async fn workload(folder: &Folder) {
-    let (world, node) = folder.start().await;
+    let (cluster, node) = folder.start().await;
     let node = Arc::new(node);
     // An earlier child may have crashed before, between or after these two steps.
     let _ = node.initialize().await;
-    if !node.barrier(soon()).await.unwrap().is_initialised() {
-        node.propose(world.initialise()).await.unwrap();
+    if !node.barrier(test_deadline()).await.unwrap().is_initialised() {
+        node.propose(cluster.initialise()).await.unwrap();
     }
     let mut report =
         fs::File::options().create(true).append(true).open(folder.acknowledgements()).unwrap();
     for round in 0..ROUNDS {
-        let proposals: Vec<_> = (1..=AT_ONCE)
-            .map(|n| round * AT_ONCE + n)
+        let proposals: Vec<_> = (1..=CONCURRENT_PROPOSALS)
+            .map(|n| round * CONCURRENT_PROPOSALS + n)
             .map(|number| {
                 let node = Arc::clone(&node);
                 let proposed = async move { node.propose(create_account(number)).await };
@@ -185,14 +185,14 @@ async fn workload_completes_after_repeated_crashes() {
         folder.run_child(Some(&format!("{point}:{}", 2 + round % 5)));
     }
     assert!(folder.run_child(None).success());
-    let (world, node) = folder.start().await;
+    let (cluster, node) = folder.start().await;
     let acknowledged = folder.acknowledged();
-    assert_eq!(acknowledged.len() as u64, ROUNDS * AT_ONCE);
-    let view = node.barrier(soon()).await.unwrap();
+    assert_eq!(acknowledged.len() as u64, ROUNDS * CONCURRENT_PROPOSALS);
+    let view = node.barrier(test_deadline()).await.unwrap();
     for (number, index) in acknowledged {
         assert_eq!(created_at(&view, number), Some(index), "{number}");
     }
-    assert_eq!(view.cluster_id(), Some(world.format.cluster_id));
+    assert_eq!(view.cluster_id(), Some(cluster.format.cluster_id));
     node.shutdown().await.unwrap();
 }
 
@@ -208,7 +208,7 @@ async fn snapshot_installation_is_repeated_after_a_crash() {
     copy_files(&made.path.join("snapshots"), aside.path());
     let snapshots = SnapshotStore::in_folder(aside.path()).unwrap();
     let (index, _) = snapshots.current_digest().unwrap();
-    let (world, node) = made.start().await;
+    let (cluster, node) = made.start().await;
     node.shutdown().await.unwrap();
 
     for point in CRASH_POINTS.iter().filter(|point| point.starts_with("install")) {
@@ -219,18 +219,18 @@ async fn snapshot_installation_is_repeated_after_a_crash() {
         }
         copy_files(aside.path(), &folder.path.join("snapshots"));
         let store = folder.store();
-        world.format.write(&*store).unwrap();
+        cluster.format.write(&*store).unwrap();
         store.close().unwrap();
 
         let died = folder.run_child(Some(&format!("{point}:1"))).signal() == Some(SIGABRT);
         assert!(died, "{point} was never reached");
         let (_, node) = folder.start().await;
-        let view = node.barrier(soon()).await.unwrap();
+        let view = node.barrier(test_deadline()).await.unwrap();
         assert!(view.applied() >= index);
         let covered: Vec<_> =
             made.acknowledged().into_iter().filter(|(_, at)| *at <= index).collect();
         assert!(!covered.is_empty());
-        check_state(&world, &view, &covered);
+        check_state(&cluster, &view, &covered);
         node.shutdown().await.unwrap();
     }
 }

@@ -11,23 +11,23 @@ use keystead_raft::seams::{Batch, Column, Order, Store};
 use keystead_raft::{Node, OpenError, RocksStore, SimStore, SnapshotStore, StartError};
 use tempfile::TempDir;
 
-use crate::common::{World, check_state, create_account, soon};
+use crate::common::{TestCluster, check_state, create_account, test_deadline};
 
 const FLIPS_PER_FILE: usize = 8;
 
 /// A node's database as a killed process leaves it, and what was acknowledged.
-struct Killed {
-    world: World,
+struct KilledNode {
+    cluster: TestCluster,
     folder: TempDir,
     acknowledged: Vec<(u64, u64)>,
 }
 
-impl Killed {
+impl KilledNode {
     /// Puts most of the data in table files, and the rest in the write-ahead log.
     async fn new() -> Self {
-        let (world, folder) = (World::new(), TempDir::new().unwrap());
+        let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
         let store = Arc::new(RocksStore::open(&folder.path().join("live")).unwrap());
-        let node = world.found(Arc::<RocksStore>::clone(&store)).await;
+        let node = cluster.bootstrap(Arc::<RocksStore>::clone(&store)).await;
         let mut acknowledged = Vec::new();
         for number in 1..=120 {
             let (_, index) = node.propose(create_account(number)).await.unwrap();
@@ -38,7 +38,7 @@ impl Killed {
         }
         copy(&folder.path().join("live"), &folder.path().join("killed"));
         node.shutdown().await.unwrap();
-        Self { world, folder, acknowledged }
+        Self { cluster, folder, acknowledged }
     }
 
     fn files(&self) -> Vec<PathBuf> {
@@ -57,12 +57,16 @@ impl Killed {
         damage(&file, file.metadata().unwrap().len());
         let Ok(store) = RocksStore::open(damaged.path()) else { return false };
         let store = Arc::new(store);
-        let started = self.world.start(Arc::<RocksStore>::clone(&store)).await;
+        let started = self.cluster.start(Arc::<RocksStore>::clone(&store)).await;
         let Ok(node) = started else {
             store.close().unwrap();
             return false;
         };
-        check_state(&self.world, &node.barrier(soon()).await.unwrap(), &self.acknowledged);
+        check_state(
+            &self.cluster,
+            &node.barrier(test_deadline()).await.unwrap(),
+            &self.acknowledged,
+        );
         // No damage may stay hidden until a later read.
         for column in Column::ALL {
             let all = (Bound::Unbounded, Bound::Unbounded);
@@ -81,14 +85,14 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-fn named<'a>(files: &'a [PathBuf], part: &str) -> &'a Path {
+fn largest_file_matching<'a>(files: &'a [PathBuf], part: &str) -> &'a Path {
     let is_it = |path: &&PathBuf| path.file_name().unwrap().to_string_lossy().contains(part);
     files.iter().filter(is_it).max_by_key(|path| fs::metadata(path).unwrap().len()).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bit_flips_cause_no_silent_data_loss() {
-    let killed = Killed::new().await;
+    let killed = KilledNode::new().await;
     let (mut rng, mut refused) = (Rng::with_seed(27), 0);
     for file in killed.files() {
         for _ in 0..FLIPS_PER_FILE {
@@ -108,11 +112,14 @@ async fn bit_flips_cause_no_silent_data_loss() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn truncated_files_are_detected_at_start() {
-    let killed = Killed::new().await;
+    let killed = KilledNode::new().await;
     let (mut rng, files) = (Rng::with_seed(28), killed.files());
-    assert!(killed.start(named(&files, ".log"), |_, _| ()).await, "nothing is damaged");
+    assert!(
+        killed.start(largest_file_matching(&files, ".log"), |_, _| ()).await,
+        "nothing is damaged"
+    );
     for kind in [".log", "MANIFEST", ".sst", "CURRENT"] {
-        let file = named(&files, kind);
+        let file = largest_file_matching(&files, kind);
         let mut refused = 0;
         for cut in 0..FLIPS_PER_FILE as u64 {
             let started = killed.start(file, |file, length| {
@@ -148,7 +155,7 @@ fn truncated_manifest_is_detected_after_wal_removal() {
     copy(&live, &killed);
     store.close().unwrap();
     let files: Vec<_> = fs::read_dir(&killed).unwrap().map(|entry| entry.unwrap().path()).collect();
-    let list = File::options().write(true).open(named(&files, "MANIFEST")).unwrap();
+    let list = File::options().write(true).open(largest_file_matching(&files, "MANIFEST")).unwrap();
     list.set_len(list.metadata().unwrap().len() - 1).unwrap();
     let refused = RocksStore::open(&killed);
     assert!(matches!(refused, Err(OpenError::Damaged { .. })), "{refused:?}");
@@ -157,12 +164,12 @@ fn truncated_manifest_is_detected_after_wal_removal() {
 /// The machine may have stopped during a write, so only the loss of acknowledged data is an error.
 #[tokio::test]
 async fn start_fails_only_if_acknowledged_entries_are_lost() {
-    let (world, disk) = (World::new(), Arc::new(SimStore::new()));
-    let node = world.found(Arc::<SimStore>::clone(&disk)).await;
+    let (cluster, disk) = (TestCluster::new(), Arc::new(SimStore::new()));
+    let node = cluster.bootstrap(Arc::<SimStore>::clone(&disk)).await;
     let (_, index) = node.propose(create_account(1)).await.unwrap();
-    let intact = world.start(Arc::new(disk.crash(0))).await.unwrap();
-    check_state(&world, &intact.barrier(soon()).await.unwrap(), &[(1, index)]);
-    let refused = world.start(Arc::new(disk.damage(10))).await.err().unwrap();
+    let intact = cluster.start(Arc::new(disk.crash(0))).await.unwrap();
+    check_state(&cluster, &intact.barrier(test_deadline()).await.unwrap(), &[(1, index)]);
+    let refused = cluster.start(Arc::new(disk.damage(10))).await.err().unwrap();
     let StartError::Storage(why) = refused else { panic!("{refused}") };
     let text = format!("it had acknowledged the log up to entry {index}, but has it only up to ");
     assert!(why.to_string().contains(&text), "{why}");
@@ -172,13 +179,13 @@ async fn start_fails_only_if_acknowledged_entries_are_lost() {
 /// A damaged snapshot is ignored, and a new one is built.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_snapshot_file_is_ignored() {
-    let (world, folder) = (World::new(), TempDir::new().unwrap());
+    let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
     let snapshots = || SnapshotStore::in_folder(folder.path()).unwrap();
     let disk = Arc::new(SimStore::new());
     let node =
-        Node::start(world.options(Arc::<SimStore>::clone(&disk), snapshots())).await.unwrap();
+        Node::start(cluster.options(Arc::<SimStore>::clone(&disk), snapshots())).await.unwrap();
     node.initialize().await.unwrap();
-    node.propose(world.initialise()).await.unwrap();
+    node.propose(cluster.initialise()).await.unwrap();
     node.trigger_snapshot().await.unwrap();
     while node.status().snapshot.is_none() {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;

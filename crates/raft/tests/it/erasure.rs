@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::common::{World, command, create_account, is_done, rows, soon};
+use crate::common::{TestCluster, command, create_account, is_done, rows, test_deadline};
 use keystead_raft::seams::{Column, Order, Store};
 use keystead_raft::{EraseError, MinFree, Node, RocksStore, SnapshotStore};
 use keystead_state::Command;
@@ -87,7 +87,7 @@ fn files_with(folder: &Path, bytes: &[u8]) -> usize {
 }
 
 struct Disk {
-    world: World,
+    cluster: TestCluster,
     folder: TempDir,
 }
 
@@ -126,11 +126,11 @@ async fn snapshot(node: &Node, least: u64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn erase_removes_deleted_key_material_from_all_files() {
-    let disk = Disk { world: World::new(), folder: TempDir::new().unwrap() };
+    let disk = Disk { cluster: TestCluster::new(), folder: TempDir::new().unwrap() };
     let (store, snapshots) = disk.open();
-    let node = Node::start(disk.world.options(store.clone(), snapshots)).await.unwrap();
+    let node = Node::start(disk.cluster.options(store.clone(), snapshots)).await.unwrap();
     node.initialize().await.unwrap();
-    propose_ok(&node, disk.world.initialise()).await;
+    propose_ok(&node, disk.cluster.initialise()).await;
     propose_ok(&node, track_erasures()).await;
     propose_ok(&node, create_account(1)).await;
     propose_ok(&node, create_key()).await;
@@ -164,22 +164,22 @@ async fn erase_removes_deleted_key_material_from_all_files() {
     assert!(disk.files_with(&key_row(&*store)) > 0, "the key is there");
     node.erase(lost).await.unwrap();
 
-    let before = rows(&node.barrier(soon()).await.unwrap());
+    let before = rows(&node.barrier(test_deadline()).await.unwrap());
     node.shutdown().await.unwrap();
     drop(node);
     drop(store);
     let (store, snapshots) = disk.open();
-    let node = Node::start(disk.world.options(store, snapshots)).await.unwrap();
-    assert_eq!(rows(&node.barrier(soon()).await.unwrap()), before);
+    let node = Node::start(disk.cluster.options(store, snapshots)).await.unwrap();
+    assert_eq!(rows(&node.barrier(test_deadline()).await.unwrap()), before);
     node.shutdown().await.unwrap();
     assert_eq!(disk.files_with(&row), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn erase_fails_on_a_full_disk() {
-    let disk = Disk { world: World::new(), folder: TempDir::new().unwrap() };
+    let disk = Disk { cluster: TestCluster::new(), folder: TempDir::new().unwrap() };
     let (store, snapshots) = disk.open();
-    let mut options = disk.world.options(store, snapshots);
+    let mut options = disk.cluster.options(store, snapshots);
     let space = || Ok(keystead_raft::Space { free: 1, total: 100 });
     options.disk = keystead_raft::DiskGuard::with_probe(space, MinFree::Bytes(10));
     let node = Node::start(options).await.unwrap();

@@ -5,7 +5,7 @@ use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::common::{World, check_state, create_account, is_done, rows, soon};
+use crate::common::{TestCluster, check_state, create_account, is_done, rows, test_deadline};
 use keystead_raft::seams::Store;
 use keystead_raft::{
     Node, OpenError, ProposeError, RocksStore, SnapshotStore, StartError, Timings,
@@ -17,15 +17,15 @@ fn open(folder: &Path) -> (Arc<dyn Store>, SnapshotStore) {
     (Arc::new(store), SnapshotStore::in_folder(&folder.join("snapshots")).unwrap())
 }
 
-async fn start(world: &World, folder: &Path) -> Node {
+async fn start(cluster: &TestCluster, folder: &Path) -> Node {
     let (store, snapshots) = open(folder);
-    Node::start(world.options(store, snapshots)).await.unwrap()
+    Node::start(cluster.options(store, snapshots)).await.unwrap()
 }
 
-async fn found(world: &World, folder: &Path) -> Node {
-    let node = start(world, folder).await;
+async fn bootstrap(cluster: &TestCluster, folder: &Path) -> Node {
+    let node = start(cluster, folder).await;
     node.initialize().await.unwrap();
-    node.propose(world.initialise()).await.unwrap();
+    node.propose(cluster.initialise()).await.unwrap();
     node
 }
 
@@ -40,109 +40,109 @@ async fn create(node: &Node, numbers: std::ops::Range<u64>) -> Vec<(u64, u64)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn state_survives_a_restart() {
-    let (world, folder) = (World::new(), TempDir::new().unwrap());
-    let node = found(&world, folder.path()).await;
+    let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
+    let node = bootstrap(&cluster, folder.path()).await;
     let mut acknowledged = create(&node, 1..20).await;
-    let before = node.barrier(soon()).await.unwrap();
+    let before = node.barrier(test_deadline()).await.unwrap();
     node.shutdown().await.unwrap();
 
-    let node = start(&world, folder.path()).await;
-    assert_eq!(rows(&node.barrier(soon()).await.unwrap()), rows(&before));
+    let node = start(&cluster, folder.path()).await;
+    assert_eq!(rows(&node.barrier(test_deadline()).await.unwrap()), rows(&before));
     acknowledged.extend(create(&node, 20..30).await);
-    check_state(&world, &node.view(), &acknowledged);
+    check_state(&cluster, &node.view(), &acknowledged);
     node.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retried_requests_are_applied_once_across_a_restart() {
-    let (world, folder) = (World::new(), TempDir::new().unwrap());
-    let node = found(&world, folder.path()).await;
+    let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
+    let node = bootstrap(&cluster, folder.path()).await;
     let acknowledged = create(&node, 1..100).await;
-    let before = rows(&node.barrier(soon()).await.unwrap());
+    let before = rows(&node.barrier(test_deadline()).await.unwrap());
     node.shutdown().await.unwrap();
 
-    let node = start(&world, folder.path()).await;
+    let node = start(&cluster, folder.path()).await;
     for number in 1..100 {
         let (outcome, _) = node.propose(create_account(number)).await.unwrap();
         assert!(is_done(&outcome), "{outcome:?}");
     }
     assert_eq!(rows(&node.view()), before);
-    check_state(&world, &node.view(), &acknowledged);
+    check_state(&cluster, &node.view(), &acknowledged);
     node.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn state_survives_a_restart_with_a_purged_log() {
-    let (mut world, folder) = (World::new(), TempDir::new().unwrap());
-    world.timings = Timings { snapshot_every: 8, keep_entries: 3, ..world.timings };
-    let node = found(&world, folder.path()).await;
+    let (mut cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
+    cluster.timings = Timings { snapshot_every: 8, keep_entries: 3, ..cluster.timings };
+    let node = bootstrap(&cluster, folder.path()).await;
     let acknowledged = create(&node, 1..60).await;
-    until(|| node.status().purged.is_some_and(|purged| purged > 40)).await;
+    wait_until(|| node.status().purged.is_some_and(|purged| purged > 40)).await;
     node.shutdown().await.unwrap();
 
-    let node = start(&world, folder.path()).await;
-    check_state(&world, &node.barrier(soon()).await.unwrap(), &acknowledged);
+    let node = start(&cluster, folder.path()).await;
+    check_state(&cluster, &node.barrier(test_deadline()).await.unwrap(), &acknowledged);
     assert!(node.status().snapshot.is_some());
     node.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_missing_snapshot_is_rebuilt() {
-    let (mut world, folder) = (World::new(), TempDir::new().unwrap());
-    world.timings = Timings { snapshot_every: 8, keep_entries: 3, ..world.timings };
-    let node = found(&world, folder.path()).await;
+    let (mut cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
+    cluster.timings = Timings { snapshot_every: 8, keep_entries: 3, ..cluster.timings };
+    let node = bootstrap(&cluster, folder.path()).await;
     let acknowledged = create(&node, 1..30).await;
-    until(|| node.status().purged.is_some()).await;
+    wait_until(|| node.status().purged.is_some()).await;
     node.shutdown().await.unwrap();
 
     // A snapshot that was being written at shutdown may still create its file, so retry.
     let snapshots = folder.path().join("snapshots");
-    until(|| fs::remove_dir_all(&snapshots).is_ok()).await;
-    let node = start(&world, folder.path()).await;
-    check_state(&world, &node.barrier(soon()).await.unwrap(), &acknowledged);
+    wait_until(|| fs::remove_dir_all(&snapshots).is_ok()).await;
+    let node = start(&cluster, folder.path()).await;
+    check_state(&cluster, &node.barrier(test_deadline()).await.unwrap(), &acknowledged);
     assert!(node.status().snapshot.is_some());
     node.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_open_store_cannot_be_opened_again() {
-    let (world, folder) = (World::new(), TempDir::new().unwrap());
-    let node = start(&world, folder.path()).await;
+    let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
+    let node = start(&cluster, folder.path()).await;
     let second = RocksStore::open(&folder.path().join("db"));
     assert!(matches!(&second, Err(OpenError::InUse(_))), "{second:?}");
     assert!(second.unwrap_err().to_string().contains("another keystead process"));
     node.shutdown().await.unwrap();
-    start(&world, folder.path()).await.shutdown().await.unwrap();
+    start(&cluster, folder.path()).await.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn start_fails_with_the_wrong_root_key() {
-    let (world, folder) = (World::new(), TempDir::new().unwrap());
-    let node = found(&world, folder.path()).await;
+    let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
+    let node = bootstrap(&cluster, folder.path()).await;
     node.shutdown().await.unwrap();
 
     let (store, snapshots) = open(folder.path());
-    let other = World { format: world.format.clone(), ..World::new() };
+    let other = TestCluster { format: cluster.format.clone(), ..TestCluster::new() };
     let refused = Node::start(other.options(store, snapshots)).await;
     assert!(matches!(refused, Err(StartError::Storage(_))));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn start_fails_with_the_state_of_another_cluster() {
-    let (mut world, folder) = (World::new(), TempDir::new().unwrap());
-    let node = found(&world, folder.path()).await;
+    let (mut cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
+    let node = bootstrap(&cluster, folder.path()).await;
     node.shutdown().await.unwrap();
 
-    world.format.cluster_id = keystead_types::ClusterId::new([8; 16]);
+    cluster.format.cluster_id = keystead_types::ClusterId::new([8; 16]);
     let (store, snapshots) = open(folder.path());
-    let refused = Node::start(world.options(store, snapshots)).await;
+    let refused = Node::start(cluster.options(store, snapshots)).await;
     assert!(matches!(refused, Err(StartError::ForeignState { .. })));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn graceful_shutdown_under_load_loses_no_acknowledged_write() {
-    let (world, folder) = (World::new(), TempDir::new().unwrap());
-    let node = Arc::new(found(&world, folder.path()).await);
+    let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
+    let node = Arc::new(bootstrap(&cluster, folder.path()).await);
     let proposals: Vec<_> = (1..=300)
         .map(|number| {
             let node = Arc::clone(&node);
@@ -161,16 +161,16 @@ async fn graceful_shutdown_under_load_loses_no_acknowledged_write() {
         }
     }
 
-    let node = start(&world, folder.path()).await;
-    check_state(&world, &node.barrier(soon()).await.unwrap(), &acknowledged);
+    let node = start(&cluster, folder.path()).await;
+    check_state(&cluster, &node.barrier(test_deadline()).await.unwrap(), &acknowledged);
     node.shutdown().await.unwrap();
 }
 
 /// RocksDB's default would stop reading at the damage and silently lose the rest.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damage_in_the_middle_of_the_write_ahead_log_is_detected() {
-    let (world, folder) = (World::new(), TempDir::new().unwrap());
-    let node = found(&world, folder.path()).await;
+    let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
+    let node = bootstrap(&cluster, folder.path()).await;
     create(&node, 1..200).await;
     // Copy the files before the shutdown, which would clean them up.
     let copy = TempDir::new().unwrap();
@@ -200,8 +200,8 @@ fn damage_middle(folder: &Path) {
     file.write_all(&bytes.map(|byte| byte ^ 0xff)).unwrap();
 }
 
-async fn until(mut reached: impl FnMut() -> bool) {
-    let deadline = soon();
+async fn wait_until(mut reached: impl FnMut() -> bool) {
+    let deadline = test_deadline();
     while !reached() {
         assert!(tokio::time::Instant::now() < deadline, "it did not happen");
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;

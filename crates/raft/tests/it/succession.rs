@@ -3,7 +3,7 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::common::{World, command, create_account, is_done};
+use crate::common::{TestCluster, command, create_account, is_done};
 use keystead_crypto::keyring::{DomainKey, Keyring, Purpose, RootKey};
 use keystead_crypto::seal::{self, Seal};
 use keystead_raft::seams::{Column, Order, Row, Store};
@@ -18,21 +18,21 @@ fn state_of(store: &MemStore) -> Vec<Row> {
 }
 
 /// Gives the keyring its next root key, and returns the command that activates this key.
-fn rotate(world: &World, by: &Seal) -> Command {
-    let next = Arc::new(world.keyring.next_root().unwrap());
-    let sealed = vec![by.wrap(&next, world.format.cluster_id).unwrap()];
+fn rotate(cluster: &TestCluster, by: &Seal) -> Command {
+    let next = Arc::new(cluster.keyring.next_root().unwrap());
+    let sealed = vec![by.wrap(&next, cluster.format.cluster_id).unwrap()];
     let keyring = Keyring::new(&next).unwrap();
     let wrapped = [&DomainKey::generate(1).unwrap(), &DomainKey::generate(2).unwrap()]
         .map(|key| keyring.wrap_domain_key(key).unwrap());
     let domain_keys = (1..).zip(wrapped);
     let operation = Operation::RotateRoot(RotateRoot {
         sealed_roots: sealed.iter().cloned().map(Into::into).collect(),
-        replaced: world.format.sealed_roots.iter().map(|root| root.seal_id.clone()).collect(),
+        replaced: cluster.format.sealed_roots.iter().map(|root| root.seal_id.clone()).collect(),
         domain_keys: domain_keys
             .map(|(epoch, wrapped)| DomainKeyRecord { epoch, wrapped, ..Default::default() })
             .collect(),
     });
-    world.keyring.expect_root(next, sealed);
+    cluster.keyring.add_pending_root(next, sealed);
     Command { version: required_version(&operation), ..command(operation) }
 }
 
@@ -42,16 +42,16 @@ async fn old_root_key_cannot_decrypt_data_written_after_rotation() {
         (RootKey::generate().unwrap(), [(); 2].map(|()| Seal::in_memory().unwrap()));
     let thief = Keyring::new(&root).unwrap();
     let reads = |(key, value): &Row| thief.open_value(Purpose::StateValue, key, value).is_ok();
-    let mut world = World::with_root(&root);
-    world.format.sealed_roots = vec![old.wrap(&root, world.format.cluster_id).unwrap()];
+    let mut cluster = TestCluster::with_root(&root);
+    cluster.format.sealed_roots = vec![old.wrap(&root, cluster.format.cluster_id).unwrap()];
     let store = Arc::new(MemStore::new());
-    world.format.write(&*store).unwrap();
-    let node = world.found(store.clone()).await;
+    cluster.format.write(&*store).unwrap();
+    let node = cluster.bootstrap(store.clone()).await;
     let (_, first) = node.propose(create_account(1)).await.unwrap();
     let before = state_of(&store);
     assert!(before.iter().any(reads));
 
-    let (outcome, _) = node.propose(rotate(&world, &new)).await.unwrap();
+    let (outcome, _) = node.propose(rotate(&cluster, &new)).await.unwrap();
     assert!(is_done(&outcome), "{outcome:?}");
     let (_, second) = node.propose(create_account(2)).await.unwrap();
     let written: Vec<Row> =
@@ -59,7 +59,7 @@ async fn old_root_key_cannot_decrypt_data_written_after_rotation() {
     assert!(written.len() > 2 && !written.iter().any(reads));
 
     // The disk no longer has the wrapped form of the old root key.
-    let former = &world.format.sealed_roots[0].blob;
+    let former = &cluster.format.sealed_roots[0].blob;
     let all = (Bound::Unbounded, Bound::Unbounded);
     let identity = store.scan(Column::RaftMeta, all, Order::Ascending, usize::MAX).unwrap();
     let holds = |(_, value): &Row| value.windows(former.len()).any(|part| part == former);
@@ -70,8 +70,8 @@ async fn old_root_key_cannot_decrypt_data_written_after_rotation() {
     let format = Format::read(&*store).unwrap().unwrap();
     assert!(seal::unseal(&[old], &format.sealed_roots, format.cluster_id).is_err());
     let root = seal::unseal(&[new], &format.sealed_roots, format.cluster_id).unwrap();
-    world.keyring = Arc::new(Keyring::new(&root).unwrap());
-    let node = world.start(store).await.unwrap();
+    cluster.keyring = Arc::new(Keyring::new(&root).unwrap());
+    let node = cluster.start(store).await.unwrap();
     let view = node.view();
     assert_eq!(crate::common::created_at(&view, 1), Some(first));
     assert_eq!(crate::common::created_at(&view, 2), Some(second));

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::common::{
-    MARKER, World, access_key, check_state, command, create_account, created_at, is_done, rows,
-    soon, tick,
+    MARKER, TestCluster, access_key, check_state, command, create_account, created_at, is_done,
+    rows, test_deadline, tick,
 };
 use keystead_raft::seams::{Column, Order, Store};
 use keystead_raft::{
@@ -25,32 +25,32 @@ use std::ops::Bound;
 use tempfile::TempDir;
 use tokio::time::{Instant, timeout};
 
-type Shared = Arc<Node>;
+type SharedNode = Arc<Node>;
 
 fn disk(store: &Arc<SimStore>) -> Arc<dyn Store> {
     Arc::<SimStore>::clone(store)
 }
 
-async fn founded(world: &World) -> (Arc<SimStore>, Shared) {
+async fn bootstrapped_node(cluster: &TestCluster) -> (Arc<SimStore>, SharedNode) {
     let store = Arc::new(SimStore::blocking());
-    let node = world.found(disk(&store)).await;
+    let node = cluster.bootstrap(disk(&store)).await;
     (store, Arc::new(node))
 }
 
 /// Restarts the node after a power failure in which `survivors` unsynced batches survived.
-async fn after_crash(world: &World, store: &SimStore, survivors: usize) -> Node {
-    world.start(Arc::new(store.crash(survivors))).await.unwrap()
+async fn after_crash(cluster: &TestCluster, store: &SimStore, survivors: usize) -> Node {
+    cluster.start(Arc::new(store.crash(survivors))).await.unwrap()
 }
 
 fn propose(
-    node: &Shared,
+    node: &SharedNode,
     command: Command,
 ) -> tokio::task::JoinHandle<Result<(keystead_state::Outcome, u64), ProposeError>> {
     let node = Arc::clone(node);
     tokio::spawn(async move { node.propose(command).await })
 }
 
-async fn held_sync(store: &Arc<SimStore>) {
+async fn wait_for_blocked_sync(store: &Arc<SimStore>) {
     let store = Arc::clone(store);
     let limit = Duration::from_secs(10);
     let held = tokio::task::spawn_blocking(move || store.wait_for_held_sync(limit)).await;
@@ -59,23 +59,23 @@ async fn held_sync(store: &Arc<SimStore>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_01_votes_and_entries_are_on_disk_before_success() {
-    let world = World::new();
+    let cluster = TestCluster::new();
     let store = Arc::new(SimStore::blocking());
-    let node = Arc::new(world.start(disk(&store)).await.unwrap());
+    let node = Arc::new(cluster.start(disk(&store)).await.unwrap());
     store.hold_syncs();
     let founding = tokio::spawn({
         let node = Arc::clone(&node);
         async move { node.initialize().await }
     });
-    held_sync(&store).await;
+    wait_for_blocked_sync(&store).await;
     tokio::time::sleep(Duration::from_millis(300)).await;
     assert!(node.status().leader.is_none(), "no leader before its vote is on disk");
     store.release_syncs();
     founding.await.unwrap().unwrap();
 
     store.hold_syncs();
-    let proposed = propose(&node, world.initialise());
-    held_sync(&store).await;
+    let proposed = propose(&node, cluster.initialise());
+    wait_for_blocked_sync(&store).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
     assert!(!proposed.is_finished(), "nothing is acknowledged before it is on disk");
     assert!(!node.view().is_initialised());
@@ -85,37 +85,37 @@ async fn trap_01_votes_and_entries_are_on_disk_before_success() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_02_acknowledged_writes_survive_a_power_failure() {
-    let world = World::new();
-    let (store, node) = founded(&world).await;
+    let cluster = TestCluster::new();
+    let (store, node) = bootstrapped_node(&cluster).await;
     let mut acknowledged = Vec::new();
     for number in 1..=10 {
         let (_, index) = node.propose(create_account(number)).await.unwrap();
         acknowledged.push((number, index));
         // Nothing that was not synced survives.
-        let back = after_crash(&world, &store, 0).await;
-        check_state(&world, &back.barrier(soon()).await.unwrap(), &acknowledged);
+        let back = after_crash(&cluster, &store, 0).await;
+        check_state(&cluster, &back.barrier(test_deadline()).await.unwrap(), &acknowledged);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_03_node_restarts_from_any_prefix_of_its_writes() {
-    let world = World::new();
+    let cluster = TestCluster::new();
     let store = Arc::new(SimStore::blocking());
-    let node = Arc::new(world.start(disk(&store)).await.unwrap());
+    let node = Arc::new(cluster.start(disk(&store)).await.unwrap());
     store.hold_syncs();
     let founding = tokio::spawn({
         let node = Arc::clone(&node);
         async move { node.initialize().await }
     });
-    held_sync(&store).await;
+    wait_for_blocked_sync(&store).await;
     // The node must start from each prefix of the vote, the membership and the later writes.
     for survivors in 0..=store.unsynced() {
-        let back = after_crash(&world, &store, survivors).await;
+        let back = after_crash(&cluster, &store, survivors).await;
         match back.initialize().await {
             Ok(()) | Err(InitialiseError::AlreadyInitialised) => {}
             Err(error) => panic!("after {survivors} batches: {error}"),
         }
-        back.propose(world.initialise()).await.unwrap();
+        back.propose(cluster.initialise()).await.unwrap();
     }
     store.release_syncs();
     founding.await.unwrap().unwrap();
@@ -123,8 +123,8 @@ async fn trap_03_node_restarts_from_any_prefix_of_its_writes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_04_a_failed_sync_stops_the_node() {
-    let world = World::new();
-    let (store, node) = founded(&world).await;
+    let cluster = TestCluster::new();
+    let (store, node) = bootstrapped_node(&cluster).await;
     let stopped = tokio::spawn(node.stopped());
     store.fail_sync(1);
     let failed = node.propose(create_account(1)).await;
@@ -134,7 +134,7 @@ async fn trap_04_a_failed_sync_stops_the_node() {
     // The disk works again, but the node must not trust it.
     let (_, syncs) = store.counts();
     assert_eq!(node.propose(create_account(2)).await.unwrap_err(), ProposeError::Stopped);
-    assert_eq!(node.barrier(soon()).await.unwrap_err(), Unavailable::Stopped);
+    assert_eq!(node.barrier(test_deadline()).await.unwrap_err(), Unavailable::Stopped);
     assert_eq!(store.counts().1, syncs, "nothing was synced again");
     assert!(node.status().failure.is_some());
     assert!(node.shutdown().await.is_err());
@@ -143,8 +143,8 @@ async fn trap_04_a_failed_sync_stops_the_node() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_04_a_failed_write_stops_the_node() {
     for which in 1..=3 {
-        let world = World::new();
-        let (store, node) = founded(&world).await;
+        let cluster = TestCluster::new();
+        let (store, node) = bootstrapped_node(&cluster).await;
         store.fail_write(which);
         // The write of the log, commit index or state fails. Only the last also loses the reply.
         let _ = timeout(Duration::from_secs(5), node.propose(create_account(1))).await.unwrap();
@@ -157,50 +157,50 @@ async fn trap_04_a_failed_write_stops_the_node() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_05_node_restarts_from_a_purged_log() {
-    let mut world = World::new();
-    world.timings = Timings { keep_entries: 3, ..world.timings };
-    let (store, node) = founded(&world).await;
+    let mut cluster = TestCluster::new();
+    cluster.timings = Timings { keep_entries: 3, ..cluster.timings };
+    let (store, node) = bootstrapped_node(&cluster).await;
     let mut acknowledged = Vec::new();
     for number in 1..=10 {
         let (_, index) = node.propose(create_account(number)).await.unwrap();
         acknowledged.push((number, index));
     }
     node.trigger_snapshot().await.unwrap();
-    until(|| node.status().purged.is_some_and(|purged| purged >= 9)).await;
+    wait_until(|| node.status().purged.is_some_and(|purged| purged >= 9)).await;
     for survivors in 0..=store.unsynced() {
-        let back = after_crash(&world, &store, survivors).await;
-        check_state(&world, &back.barrier(soon()).await.unwrap(), &acknowledged);
+        let back = after_crash(&cluster, &store, survivors).await;
+        check_state(&cluster, &back.barrier(test_deadline()).await.unwrap(), &acknowledged);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_06_incomplete_snapshots_are_ignored() {
-    let (world, folder) = (World::new(), TempDir::new().unwrap());
+    let (cluster, folder) = (TestCluster::new(), TempDir::new().unwrap());
     let store = Arc::new(SimStore::blocking());
     let snapshots = || SnapshotStore::in_folder(folder.path()).unwrap();
-    let node = Node::start(world.options(disk(&store), snapshots())).await.unwrap();
+    let node = Node::start(cluster.options(disk(&store), snapshots())).await.unwrap();
     node.initialize().await.unwrap();
-    node.propose(world.initialise()).await.unwrap();
+    node.propose(cluster.initialise()).await.unwrap();
     node.trigger_snapshot().await.unwrap();
-    until(|| node.status().snapshot.is_some()).await;
+    wait_until(|| node.status().snapshot.is_some()).await;
     let kept = node.status().snapshot;
     // The remains of an interrupted write, and a file that is not a snapshot.
     std::fs::write(folder.path().join("draft.tmp"), b"KSTDSNAP half").unwrap();
     std::fs::write(folder.path().join("99999999999999999999-x.snapshot"), b"KSTD").unwrap();
 
     let crashed: Arc<dyn Store> = Arc::new(store.crash(0));
-    let back = Node::start(world.options(crashed, snapshots())).await.unwrap();
+    let back = Node::start(cluster.options(crashed, snapshots())).await.unwrap();
     assert_eq!(back.status().snapshot, kept);
     assert!(!folder.path().join("draft.tmp").exists());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_07_state_and_applied_index_are_written_atomically() {
-    let world = World::new();
-    let (store, node) = founded(&world).await;
+    let cluster = TestCluster::new();
+    let (store, node) = bootstrapped_node(&cluster).await;
     store.hold_syncs();
     let proposals: Vec<_> = (1..=20).map(|n| propose(&node, create_account(n))).collect();
-    held_sync(&store).await;
+    wait_for_blocked_sync(&store).await;
     store.release_syncs();
     for proposal in proposals {
         proposal.await.unwrap().unwrap();
@@ -208,18 +208,18 @@ async fn trap_07_state_and_applied_index_are_written_atomically() {
     // Applied batches are not synced separately, so simulate a crash after each of them.
     assert!(store.unsynced() > 0);
     for survivors in 0..=store.unsynced() {
-        let back = after_crash(&world, &store, survivors).await;
-        let view = back.barrier(soon()).await.unwrap();
-        check_state(&world, &view, &[]);
+        let back = after_crash(&cluster, &store, survivors).await;
+        let view = back.barrier(test_deadline()).await.unwrap();
+        check_state(&cluster, &view, &[]);
         assert_eq!(view.accounts().count(), 20);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_08_snapshot_contents_match_the_snapshot_index() {
-    let mut world = World::new();
-    world.timings = Timings { snapshot_every: 7, keep_entries: 1_000_000, ..world.timings };
-    let (_, node) = founded(&world).await;
+    let mut cluster = TestCluster::new();
+    cluster.timings = Timings { snapshot_every: 7, keep_entries: 1_000_000, ..cluster.timings };
+    let (_, node) = bootstrapped_node(&cluster).await;
     let mut order = vec![None; 400];
     for round in 0..20 {
         let numbers: Vec<u64> = (round * 10 + 1..=round * 10 + 10).collect();
@@ -232,23 +232,24 @@ async fn trap_08_snapshot_contents_match_the_snapshot_index() {
             order[usize::try_from(index).unwrap()] = Some(number);
         }
     }
-    until(|| node.status().snapshot.is_some_and(|(index, _)| index > 100)).await;
+    wait_until(|| node.status().snapshot.is_some_and(|(index, _)| index > 100)).await;
     let (index, digest) = node.status().snapshot.unwrap();
 
     // Build the same snapshot on a second node that applies only the commands up to `index`.
-    let (_, twin) = founded(&World { timings: World::new().timings, ..world }).await;
+    let (_, twin) =
+        bootstrapped_node(&TestCluster { timings: TestCluster::new().timings, ..cluster }).await;
     for number in order[..=usize::try_from(index).unwrap()].iter().flatten() {
         twin.propose(create_account(*number)).await.unwrap();
     }
     twin.trigger_snapshot().await.unwrap();
-    until(|| twin.status().snapshot.is_some()).await;
+    wait_until(|| twin.status().snapshot.is_some()).await;
     assert_eq!(twin.status().snapshot, Some((index, digest)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_09_unknown_commands_stop_the_node_but_rejected_ones_do_not() {
-    let world = World::new();
-    let (store, node) = founded(&world).await;
+    let cluster = TestCluster::new();
+    let (store, node) = bootstrapped_node(&cluster).await;
     node.propose(create_account(1)).await.unwrap();
     let twice = Command { request_id: Vec::new(), ..create_account(1) };
     let (refused, _) = node.propose(twice).await.unwrap();
@@ -264,13 +265,14 @@ async fn trap_09_unknown_commands_stop_the_node_but_rejected_ones_do_not() {
     assert!(reason.contains("version 99"), "{reason}");
     assert_eq!(node.view().applied(), last, "it was not skipped");
     // The command is in the log, so the node cannot restart until it supports that version.
-    assert!(world.start(Arc::new(store.crash(usize::MAX))).await.is_err());
+    assert!(cluster.start(Arc::new(store.crash(usize::MAX))).await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_10_the_same_commands_give_the_same_state() {
-    let world = World::new();
-    let ((_, one), (_, other)) = (founded(&world).await, founded(&world).await);
+    let cluster = TestCluster::new();
+    let ((_, one), (_, other)) =
+        (bootstrapped_node(&cluster).await, bootstrapped_node(&cluster).await);
     for number in 1..=30 {
         one.propose(create_account(number)).await.unwrap();
         other.propose(create_account(number)).await.unwrap();
@@ -278,15 +280,15 @@ async fn trap_10_the_same_commands_give_the_same_state() {
     assert_eq!(rows(&one.view()), rows(&other.view()));
     for node in [&one, &other] {
         node.trigger_snapshot().await.unwrap();
-        until(|| node.status().snapshot.is_some()).await;
+        wait_until(|| node.status().snapshot.is_some()).await;
     }
     assert_eq!(one.status().snapshot, other.status().snapshot);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_11_every_concurrent_proposal_gets_a_response() {
-    let world = World::new();
-    let (_, node) = founded(&world).await;
+    let cluster = TestCluster::new();
+    let (_, node) = bootstrapped_node(&cluster).await;
     let proposals: Vec<_> = (1..=500).map(|n| propose(&node, create_account(n))).collect();
     let mut indexes = Vec::new();
     for proposal in proposals {
@@ -302,11 +304,11 @@ async fn trap_11_every_concurrent_proposal_gets_a_response() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_15_restarted_leader_is_reelected_and_serves_no_stale_reads() {
-    let world = World::new();
-    let (store, node) = founded(&world).await;
+    let cluster = TestCluster::new();
+    let (store, node) = bootstrapped_node(&cluster).await;
     let (_, index) = node.propose(create_account(1)).await.unwrap();
     let term = node.status().term;
-    let back = after_crash(&world, &store, 0).await;
+    let back = after_crash(&cluster, &store, 0).await;
     assert!(back.status().term > term);
     assert!(back.view().applied() >= index, "started before the log was applied");
     assert_eq!(created_at(&back.view(), 1), Some(index));
@@ -314,8 +316,8 @@ async fn trap_15_restarted_leader_is_reelected_and_serves_no_stale_reads() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_16_barrier_waits_until_the_request_deadline() {
-    let world = World::new();
-    let node = world.start(Arc::new(SimStore::new())).await.unwrap();
+    let cluster = TestCluster::new();
+    let node = cluster.start(Arc::new(SimStore::new())).await.unwrap();
     // The cluster is not initialised, so there is no leader.
     for wait in [50, 400] {
         let wait = Duration::from_millis(wait);
@@ -327,7 +329,7 @@ async fn trap_16_barrier_waits_until_the_request_deadline() {
     // After three seconds without a leader there is no point in waiting.
     tokio::time::sleep(Duration::from_secs(3)).await;
     let began = Instant::now();
-    assert_eq!(node.barrier(soon()).await.unwrap_err(), Unavailable::NoLeader);
+    assert_eq!(node.barrier(test_deadline()).await.unwrap_err(), Unavailable::NoLeader);
     assert!(began.elapsed() < Duration::from_millis(250));
 }
 
@@ -342,33 +344,33 @@ fn trap_18_default_timings_tolerate_slow_disks() {
 
 #[test]
 fn trap_21_a_disk_is_formatted_once() {
-    let (world, store) = (World::new(), SimStore::new());
-    world.format.write(&store).unwrap();
-    let again = World::new().format.write(&store);
+    let (cluster, store) = (TestCluster::new(), SimStore::new());
+    cluster.format.write(&store).unwrap();
+    let again = TestCluster::new().format.write(&store);
     assert!(matches!(again, Err(FormatError::AlreadyFormatted { .. })));
     let survived = keystead_raft::Format::read(&store.crash(0)).unwrap();
-    assert_eq!(survived, Some(world.format), "durable before the first vote");
+    assert_eq!(survived, Some(cluster.format), "durable before the first vote");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_22_a_cluster_is_initialised_once() {
-    let world = World::new();
-    let (store, node) = founded(&world).await;
+    let cluster = TestCluster::new();
+    let (store, node) = bootstrapped_node(&cluster).await;
     let again = node.initialize().await;
     assert!(matches!(again, Err(InitialiseError::AlreadyInitialised)));
-    let back = after_crash(&world, &store, 0).await;
+    let back = after_crash(&cluster, &store, 0).await;
     assert!(matches!(back.initialize().await, Err(InitialiseError::AlreadyInitialised)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_24_timed_out_command_takes_effect_at_most_once() {
-    let world = World::new();
+    let cluster = TestCluster::new();
     let store = Arc::new(SimStore::blocking());
-    let mut options = world.options(disk(&store), SnapshotStore::in_memory());
+    let mut options = cluster.options(disk(&store), SnapshotStore::in_memory());
     options.propose_timeout = Duration::from_millis(200);
     let node = Arc::new(Node::start(options).await.unwrap());
     node.initialize().await.unwrap();
-    node.propose(world.initialise()).await.unwrap();
+    node.propose(cluster.initialise()).await.unwrap();
 
     store.hold_syncs();
     let failed = node.propose(create_account(1)).await.unwrap_err();
@@ -383,8 +385,8 @@ async fn trap_24_timed_out_command_takes_effect_at_most_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_25_payloads_are_stored_encrypted_without_inflation() {
-    let world = World::new();
-    let (store, node) = founded(&world).await;
+    let cluster = TestCluster::new();
+    let (store, node) = bootstrapped_node(&cluster).await;
     for number in 1..=5 {
         node.propose(create_account(number)).await.unwrap();
     }
@@ -414,11 +416,11 @@ async fn trap_25_payloads_are_stored_encrypted_without_inflation() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trap_28_concurrent_writes_share_a_sync() {
-    let world = World::new();
-    let (store, node) = founded(&world).await;
+    let cluster = TestCluster::new();
+    let (store, node) = bootstrapped_node(&cluster).await;
     store.hold_syncs();
     let first = propose(&node, create_account(1));
-    held_sync(&store).await;
+    wait_for_blocked_sync(&store).await;
     let (_, before) = store.counts();
     let rest: Vec<_> = (2..=200).map(|n| propose(&node, create_account(n))).collect();
     tokio::time::sleep(Duration::from_millis(200)).await;
@@ -441,8 +443,8 @@ fn column_bytes(store: &SimStore, column: Column) -> usize {
     rows.iter().map(|(key, value)| key.len() + value.len()).sum()
 }
 
-async fn until(mut reached: impl FnMut() -> bool) {
-    let deadline = soon();
+async fn wait_until(mut reached: impl FnMut() -> bool) {
+    let deadline = test_deadline();
     while !reached() {
         assert!(Instant::now() < deadline, "it did not happen");
         tokio::time::sleep(Duration::from_millis(5)).await;

@@ -10,7 +10,7 @@ use crate::audit::{AsText, ResourceEntry};
 use crate::clock;
 
 /// CloudTrail's name for the caller of an event that the service itself started.
-const INTERNAL: &str = "AWS Internal";
+const INTERNAL_CALLER: &str = "AWS Internal";
 
 /// A key event without a client request: CloudTrail's `AwsServiceEvent`.
 #[derive(Debug, Serialize)]
@@ -73,7 +73,7 @@ impl KeyEvent {
     ///
     /// # Errors
     /// The random generator failed.
-    pub fn by_related_key(
+    pub fn related_key_change(
         region: &Region,
         key: &Key,
         operation: &'static str,
@@ -97,13 +97,13 @@ impl KeyEvent {
         let arn = KeyArn { region: region.clone(), account, id: key.id };
         Ok(Self {
             event_version: "1.11",
-            user_identity: Identity { account_id: AsText(account), invoked_by: INTERNAL },
+            user_identity: Identity { account_id: AsText(account), invoked_by: INTERNAL_CALLER },
             event_time: AsText(clock::now()),
             event_source: "kms.amazonaws.com",
             event_name,
             aws_region: AsText(region.clone()),
-            source_ip_address: INTERNAL,
-            user_agent: INTERNAL,
+            source_ip_address: INTERNAL_CALLER,
+            user_agent: INTERNAL_CALLER,
             request_parameters: (),
             response_elements: (),
             error_code: None,

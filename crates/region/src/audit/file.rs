@@ -31,15 +31,15 @@ impl LineFile {
         if let Some(folder) = path.parent() {
             DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
         }
-        Ok(Self { path: path.to_owned(), open: Mutex::new(OpenFile::at(path)?) })
+        Ok(Self { path: path.to_owned(), open: Mutex::new(OpenFile::open(path)?) })
     }
 
     /// Appends a line and its newline in one write, so that lines never mix. If the file was moved,
     /// replaced or removed, the path is reopened first.
     pub(super) fn append(&self, line: &[u8]) -> io::Result<()> {
         let mut open = self.lock();
-        if fs::metadata(&self.path).map_or(true, |named| id(&named) != open.id) {
-            *open = OpenFile::at(&self.path)?;
+        if fs::metadata(&self.path).map_or(true, |named| file_id(&named) != open.id) {
+            *open = OpenFile::open(&self.path)?;
         }
         open.append(line)
     }
@@ -58,7 +58,7 @@ impl LineFile {
 
     /// Reopens the file by its path.
     pub(super) fn reopen(&self) -> io::Result<()> {
-        *self.lock() = OpenFile::at(&self.path)?;
+        *self.lock() = OpenFile::open(&self.path)?;
         Ok(())
     }
 
@@ -69,11 +69,11 @@ impl LineFile {
 }
 
 impl OpenFile {
-    fn at(path: &Path) -> io::Result<Self> {
+    fn open(path: &Path) -> io::Result<Self> {
         let file = OpenOptions::new().append(true).create(true).mode(0o600).open(path)?;
         let metadata = file.metadata()?;
         let ends_mid_line = metadata.is_file() && metadata.len() > 0 && last_byte(path)? != b'\n';
-        Ok(Self { file, id: id(&metadata), ends_mid_line })
+        Ok(Self { file, id: file_id(&metadata), ends_mid_line })
     }
 
     fn append(&mut self, line: &[u8]) -> io::Result<()> {
@@ -99,7 +99,7 @@ impl OpenFile {
     }
 }
 
-fn id(metadata: &Metadata) -> FileId {
+fn file_id(metadata: &Metadata) -> FileId {
     (metadata.dev(), metadata.ino())
 }
 

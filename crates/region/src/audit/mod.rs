@@ -18,7 +18,7 @@ pub use event::KeyEvent;
 pub use fields::{AsText, ResourceEntry};
 pub use operator::{Operator, OperatorRecord};
 pub use parameters::Parameters;
-pub use recent::Recent;
+pub use recent::RecentRecords;
 
 /// The initial capacity of a line buffer, enough for most lines.
 const LINE_BYTES: usize = 1536;
@@ -27,7 +27,7 @@ const LINE_BYTES: usize = 1536;
 #[derive(Debug)]
 pub struct AuditTrail {
     sink: Sink,
-    copies: Option<Arc<Recent>>,
+    recent_records: Option<Arc<RecentRecords>>,
 }
 
 #[derive(Debug)]
@@ -42,7 +42,7 @@ impl AuditTrail {
     /// # Errors
     /// The file cannot be opened for appending.
     pub fn file(path: &Path) -> io::Result<Self> {
-        Ok(Self { sink: Sink::File(LineFile::open(path)?), copies: None })
+        Ok(Self { sink: Sink::File(LineFile::open(path)?), recent_records: None })
     }
 
     /// Returns whether there is disk space for more records.
@@ -74,13 +74,13 @@ impl AuditTrail {
 
     /// Creates a trail that writes to standard error.
     pub fn standard_error() -> Self {
-        Self { sink: Sink::StandardError, copies: None }
+        Self { sink: Sink::StandardError, recent_records: None }
     }
 
     /// Sets the buffer that keeps a copy of each record in memory.
     #[must_use]
-    pub fn copied_to(self, copies: Option<Arc<Recent>>) -> Self {
-        Self { copies, ..self }
+    pub fn with_recent_records(self, recent_records: Option<Arc<RecentRecords>>) -> Self {
+        Self { recent_records, ..self }
     }
 
     /// Writes one record as one line, in one write, so that lines never mix.
@@ -91,8 +91,8 @@ impl AuditTrail {
         let mut line = Vec::with_capacity(LINE_BYTES);
         serde_json::to_writer(&mut line, record)?;
         line.push(b'\n');
-        if let Some(copies) = &self.copies {
-            copies.push(&line);
+        if let Some(recent_records) = &self.recent_records {
+            recent_records.push(&line);
         }
         match &self.sink {
             Sink::File(file) => file.append(&line),

@@ -110,7 +110,7 @@ impl OperatorRecord {
     ///
     /// # Errors
     /// The random generator failed.
-    pub fn of_member(
+    pub fn for_member(
         member: NodeId,
         operation: &'static str,
         time: UnixMillis,
@@ -122,7 +122,7 @@ impl OperatorRecord {
     }
 
     /// Sets the affected account and the request parameters.
-    pub fn on(self, account: AccountId, parameters: Parameters) -> Self {
+    pub fn with_account_and_parameters(self, account: AccountId, parameters: Parameters) -> Self {
         Self {
             recipient_account_id: Some(AsText(account)),
             request_parameters: Some(parameters),

@@ -31,7 +31,7 @@ impl Parameters {
 
     /// Copies all fields of a message. The message must contain no secrets.
     pub fn of(message: &impl Serialize) -> Self {
-        match serde_json::to_value(message).map(lower_camel) {
+        match serde_json::to_value(message).map(to_cloudtrail_json) {
             Ok(Value::Object(members)) => {
                 let members = members.into_iter();
                 Self(members.map(|(name, value)| (name.into(), Item::Value(value))).collect())
@@ -86,7 +86,8 @@ impl Parameters {
 
     /// Adds a whole message, with field names in lower camel case and dates in CloudTrail's format.
     pub fn message(self, name: &'static str, value: Option<&impl Serialize>) -> Self {
-        let object = value.and_then(|value| serde_json::to_value(value).ok()).map(lower_camel);
+        let object =
+            value.and_then(|value| serde_json::to_value(value).ok()).map(to_cloudtrail_json);
         self.value(name, object)
     }
 
@@ -179,7 +180,7 @@ fn cloudtrail_date(time: &Timestamp) -> Option<String> {
     time::OffsetDateTime::from_unix_timestamp(time.seconds).ok()?.format(&format).ok()
 }
 
-fn lower_camel(value: Value) -> Value {
+fn to_cloudtrail_json(value: Value) -> Value {
     match value {
         Value::Object(members) => Value::Object(
             members
@@ -187,20 +188,20 @@ fn lower_camel(value: Value) -> Value {
                 .map(|(name, value)| {
                     let date = name.ends_with("Date") || name == "ValidTo";
                     let value = match value.as_f64().filter(|_| date) {
-                        Some(seconds) => date_of(seconds).map_or(value, Value::String),
-                        None => lower_camel(value),
+                        Some(seconds) => format_unix_seconds(seconds).map_or(value, Value::String),
+                        None => to_cloudtrail_json(value),
                     };
                     (lower_first(&name), value)
                 })
                 .collect(),
         ),
-        Value::Array(items) => Value::Array(items.into_iter().map(lower_camel).collect()),
+        Value::Array(items) => Value::Array(items.into_iter().map(to_cloudtrail_json).collect()),
         other => other,
     }
 }
 
 #[allow(clippy::cast_possible_truncation)] // Dates are whole seconds far below 2^53.
-fn date_of(seconds: f64) -> Option<String> {
+fn format_unix_seconds(seconds: f64) -> Option<String> {
     cloudtrail_date(&Timestamp { seconds: seconds as i64, nanos: 0 })
 }
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 const MAX_BYTES: usize = 32 * 1024 * 1024;
 
 #[derive(Debug, Default)]
-pub struct Recent(Mutex<RecentLines>);
+pub struct RecentRecords(Mutex<RecentLines>);
 
 #[derive(Debug, Default, Clone)]
 pub struct RecentLines {
@@ -18,7 +18,7 @@ pub struct RecentLines {
     bytes: usize,
 }
 
-impl Recent {
+impl RecentRecords {
     pub(super) fn push(&self, line: &[u8]) {
         let mut kept = self.lock();
         kept.bytes += line.len();
@@ -50,7 +50,7 @@ mod tests {
 
     #[test]
     fn oldest_records_are_evicted_and_counted() {
-        let recent = Recent::default();
+        let recent = RecentRecords::default();
         (0..5).for_each(|number| recent.push(&vec![number; MAX_BYTES / 3]));
         let kept = recent.read();
         let first_bytes: Vec<_> = kept.lines.iter().map(|line| line[0]).collect();

@@ -68,7 +68,9 @@ impl Backends {
             return allowed.find(has_host).ok_or(Fault::UnknownProxy);
         }
         let proxy = allowed.find(|proxy| proxy.vpc_service.as_ref() == Some(&wanted.vpc_service));
-        Some(proxy.ok_or(Fault::UnknownService)?).filter(has_host).ok_or(Fault::OtherService)
+        Some(proxy.ok_or(Fault::UnknownService)?)
+            .filter(has_host)
+            .ok_or(Fault::ServiceEndpointMismatch)
     }
 
     pub fn hsm(&self, account: AccountId, wanted: &HsmBackend) -> Result<&Hsm, Fault> {
@@ -79,22 +81,25 @@ impl Backends {
 
 impl Hsm {
     /// Returns whether `trust_anchor` equals the configured anchor, if any, ignoring white space.
-    pub fn accepts(&self, trust_anchor: &str) -> bool {
+    pub fn accepts_trust_anchor(&self, trust_anchor: &str) -> bool {
         let visible = |text: &str| text.bytes().filter(u8::is_ascii_graphic).collect::<Vec<_>>();
         self.trust_anchor.as_deref().is_none_or(|own| visible(own) == visible(trust_anchor))
     }
 
     /// Checks that the token is present, without logging in.
     pub async fn check_present(&self, store_id: &str) -> Result<(), Fault> {
-        self.ask(&Request::Check).await.map(drop).inspect_err(|fault| fault.log(store_id))
+        self.call_without_login(&Request::Check)
+            .await
+            .map(drop)
+            .inspect_err(|fault| fault.log(store_id))
     }
 
     /// Returns whether the token reports a failed login since its last successful one.
-    pub(super) async fn counts_wrong_pins(&self) -> Result<bool, Fault> {
-        Ok(self.ask(&Request::CountsWrongPins).await? == [1])
+    pub(super) async fn reports_failed_login(&self) -> Result<bool, Fault> {
+        Ok(self.call_without_login(&Request::CountsWrongPins).await? == [1])
     }
 
-    async fn ask(&self, request: &Request) -> Result<Vec<u8>, Fault> {
+    async fn call_without_login(&self, request: &Request) -> Result<Vec<u8>, Fault> {
         let pool = Pool::new(self.token.clone(), None, LoginState::default(), self.timeout);
         Ok(pool.call(request).await?)
     }

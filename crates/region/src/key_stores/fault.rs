@@ -15,7 +15,7 @@ pub enum Fault {
     #[error("No [[xks_proxy]] in this node's configuration has this service for your account.")]
     UnknownService,
     #[error("The [[xks_proxy]] with this VPC endpoint service has another endpoint.")]
-    OtherService,
+    ServiceEndpointMismatch,
     #[error("The external key store proxy cannot be reached: {0}.")]
     Unreachable(String),
     #[error("The TLS connection to the external key store proxy failed: {0}.")]
@@ -31,7 +31,7 @@ pub enum Fault {
     #[error("The external key store proxy reports that all its key managers are unavailable.")]
     Unhealthy,
     #[error("The external key must be enabled, of type AES_256, and able to encrypt and decrypt.")]
-    UnfitKey,
+    UnsuitableKey,
     #[error("No [[hsm]] in this node's configuration has this cluster id for your account.")]
     UnknownHsm,
     #[error(transparent)]
@@ -39,7 +39,7 @@ pub enum Fault {
     #[error("Your account has tried three wrong passwords on this HSM within an hour.")]
     TooManyPins,
     #[error("The HSM has counted a wrong password; try again after a successful login to it.")]
-    PinsCounted,
+    FailedLoginReported,
     #[error("Too many requests are waiting for this custom key store.")]
     Busy,
     #[error("The node cannot use the credential of this custom key store.")]
@@ -65,7 +65,7 @@ impl Fault {
         };
         match self {
             Self::UnknownService => Code::XksVpcEndpointServiceNotFound,
-            Self::OtherService => Code::XksVpcEndpointServiceInvalidConfiguration,
+            Self::ServiceEndpointMismatch => Code::XksVpcEndpointServiceInvalidConfiguration,
             Self::Tls(_) => Code::XksProxyInvalidTlsConfiguration,
             Self::TimedOut(_) | Self::Rejected(DependencyTimeoutException) => {
                 Code::XksProxyTimedOut
@@ -80,7 +80,7 @@ impl Fault {
                 Code::InvalidCredentials
             }
             Self::Rejected(AccessDeniedException) => Code::XksProxyAccessDenied,
-            Self::Rejected(InvalidUriPathException) | Self::UnfitKey => {
+            Self::Rejected(InvalidUriPathException) | Self::UnsuitableKey => {
                 Code::XksProxyInvalidConfiguration
             }
             Self::Rejected(_) | Self::Status(_) | Self::InvalidResponse(_) => {
@@ -88,7 +88,7 @@ impl Fault {
             }
             Self::UnknownHsm => Code::ClusterNotFound,
             Self::Hsm(Failure::Absent(_)) => Code::InsufficientCloudhsmHsms,
-            Self::Hsm(Failure::Locked(_)) | Self::TooManyPins | Self::PinsCounted => {
+            Self::Hsm(Failure::Locked(_)) | Self::TooManyPins | Self::FailedLoginReported => {
                 Code::UserLockedOut
             }
             Self::Hsm(Failure::TimedOut) => Code::NetworkErrors,
@@ -104,11 +104,11 @@ impl Fault {
             (Self::Hsm(Failure::Absent(_) | Failure::TimedOut), _) => {
                 ErrorCode::CloudHsmClusterNotActiveException
             }
-            (Self::Hsm(_) | Self::TooManyPins | Self::PinsCounted, _) => {
+            (Self::Hsm(_) | Self::TooManyPins | Self::FailedLoginReported, _) => {
                 ErrorCode::CloudHsmClusterInvalidConfigurationException
             }
             (Self::UnknownService, _) => ErrorCode::XksProxyVpcEndpointServiceNotFoundException,
-            (Self::OtherService, _) => {
+            (Self::ServiceEndpointMismatch, _) => {
                 ErrorCode::XksProxyVpcEndpointServiceInvalidConfigurationException
             }
             (_, Code::InvalidCredentials) => {
@@ -128,7 +128,7 @@ impl Fault {
         self.error(match self {
             Self::Rejected(ErrorName::KeyNotFoundException) => ErrorCode::XksKeyNotFoundException,
             Self::Rejected(ErrorName::AccessDeniedException) => ErrorCode::KMSInvalidStateException,
-            Self::UnfitKey
+            Self::UnsuitableKey
             | Self::Rejected(
                 ErrorName::InvalidStateException
                 | ErrorName::InvalidKeyUsageException

@@ -23,12 +23,12 @@ pub(super) struct ProxyClient {
     backend: ProxyBackend,
     secret: Zeroizing<String>,
     /// The key, metadata and IV of recent encryptions. Reusing an IV breaks the security of GCM.
-    recent: Cache<(String, Vec<u8>, Vec<u8>), ()>,
+    recent_ivs: Cache<(String, Vec<u8>, Vec<u8>), ()>,
 }
 
 impl ProxyClient {
     pub(super) fn new(proxy: Proxy, backend: ProxyBackend, secret: String) -> Self {
-        Self { proxy, backend, secret: secret.into(), recent: Cache::new(RECENT_IVS) }
+        Self { proxy, backend, secret: secret.into(), recent_ivs: Cache::new(RECENT_IVS) }
     }
 
     pub(super) async fn check_health(&self, cause: RequestMetadata) -> Result<(), Fault> {
@@ -46,7 +46,7 @@ impl ProxyClient {
         let fits = key.key_spec == xks::AES_256
             && key.key_status == xks::ENABLED
             && xks::USAGE.iter().all(|needed| key.key_usage.iter().any(|usage| usage == needed));
-        fits.then_some(()).ok_or(Fault::UnfitKey)
+        fits.then_some(()).ok_or(Fault::UnsuitableKey)
     }
 
     pub(super) async fn encrypt(
@@ -71,15 +71,15 @@ impl ProxyClient {
         let tag = parts.authentication_tag.0.try_into();
         let tag = tag.or(Err(Fault::InvalidResponse("the tag does not have 16 bytes")))?;
         ensure(xks::IV_LENGTHS.contains(&iv.len()), "the IV has neither 12 nor 16 bytes")?;
-        ensure(metadata.len() <= xks::MAX_METADATA, "the metadata has more than 20 bytes")?;
+        ensure(metadata.len() <= xks::MAX_METADATA_BYTES, "the metadata has more than 20 bytes")?;
         ensure(
             ciphertext.len() == request.plaintext.0.len(),
             "the ciphertext has the wrong length",
         )?;
         ensure(ciphertext != request.plaintext.0, "the ciphertext is not encrypted")?;
         let used = (key.to_owned(), metadata.clone(), iv.clone());
-        ensure(self.recent.get(&used).is_none(), "the IV was used before")?;
-        self.recent.insert(used, ());
+        ensure(self.recent_ivs.get(&used).is_none(), "the IV was used before")?;
+        self.recent_ivs.insert(used, ());
         Ok(OuterLayer { iv, metadata, ciphertext, tag })
     }
 
@@ -112,7 +112,8 @@ impl ProxyClient {
         members: impl Serialize,
     ) -> Result<T, Fault> {
         let body = serde_json::to_vec(&xks::Request { request_metadata, members }).ok();
-        let request = body.and_then(|body| self.signed(route, body)).ok_or(Fault::Internal)?;
+        let request =
+            body.and_then(|body| self.signed_request(route, body)).ok_or(Fault::Internal)?;
         let response = serde_json::from_slice(&self.send(request).await?);
         response.or(Err(Fault::InvalidResponse("it is not the JSON that the API specifies")))
     }
@@ -132,7 +133,7 @@ impl ProxyClient {
         })
     }
 
-    fn signed(&self, route: &str, body: Vec<u8>) -> Option<http::Request<Vec<u8>>> {
+    fn signed_request(&self, route: &str, body: Vec<u8>) -> Option<http::Request<Vec<u8>>> {
         let Proxy { host, address, region, .. } = &self.proxy;
         let path = format!("{}/{route}", self.backend.path);
         let mut headers = HeaderMap::from_iter([(HOST, host.parse().ok()?)]);

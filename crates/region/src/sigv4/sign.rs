@@ -32,7 +32,7 @@ pub enum SignError {
 }
 
 /// Headers that are not signed, because proxies and clients change them in transit.
-const UNSIGNED: [HeaderName; 6] = [
+const UNSIGNED_HEADERS: [HeaderName; 6] = [
     AUTHORIZATION,
     header::CONNECTION,
     header::EXPECT,
@@ -55,9 +55,9 @@ pub fn sign(
 ) -> Result<HeaderMap, SignError> {
     let date = AmzDate::now(now);
     let mut added = HeaderMap::new();
-    added.insert(AmzDate::HEADER, value(&date.text, "date")?);
+    added.insert(AmzDate::HEADER, header_value(&date.text, "date")?);
     if let Some(token) = credentials.session_token {
-        let mut token = value(token, "session token")?;
+        let mut token = header_value(token, "session token")?;
         token.set_sensitive(true);
         added.insert("x-amz-security-token", token);
     }
@@ -66,8 +66,11 @@ pub fn sign(
         headers.insert(name, value.clone());
     }
 
-    let mut names: Vec<&str> =
-        headers.keys().filter(|name| !UNSIGNED.contains(name)).map(HeaderName::as_str).collect();
+    let mut names: Vec<&str> = headers
+        .keys()
+        .filter(|name| !UNSIGNED_HEADERS.contains(name))
+        .map(HeaderName::as_str)
+        .collect();
     names.push("host");
     names.sort_unstable();
     names.dedup();
@@ -83,10 +86,10 @@ pub fn sign(
         credentials.access_key_id,
         names.join(";"),
     );
-    added.insert(AUTHORIZATION, value(&authorization, "access key, region or service")?);
+    added.insert(AUTHORIZATION, header_value(&authorization, "access key, region or service")?);
     Ok(added)
 }
 
-fn value(text: &str, what: &'static str) -> Result<HeaderValue, SignError> {
+fn header_value(text: &str, what: &'static str) -> Result<HeaderValue, SignError> {
     HeaderValue::from_str(text).map_err(|_| SignError::NotAHeader(what))
 }

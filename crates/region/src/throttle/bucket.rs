@@ -28,7 +28,7 @@ mod tests {
 
     const START: u64 = 17 * SECOND;
 
-    fn taken(bucket: &Bucket, now: u64, rate: u32) -> usize {
+    fn drain_tokens(bucket: &Bucket, now: u64, rate: u32) -> usize {
         (0..10_000).take_while(|_| bucket.take(now, rate)).count()
     }
 
@@ -36,10 +36,14 @@ mod tests {
     fn bucket_holds_one_second_of_tokens_and_refills_at_its_rate() {
         for rate in [1, 3, 7, 1000] {
             let (bucket, tokens) = (Bucket::default(), rate as usize);
-            assert_eq!(taken(&bucket, START, rate), tokens, "{rate}: full");
-            assert_eq!(taken(&bucket, START, rate), 0, "{rate}: empty");
-            assert_eq!(taken(&bucket, START + SECOND / u64::from(rate), rate), 1, "{rate}: one");
-            assert_eq!(taken(&bucket, START + 60 * SECOND, rate), tokens, "{rate}: no more");
+            assert_eq!(drain_tokens(&bucket, START, rate), tokens, "{rate}: full");
+            assert_eq!(drain_tokens(&bucket, START, rate), 0, "{rate}: empty");
+            assert_eq!(
+                drain_tokens(&bucket, START + SECOND / u64::from(rate), rate),
+                1,
+                "{rate}: one"
+            );
+            assert_eq!(drain_tokens(&bucket, START + 60 * SECOND, rate), tokens, "{rate}: no more");
         }
     }
 
@@ -55,7 +59,7 @@ mod tests {
     fn zero_rate_or_backward_clock_yields_no_extra_tokens() {
         assert!(!Bucket::default().take(START, 0));
         let bucket = Bucket::default();
-        assert_eq!(taken(&bucket, START, 5) + taken(&bucket, START - SECOND, 5), 5);
+        assert_eq!(drain_tokens(&bucket, START, 5) + drain_tokens(&bucket, START - SECOND, 5), 5);
     }
 
     #[test]
@@ -63,7 +67,7 @@ mod tests {
         let bucket = Bucket::default();
         let taken: usize = std::thread::scope(|scope| {
             let takers: Vec<_> =
-                (0..8).map(|_| scope.spawn(|| taken(&bucket, START, 800))).collect();
+                (0..8).map(|_| scope.spawn(|| drain_tokens(&bucket, START, 800))).collect();
             takers.into_iter().map(|taker| taker.join().unwrap()).sum()
         });
         assert_eq!(taken, 800);

@@ -82,7 +82,7 @@ impl Class {
             Some(_) => Self::EccKeyPairs,
             None => {
                 // If there are two keys, the more expensive class applies.
-                let mut classes = keys.map(Self::of_cryptography);
+                let mut classes = keys.map(Self::for_key_spec);
                 classes.find(|class| *class != Self::Symmetric).unwrap_or(Self::Symmetric)
             }
         };
@@ -127,7 +127,7 @@ impl Class {
         Some(class)
     }
 
-    fn of_cryptography(spec: KeySpec) -> Self {
+    fn for_key_spec(spec: KeySpec) -> Self {
         use KeySpec as Spec;
         match spec {
             Spec::SymmetricDefault

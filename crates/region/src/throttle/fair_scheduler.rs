@@ -74,7 +74,7 @@ impl FairScheduler {
         let mut answering = pin!(answering);
         loop {
             let turn = self.0.take(by.scheduling_key()).await;
-            if self.0.taken() > 1 {
+            if self.0.permits_in_use() > 1 {
                 // The runtime runs ready tasks first in, first out. So yield here, to let all ready
                 // tasks queue for a permit before this poll starts.
                 yield_to_ready_tasks().await;

@@ -46,13 +46,13 @@ impl<K: Copy + Eq + Hash> FairSemaphore<K> {
                 queue.free -= 1;
                 return Some(Permit(Some(self.clone())));
             }
-            queue.join(account, self.max_waiting)?
+            queue.enqueue(account, self.max_waiting)?
         };
         coming.await.ok()
     }
 
     /// Returns the number of permits in use.
-    pub fn taken(&self) -> usize {
+    pub fn permits_in_use(&self) -> usize {
         self.permits - self.queue().free
     }
 
@@ -63,11 +63,11 @@ impl<K: Copy + Eq + Hash> FairSemaphore<K> {
 }
 
 impl<K: Copy + Eq + Hash> Queue<K> {
-    fn join(&mut self, account: K, most: usize) -> Option<oneshot::Receiver<Permit<K>>> {
-        if self.of(account) >= most.saturating_sub(self.waiting) {
+    fn enqueue(&mut self, account: K, max_waiting: usize) -> Option<oneshot::Receiver<Permit<K>>> {
+        if self.waiter_count(account) >= max_waiting.saturating_sub(self.waiting) {
             self.remove_cancelled();
         }
-        if self.of(account) >= most.saturating_sub(self.waiting) {
+        if self.waiter_count(account) >= max_waiting.saturating_sub(self.waiting) {
             return None;
         }
         let (sender, receiver) = oneshot::channel();
@@ -81,7 +81,7 @@ impl<K: Copy + Eq + Hash> Queue<K> {
     }
 
     /// Returns the number of waiters of an account.
-    fn of(&self, account: K) -> usize {
+    fn waiter_count(&self, account: K) -> usize {
         self.waiters.get(&account).map_or(0, VecDeque::len)
     }
 

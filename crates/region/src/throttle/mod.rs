@@ -36,7 +36,7 @@ const MAX_TRACKED_ACCOUNTS: usize = 16_384;
 /// How many requests per second each account may make, by class.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestQuotas {
-    others: Rates,
+    default_rates: Rates,
     accounts: HashMap<AccountId, Rates>,
 }
 
@@ -73,13 +73,13 @@ impl Default for RequestQuotas {
 
 impl RequestQuotas {
     /// Creates quotas with specific rates for `accounts`, and `default_rates` for all others.
-    pub fn new(others: Rates, accounts: HashMap<AccountId, Rates>) -> Self {
-        Self { others, accounts }
+    pub fn new(default_rates: Rates, accounts: HashMap<AccountId, Rates>) -> Self {
+        Self { default_rates, accounts }
     }
 
     /// Returns the rates of an account.
     pub fn of(&self, account: AccountId) -> &Rates {
-        self.accounts.get(&account).unwrap_or(&self.others)
+        self.accounts.get(&account).unwrap_or(&self.default_rates)
     }
 }
 
@@ -130,7 +130,7 @@ impl Throttle {
     pub fn enter(&self) -> Result<InFlight<'_>, Error> {
         let in_flight = InFlight(self);
         if self.in_flight.fetch_add(1, Ordering::Relaxed) >= MAX_IN_FLIGHT {
-            return Err(refused("inside", "none"));
+            return Err(throttling_error("inside", "none"));
         }
         Ok(in_flight)
     }
@@ -145,7 +145,7 @@ impl Throttle {
         if self.usage(account).buckets[class as usize].take(now, rate) {
             return Ok(());
         }
-        Err(refused("quota", class.name()))
+        Err(throttling_error("quota", class.name()))
     }
 
     /// Admits a request, unless its account holds as many slots as remain free. So one account can
@@ -160,7 +160,7 @@ impl Throttle {
         let own = usage.admitted_count.fetch_add(1, Ordering::Relaxed);
         let admitted = Admitted { throttle: self, usage };
         if own >= MAX_ADMITTED.saturating_sub(all) {
-            return Err(refused("share", "none"));
+            return Err(throttling_error("share", "none"));
         }
         Ok(admitted)
     }
@@ -188,7 +188,7 @@ impl Drop for Admitted<'_> {
     }
 }
 
-fn refused(reason: &'static str, class: &'static str) -> Error {
+fn throttling_error(reason: &'static str, class: &'static str) -> Error {
     crate::metrics::throttled(reason, class);
     messages::throttled()
 }
@@ -201,19 +201,23 @@ mod tests {
         AccountId::from_number(number).unwrap()
     }
 
-    fn taken<'a>(throttle: &'a Throttle, number: u64) -> Vec<Admitted<'a>> {
+    fn admit_until_rejected<'a>(throttle: &'a Throttle, number: u64) -> Vec<Admitted<'a>> {
         std::iter::from_fn(|| throttle.admit(account(number)).ok()).collect()
     }
 
     #[test]
     fn one_account_cannot_take_all_admission_slots() {
         let throttle = Throttle::new(RequestQuotas::default());
-        let first = taken(&throttle, 1);
+        let first = admit_until_rejected(&throttle, 1);
         assert_eq!(first.len(), MAX_ADMITTED / 2);
-        let others: Vec<_> = (2..8).map(|number| taken(&throttle, number)).collect();
+        let others: Vec<_> = (2..8).map(|number| admit_until_rejected(&throttle, number)).collect();
         assert!(others.iter().all(|other| !other.is_empty()), "there is a place for each");
         drop((first, others));
-        assert_eq!(taken(&throttle, 9).len(), MAX_ADMITTED / 2, "all places are given back");
+        assert_eq!(
+            admit_until_rejected(&throttle, 9).len(),
+            MAX_ADMITTED / 2,
+            "all places are given back"
+        );
     }
 
     #[test]

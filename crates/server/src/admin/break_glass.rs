@@ -34,12 +34,12 @@ pub(super) async fn authorise(
     let wrong = || wrong.lock().unwrap_or_else(PoisonError::into_inner);
     {
         let mut wrong = wrong();
-        if wrong.are_too_many() || secrets.len() > MAX_SECRETS {
+        if wrong.is_limit_reached() || secrets.len() > MAX_SECRETS {
             let text = "too many wrong passphrases or shares; try again in one minute";
             return Err(Status::resource_exhausted(text));
         }
         // Count the attempt as wrong until it succeeds, so that parallel calls obey the limit.
-        wrong.note();
+        wrong.record_failure();
     }
     let secrets: Vec<_> = secrets.into_iter().map(Zeroizing::new).collect();
     let people = |id: &str| Kind::of(id).is_some_and(Kind::is_manual);
@@ -47,7 +47,7 @@ pub(super) async fn authorise(
     let cluster = cluster.ok_or_else(|| Status::unavailable("the region has no state yet"))?;
     let trying = move || {
         let mut given = Secrets::default();
-        let mut tried = secrets.iter().map(|secret| given.offer(secret, &roots, cluster));
+        let mut tried = secrets.iter().map(|secret| given.submit(secret, &roots, cluster));
         tried.try_fold(false, |open, tried| tried.map(|(_, seal)| open || seal.is_some()))
     };
     let tried = tokio::task::spawn_blocking(trying).await;
@@ -89,14 +89,14 @@ pub(super) async fn run(
             let unknown = || Status::not_found(format!("there is no account {account}"));
             view.account(account).ok_or_else(unknown)?;
             record(account, Parameters::new().text("accountRoot", &Some(account.to_string())))?;
-            new_root_key(region, view, account).await
+            replace_root_access_key(region, view, account).await
         }
     }
 }
 
 /// Creates a new root access key. If the account already has two, first deletes an inactive key or,
 /// if both are active, the older one.
-async fn new_root_key(
+async fn replace_root_access_key(
     region: &RegionServer,
     view: &View,
     account: AccountId,

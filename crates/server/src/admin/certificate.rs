@@ -16,7 +16,7 @@ use rustls::{
 };
 
 /// The maximum length of an operator's name in bytes.
-const MAX_NAME: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 
 /// The TLS configuration of the admin listener. It accepts only TLS 1.3, and requires a client
 /// certificate from the operators' CA that names one operator.
@@ -48,8 +48,9 @@ impl OperatorTls {
             path: authority.to_owned(),
             cause: cause.to_string(),
         })?;
-        let verifier = Arc::new(NamedOperators(trusted));
-        TlsIdentity::verifying((certificate, key), verifier, &[&version::TLS13], &[b"h2"]).map(Self)
+        let verifier = Arc::new(OperatorVerifier(trusted));
+        TlsIdentity::load_with_verifier((certificate, key), verifier, &[&version::TLS13], &[b"h2"])
+            .map(Self)
     }
 
     pub(super) fn into_identity(self) -> TlsIdentity {
@@ -74,13 +75,13 @@ pub(super) fn operator_name(certificate: &CertificateDer<'_>) -> Option<String> 
     let certificate = webpki::EndEntityCert::try_from(certificate).ok()?;
     let mut names = certificate.valid_dns_names().chain(certificate.valid_uri_names());
     match (names.next(), names.next()) {
-        (Some(name), None) if is_name(name) => Some(name.to_owned()),
+        (Some(name), None) if is_valid_operator_name(name) => Some(name.to_owned()),
         _ => None,
     }
 }
 
-fn is_name(name: &str) -> bool {
-    (1..=MAX_NAME).contains(&name.len())
+fn is_valid_operator_name(name: &str) -> bool {
+    (1..=MAX_NAME_BYTES).contains(&name.len())
         && name.bytes().all(|byte| byte.is_ascii_graphic())
         && !name.bytes().all(|byte| byte.is_ascii_digit())
         && !name.contains('*')
@@ -89,9 +90,9 @@ fn is_name(name: &str) -> bool {
 
 /// Accepts certificates that the operators' CA signed and that contain a valid operator name.
 #[derive(Debug)]
-struct NamedOperators(Arc<dyn ClientCertVerifier>);
+struct OperatorVerifier(Arc<dyn ClientCertVerifier>);
 
-impl ClientCertVerifier for NamedOperators {
+impl ClientCertVerifier for OperatorVerifier {
     fn client_auth_mandatory(&self) -> bool {
         true
     }
@@ -142,7 +143,7 @@ mod tests {
 
     use rcgen::{CertificateParams, KeyPair, SanType};
 
-    fn named(dns: &[&str], uris: &[&str]) -> Option<String> {
+    fn name_from_sans(dns: &[&str], uris: &[&str]) -> Option<String> {
         let mut params =
             CertificateParams::new(dns.iter().copied().map(str::to_owned).collect::<Vec<_>>())
                 .unwrap();
@@ -154,26 +155,29 @@ mod tests {
 
     #[test]
     fn single_dns_or_uri_san_is_the_operator_name() {
-        assert_eq!(named(&["alice.ops.example"], &[]).as_deref(), Some("alice.ops.example"));
-        assert_eq!(named(&["alice"], &[]).as_deref(), Some("alice"));
+        assert_eq!(
+            name_from_sans(&["alice.ops.example"], &[]).as_deref(),
+            Some("alice.ops.example")
+        );
+        assert_eq!(name_from_sans(&["alice"], &[]).as_deref(), Some("alice"));
         let uri = "spiffe://example/operator/alice";
-        assert_eq!(named(&[], &[uri]).as_deref(), Some(uri));
+        assert_eq!(name_from_sans(&[], &[uri]).as_deref(), Some(uri));
     }
 
     #[test]
     fn certificates_with_zero_or_two_sans_are_rejected() {
-        assert_eq!(named(&[], &[]), None);
-        assert_eq!(named(&["alice", "bob"], &[]), None);
-        assert_eq!(named(&["alice"], &["urn:bob"]), None);
+        assert_eq!(name_from_sans(&[], &[]), None);
+        assert_eq!(name_from_sans(&["alice", "bob"], &[]), None);
+        assert_eq!(name_from_sans(&["alice"], &["urn:bob"]), None);
     }
 
     #[test]
     fn arns_numbers_wildcards_and_malformed_names_are_rejected() {
-        assert_eq!(named(&[], &["arn:aws:iam::111122223333:root"]), None);
-        assert_eq!(named(&[], &["0"]), None);
-        assert_eq!(named(&["*.ops.example"], &[]), None);
-        assert_eq!(named(&[], &["urn:alice bob"]), None);
-        assert_eq!(named(&[], &[&format!("urn:{}", "a".repeat(MAX_NAME))]), None);
+        assert_eq!(name_from_sans(&[], &["arn:aws:iam::111122223333:root"]), None);
+        assert_eq!(name_from_sans(&[], &["0"]), None);
+        assert_eq!(name_from_sans(&["*.ops.example"], &[]), None);
+        assert_eq!(name_from_sans(&[], &["urn:alice bob"]), None);
+        assert_eq!(name_from_sans(&[], &[&format!("urn:{}", "a".repeat(MAX_NAME_BYTES))]), None);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use tonic::Status;
 use crate::admin::refusal::refused;
 
 /// Lists the keys that a failover affects, and performs the failover if the request asks for it.
-pub(super) async fn answer(
+pub(super) async fn run(
     region: &RegionServer,
     view: &View,
     request: &proto::FailOverRequest,
@@ -50,7 +50,8 @@ pub(super) async fn answer(
             return Err(refused(rejected.reason()));
         }
     }
-    let heard_ms = region.peer_tracker.of(&lost).last_response.map(|last_response| last_response.0);
+    let heard_ms =
+        region.peer_tracker.status_of(&lost).last_response.map(|last_response| last_response.0);
     Ok(proto::FailOverResponse { keys, heard_ms })
 }
 

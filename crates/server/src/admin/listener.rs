@@ -50,17 +50,17 @@ impl AdminListener {
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let calls = super::routes(AdminService::new(served, audit));
-            self.0.serve(Arc::new(Remote { calls }), stop, grace).await;
+            self.0.serve(Arc::new(RemoteAdminService { calls }), stop, grace).await;
         })
     }
 }
 
 /// Serves the admin API to operators that a client certificate identifies.
-struct Remote {
+struct RemoteAdminService {
     calls: Routes,
 }
 
-impl Service for Remote {
+impl Service for RemoteAdminService {
     /// `None` cannot occur after a successful handshake, and every call would reject it.
     type ConnectionInfo = Option<Operator>;
 

@@ -43,7 +43,7 @@ pub use listener::AdminListener;
 const BACKLOG: u32 = 16;
 
 /// The maximum size of a request. Declared state can contain many policies.
-const MAX_CALL: usize = 32 * 1024 * 1024;
+const MAX_REQUEST_BYTES: usize = 32 * 1024 * 1024;
 
 /// How long a call may take.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -59,7 +59,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 pub enum AdminSocketError {
     /// Another process serves the socket.
     #[error("another process serves {0}: stop it first")]
-    Served(PathBuf),
+    InUse(PathBuf),
     /// The node runs as another user.
     #[error("{0} belongs to user {1}: run this command as that user")]
     OtherOwner(PathBuf, u32),
@@ -151,7 +151,7 @@ impl AdminSocket {
 fn routes(service: service::AdminService) -> Routes {
     let service = Arc::new(service);
     let root_of_trust = RootOfTrustServer::from_arc(Arc::clone(&service));
-    let admin = AdminServer::from_arc(service).max_decoding_message_size(MAX_CALL);
+    let admin = AdminServer::from_arc(service).max_decoding_message_size(MAX_REQUEST_BYTES);
     Routes::new(admin).add_service(root_of_trust).prepare()
 }
 
@@ -210,7 +210,7 @@ fn lock(path: &Path) -> Result<File, AdminSocketError> {
     let file = options.open(path.with_extension("lock")).map_err(failed)?;
     match file.try_lock() {
         Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(AdminSocketError::Served(path.to_owned())),
+        Err(TryLockError::WouldBlock) => Err(AdminSocketError::InUse(path.to_owned())),
         Err(TryLockError::Error(cause)) => Err(failed(cause)),
     }
 }
@@ -232,7 +232,7 @@ async fn remove_abandoned(path: &Path) -> Result<(), AdminSocketError> {
         }
         Ok(Err(error)) if error.kind() != io::ErrorKind::WouldBlock => Err(failed(error)),
         // The connection was accepted, or is queued in another process's backlog.
-        _ => Err(AdminSocketError::Served(path.to_owned())),
+        _ => Err(AdminSocketError::InUse(path.to_owned())),
     }
 }
 

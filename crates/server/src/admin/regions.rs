@@ -71,7 +71,7 @@ pub(super) fn list(region: &RegionServer) -> proto::ListRegionPeersResponse {
     let (view, status) = (region.view(), region.node().status());
     let peers = view.region_peers().map(|peer| {
         let (waiting, oldest_ms) = keystead_peers::lag(region, &view, &peer.region);
-        let news = region.peer_tracker.of(&peer.region);
+        let tracked = region.peer_tracker.status_of(&peer.region);
         proto::RegionPeer {
             region: peer.region.to_string(),
             cluster_id: peer.cluster.bytes().to_vec(),
@@ -79,10 +79,10 @@ pub(super) fn list(region: &RegionServer) -> proto::ListRegionPeersResponse {
             added_ms: peer.added.0,
             waiting,
             oldest_ms,
-            heard_ms: news.last_response.map(|last_response| last_response.0),
-            failure: news.failure,
+            heard_ms: tracked.last_response.map(|last_response| last_response.0),
+            failure: tracked.failure,
             asked: view.region_stream(&peer.region).is_some_and(|stream| stream.is_behind()),
-            silent_since_ms: news.unreachable_since.map(|since| since.0),
+            silent_since_ms: tracked.unreachable_since.map(|since| since.0),
         }
     });
     let name_of = |id| status.members.iter().find(|known| known.id == id);

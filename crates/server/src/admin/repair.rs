@@ -10,10 +10,10 @@ use keystead_types::NodeId;
 use tonic::Status;
 
 /// A stream that yields the result when the repair has ended.
-pub(super) type Answer = BoxStream<'static, Result<RepairResponse, Status>>;
+pub(super) type RepairStream = BoxStream<'static, Result<RepairResponse, Status>>;
 
 /// Starts a repair. It runs to its end even if the operator disconnects.
-pub(super) fn start(region: Arc<RegionServer>, source: Option<NodeId>) -> Answer {
+pub(super) fn start(region: Arc<RegionServer>, source: Option<NodeId>) -> RepairStream {
     let running = tokio::spawn(async move {
         let repaired = region.node().repair(source).await;
         let repaired = repaired.map_err(|error| Status::failed_precondition(error.to_string()))?;

@@ -11,7 +11,7 @@ use keystead_admin_api::proto::root_of_trust_server::RootOfTrust;
 use keystead_crypto::seal::{self, SealedRoot};
 use keystead_lifecycle::cluster::Ticket;
 use keystead_lifecycle::seals::{
-    self, AutomaticSeals, GateError, ManualSeals, NewSeal, Progress, SealState, has_manual_seal,
+    self, AutomaticSeals, ManualSeals, NewSeal, Progress, SealState, UnsealError, has_manual_seal,
     states, warnings,
 };
 use keystead_lifecycle::{backup, backup_folder, rewrap};
@@ -26,7 +26,7 @@ use super::service::AdminService;
 use crate::admin::refusal::refused;
 
 /// The timeout for testing the seals when a call needs only the warnings about them.
-const WARNINGS_TIME: Duration = Duration::from_secs(2);
+const SEAL_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[tonic::async_trait]
 impl RootOfTrust for AdminService {
@@ -35,7 +35,7 @@ impl RootOfTrust for AdminService {
         request: Request<proto::SealStatusRequest>,
     ) -> Result<Response<proto::SealStatusResponse>, Status> {
         self.audit_call(&request, "SealStatus")?;
-        let waiting = self.gate().and_then(|gate| gate.waiting());
+        let waiting = self.unsealer().and_then(|unsealer| unsealer.sealed_status());
         let seals = match &waiting {
             Some(waiting) => self.seal_states(&waiting.roots).await?,
             None => {
@@ -62,24 +62,26 @@ impl RootOfTrust for AdminService {
         request: Request<proto::UnsealRequest>,
     ) -> Result<Response<proto::UnsealResponse>, Status> {
         self.audit_call(&request, "Unseal")?;
-        let gate = self.gate().cloned().ok_or_else(no_gate)?;
+        let unsealer = self.unsealer().cloned().ok_or_else(not_sealable_error)?;
         let Some(secret) = request.into_inner().secret.map(Zeroizing::new) else {
-            gate.unseal_automatically().await.map_err(|error| gate_error_status(&error))?;
+            unsealer.unseal_automatically().await.map_err(|error| unseal_error_status(&error))?;
             return Ok(Response::new(proto::UnsealResponse { progress: None }));
         };
         if let Ok(ticket) = Ticket::read(secret.as_bytes())
-            && ticket.secret.is_of_token()
+            && ticket.secret.is_token()
         {
-            let progress =
-                gate.ask_members(&ticket).await.map_err(|error| gate_error_status(&error))?;
+            let progress = unsealer
+                .unseal_through_members(&ticket)
+                .await
+                .map_err(|error| unseal_error_status(&error))?;
             return Ok(Response::new(proto::UnsealResponse {
                 progress: Some(progress_to_proto(progress)),
             }));
         }
         // Deriving a key from a passphrase is slow.
-        let offered = tokio::task::spawn_blocking(move || gate.offer(&secret)).await;
+        let offered = tokio::task::spawn_blocking(move || unsealer.submit(&secret)).await;
         let offered = offered.map_err(|_| Status::internal("The secret was not tried."))?;
-        let progress = offered.map_err(|error| gate_error_status(&error))?;
+        let progress = offered.map_err(|error| unseal_error_status(&error))?;
         Ok(Response::new(proto::UnsealResponse { progress: Some(progress_to_proto(progress)) }))
     }
 
@@ -99,7 +101,10 @@ impl RootOfTrust for AdminService {
                 return Err(Status::failed_precondition(text));
             }
         }
-        self.gate().ok_or_else(no_gate)?.seal_node().map_err(|error| gate_error_status(&error))?;
+        self.unsealer()
+            .ok_or_else(not_sealable_error)?
+            .seal_node()
+            .map_err(|error| unseal_error_status(&error))?;
         Ok(Response::new(proto::SealNodeResponse {}))
     }
 
@@ -162,14 +167,14 @@ impl RootOfTrust for AdminService {
         let region = Arc::clone(self.region(&request.get_ref().region)?);
         let root_epoch = region.keyring().root_epoch();
         // This scans every key, so run it on a blocking thread.
-        let looking = tokio::task::spawn_blocking(move || rewrap::rewrapping(&region)).await;
+        let looking = tokio::task::spawn_blocking(move || rewrap::rewrap_progress(&region)).await;
         let found = looking.map_err(|_| Status::internal("The answer was not found."))?;
         let found = found.ok_or_else(|| Status::unavailable("the Region has no domain key yet"))?;
         Ok(Response::new(proto::DomainKeyStatusResponse {
             epoch: found.epoch,
             since_ms: found.since.0,
             materials: found.materials as u64,
-            outdated: found.left as u64,
+            outdated: found.outdated as u64,
             root_epoch,
         }))
     }
@@ -191,9 +196,9 @@ impl RootOfTrust for AdminService {
         self.audit_call(&request, "PrepareRoot")?;
         let proto::PrepareRootRequest { region, shares, passphrase } = request.into_inner();
         let shares = shares.map(share_counts).transpose()?;
-        let people = ManualSeals { shares, passphrase: passphrase.map(Zeroizing::new) };
+        let manual = ManualSeals { shares, passphrase: passphrase.map(Zeroizing::new) };
         let region = self.region(&region)?;
-        let prepared = seals::prepare_root(region, people, self.automatic_seals()).await;
+        let prepared = seals::prepare_root(region, manual, self.automatic_seals()).await;
         let (next, shares) = prepared.map_err(refused)?;
         Ok(Response::new(proto::PrepareRootResponse {
             id: next.id.clone(),
@@ -247,10 +252,14 @@ impl RootOfTrust for AdminService {
             folder: schedule.folder.display().to_string(),
             every_ms: millis(schedule.every),
             keep: u32::try_from(schedule.keep).unwrap_or(u32::MAX),
-            age_ms: ages.made.map(millis),
-            restored_age_ms: ages.restored.map(millis),
+            age_ms: ages.created.map(millis),
+            restored_age_ms: ages.verified.map(millis),
             failure: region.backup_failure.load().as_deref().cloned().unwrap_or_default(),
-            copies: schedule.copies.iter().map(|place| copies(place.status())).collect(),
+            copies: schedule
+                .copies
+                .iter()
+                .map(|place| copy_status_to_proto(place.status()))
+                .collect(),
         }))
     }
 
@@ -282,11 +291,11 @@ impl AdminService {
         looking.await.map_err(|_| Status::internal("The seals were not tried."))
     }
 
-    /// Returns warnings about the seals. It waits at most `WARNINGS_TIME`, so that a response with
+    /// Returns warnings about the seals. It waits at most `SEAL_CHECK_TIMEOUT`, so that a response with
     /// new shares is not delayed.
     async fn seal_warnings(&self, region: &RegionServer) -> Result<Vec<String>, Status> {
         let view = region.view();
-        let found = match timeout(WARNINGS_TIME, self.seal_states(view.sealed_roots())).await {
+        let found = match timeout(SEAL_CHECK_TIMEOUT, self.seal_states(view.sealed_roots())).await {
             Ok(seals) => warnings(&seals?),
             Err(_) => {
                 vec!["what keeps seals of this node does not answer; see `keystead seal status`"]
@@ -297,7 +306,7 @@ impl AdminService {
 
     /// Returns the seals that the node opens without an operator.
     fn automatic_seals(&self) -> AutomaticSeals {
-        self.gate().map(|gate| gate.automatic().clone()).unwrap_or_default()
+        self.unsealer().map(|unsealer| unsealer.automatic().clone()).unwrap_or_default()
     }
 }
 
@@ -321,17 +330,17 @@ fn share_counts(shares: proto::Division) -> Result<(u8, u8), Status> {
     Ok((needed.map_err(too_many)?, count.map_err(too_many)?))
 }
 
-fn no_gate() -> Status {
+fn not_sealable_error() -> Status {
     Status::failed_precondition("`keystead dev` cannot be sealed")
 }
 
-fn gate_error_status(error: &GateError) -> Status {
+fn unseal_error_status(error: &UnsealError) -> Status {
     let text = error.to_string();
     match error {
-        GateError::NotSealed | GateError::Members(_) => Status::failed_precondition(text),
-        GateError::TooMany => Status::resource_exhausted(text),
-        GateError::Secret(_) => Status::permission_denied(text),
-        GateError::Io(_) => Status::internal(text),
+        UnsealError::NotSealed | UnsealError::Members(_) => Status::failed_precondition(text),
+        UnsealError::TooManyAttempts => Status::resource_exhausted(text),
+        UnsealError::Secret(_) => Status::permission_denied(text),
+        UnsealError::Io(_) => Status::internal(text),
     }
 }
 
@@ -341,7 +350,7 @@ fn progress_to_proto(progress: Progress) -> proto::UnsealProgress {
     proto::UnsealProgress { seal_id: progress.seal_id, given, needed }
 }
 
-fn copies(CopyStatus { place, age, failure }: CopyStatus) -> proto::BackupCopies {
+fn copy_status_to_proto(CopyStatus { place, age, failure }: CopyStatus) -> proto::BackupCopies {
     proto::BackupCopies { place, age_ms: age.map(millis), failure: failure.unwrap_or_default() }
 }
 

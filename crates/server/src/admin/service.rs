@@ -11,7 +11,7 @@ use keystead_admin_api::proto::{self, StatusRequest, StatusResponse};
 use keystead_crypto::random;
 use keystead_iam::declared::{DeclaredState, Plan, Problems, Run, StepError};
 use keystead_lifecycle::cluster::{self, Credentials};
-use keystead_lifecycle::seals::{FailedAttempts, Gate};
+use keystead_lifecycle::seals::{FailedAttempts, UnsealGate};
 use keystead_raft::{Change, ChangeError, Role};
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::audit::{AuditTrail, Operator, OperatorRecord, Parameters};
@@ -28,7 +28,7 @@ use crate::explain::{ExplainError, Explainer};
 use crate::readiness::Readiness;
 
 /// The timeout of the read barrier, which waits for all acknowledged writes.
-const BARRIER_TIME: Duration = Duration::from_secs(5);
+const READ_BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum lifetime of a join token.
 const MAX_JOIN_TOKEN_MS: u64 = UnixMillis::DAY;
@@ -47,8 +47,8 @@ impl AdminService {
     }
 
     /// Returns the handle that seals and unseals the node. A development node has none.
-    pub(super) fn gate(&self) -> Option<&Arc<Gate>> {
-        self.readiness.gate()
+    pub(super) fn unsealer(&self) -> Option<&Arc<UnsealGate>> {
+        self.readiness.unsealer()
     }
 
     /// Writes the audit record of a call, and returns the operator. Every handler calls this first.
@@ -73,7 +73,8 @@ impl AdminService {
         parameters: Parameters,
     ) -> Result<(), Status> {
         self.append(operation, |id| {
-            OperatorRecord::new(operator, operation, id, clock::now()).on(account, parameters)
+            OperatorRecord::new(operator, operation, id, clock::now())
+                .with_account_and_parameters(account, parameters)
         })
     }
 
@@ -92,7 +93,10 @@ impl AdminService {
     /// Finds a served Region by name. An empty name selects the only Region.
     pub(super) fn region(&self, name: &str) -> Result<&Arc<RegionServer>, Status> {
         let not_started = || {
-            Status::unavailable(format!("the node is not ready: {}", self.readiness.not_started()))
+            Status::unavailable(format!(
+                "the node is not ready: {}",
+                self.readiness.startup_state()
+            ))
         };
         let regions = self.readiness.regions().ok_or_else(not_started)?;
         let found = match (name, regions) {
@@ -118,7 +122,7 @@ impl AdminService {
         let answer = looking.await.map_err(|_| Status::internal("The answer was not found."))?;
         answer.map(Response::new).map_err(|error| match error {
             ExplainError::Invalid(text) => Status::invalid_argument(text),
-            ExplainError::Absent(text) => Status::not_found(text),
+            ExplainError::NotFound(text) => Status::not_found(text),
         })
     }
 
@@ -128,7 +132,7 @@ impl AdminService {
         region: &str,
     ) -> Result<(Arc<RegionServer>, Arc<View>), Status> {
         let region = Arc::clone(self.region(region)?);
-        let newest = region.barrier(Instant::now() + BARRIER_TIME).await;
+        let newest = region.barrier(Instant::now() + READ_BARRIER_TIMEOUT).await;
         let view =
             newest.map_err(|error| Status::unavailable(error.message().unwrap_or_default()))?;
         Ok((region, view))
@@ -203,7 +207,7 @@ impl Admin for AdminService {
             version: crate::build_info::VERSION.to_owned(),
             commit: crate::build_info::commit().to_owned(),
             regions: regions.iter().map(|region| region_status(region)).collect(),
-            sealed: self.gate().is_some_and(|gate| gate.is_waiting()),
+            sealed: self.unsealer().is_some_and(|unsealer| unsealer.is_waiting()),
             not_ready: self
                 .readiness
                 .check()
@@ -260,7 +264,7 @@ impl Admin for AdminService {
         Ok(Response::new(proto::RotateAuthorityResponse { done, waiting_for, peers }))
     }
 
-    type RepairStream = repair::Answer;
+    type RepairStream = repair::RepairStream;
 
     async fn repair(
         &self,
@@ -415,7 +419,7 @@ impl Admin for AdminService {
             _ => None,
         };
         let role = role.and_then(|name| view.role_named(account.parse().ok()?, &name));
-        let reached = role.map(|role| Explainer { region, view: &view }.reached_from(role));
+        let reached = role.map(|role| Explainer { region, view: &view }.reachable_roles(role));
         let reached = reached.unwrap_or_default();
         let owner = match of {
             None => accounts::SessionOwner::Root,
@@ -476,7 +480,7 @@ impl Admin for AdminService {
         let carry_out = request.get_ref().carry_out;
         self.audit_call(&request, if carry_out { "FailOver" } else { "PlanFailOver" })?;
         let (region, view) = self.region_after_barrier(&request.get_ref().region).await?;
-        fail_over::answer(&region, &view, request.get_ref()).await.map(Response::new)
+        fail_over::run(&region, &view, request.get_ref()).await.map(Response::new)
     }
 
     async fn report_regions(

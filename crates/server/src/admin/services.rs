@@ -36,7 +36,7 @@ pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::Serv
             format!("requests to {name} and to {other} are both signed for the service {scope}");
         return Err(Status::already_exists(why));
     }
-    let new = NewAccount::of_service(name).map_err(refused)?;
+    let new = NewAccount::for_service(name).map_err(refused)?;
     accounts::ensure_account(region, &new).await.map_err(refused)?;
     Ok(service_key(&new.access_key_id, &new.secret))
 }

@@ -37,7 +37,7 @@ pub fn corrected_statements(view: &View) -> Vec<CorrectedStatement> {
             (principal.to_string(), principal_context(view, region, &principal), principal)
         })
         .collect();
-    let (mut found, mut all) = (Found::default(), Vec::new());
+    let (mut found, mut all) = (AffectedStatements::default(), Vec::new());
     for (name, known, principal) in &everybody {
         let own =
             view.principal_policies(principal.entity_id().unwrap_or_default()).unwrap_or_default();
@@ -72,7 +72,7 @@ const MAX_NAMES: usize = 100_000;
 
 /// The affected principals of each statement, by policy, statement number and `Sid`.
 #[derive(Default)]
-struct Found {
+struct AffectedStatements {
     statements: BTreeMap<(String, u32, Option<String>), Affected>,
     names: usize,
 }
@@ -83,10 +83,11 @@ struct Affected {
     others: usize,
 }
 
-impl Found {
+impl AffectedStatements {
     fn add(&mut self, policy: &str, document: &Document, known: &Context, principal: &str) {
         for (place, sid) in document.statements_with_changed_meaning(known) {
-            let statement = (policy.to_owned(), to_proto::number(place), sid.map(str::to_owned));
+            let statement =
+                (policy.to_owned(), to_proto::statement_number(place), sid.map(str::to_owned));
             let affected = self.statements.entry(statement).or_default();
             if self.names < MAX_NAMES || affected.named.is_empty() {
                 affected.named.push(principal.to_owned());
@@ -103,7 +104,7 @@ fn cross_account_statements(view: &View, key: &Key, arn: &str) -> Vec<CorrectedS
         key.policy.document.ineffective_cross_account_statements(key.account).into_iter();
     let told = statements.map(|((place, sid), principals)| CorrectedStatement {
         policy: arn.to_owned(),
-        statement: to_proto::number(place),
+        statement: to_proto::statement_number(place),
         sid: sid.map(str::to_owned),
         change: OTHER_ACCOUNT,
         principals: principals.into_iter().map(|named| principal_name(view, named)).collect(),
@@ -137,7 +138,7 @@ fn all_principals(view: &View) -> impl Iterator<Item = Principal> {
 
 /// Returns the condition keys that describe a principal, independent of any request.
 fn principal_context(view: &View, region: &Region, principal: &Principal) -> Context {
-    let supposed = Simulation::default();
-    let (principal, source) = (Some(principal), RequestSource::Simulation(&supposed));
+    let simulation = Simulation::default();
+    let (principal, source) = (Some(principal), RequestSource::Simulation(&simulation));
     ConditionContext { view, region, principal, session: None, source }.caller_context()
 }

@@ -20,7 +20,7 @@ impl Explainer<'_> {
         let account = account.ok_or_else(|| {
             let text =
                 format!("There is no key {key}, and none lost its material in the last year.");
-            ExplainError::Absent(text)
+            ExplainError::NotFound(text)
         })?;
         let members = self.region.node().status().members.into_iter().map(|member| {
             let erased =

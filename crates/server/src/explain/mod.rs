@@ -32,7 +32,7 @@ pub(crate) enum ExplainError {
     Invalid(String),
     /// The principal, account or key does not exist.
     #[error("{0}")]
-    Absent(String),
+    NotFound(String),
 }
 
 /// Answers operators' queries about one View of a Region.
@@ -57,14 +57,14 @@ impl Explainer<'_> {
         let account = supposition.account.unwrap_or(principal.account());
         let resource = supposition.resource(self, account)?;
         let key =
-            resource.key().ok_or_else(|| ExplainError::Absent("There is no such key.".into()))?;
-        let requester = Requester::new(&principal, self.condition_context(&supposition.supposed));
+            resource.key().ok_or_else(|| ExplainError::NotFound("There is no such key.".into()))?;
+        let requester = Requester::new(&principal, self.condition_context(&supposition.simulation));
         let suspended = self.is_suspended(&principal).then(|| principal.account());
-        let answer =
-            requester.evaluate(&resource, |question| self.answer(question, key, suspended));
+        let answer = requester
+            .evaluate(&resource, |question| self.decision_and_steps(question, key, suspended));
         // An existing key always has an owner.
         let (decision, others) =
-            answer.ok_or_else(|| ExplainError::Absent("Nobody owns the key.".into()))?;
+            answer.ok_or_else(|| ExplainError::NotFound("Nobody owns the key.".into()))?;
         let mut notes = notes(supposition.action, key);
         notes.extend(child_grant_note(resource.action, &decision));
         Ok(proto::ExplainResponse {
@@ -79,17 +79,17 @@ impl Explainer<'_> {
     }
 
     /// Returns a simulated request context with the current time and no other values.
-    fn now(&self) -> Simulation {
+    fn empty_simulation(&self) -> Simulation {
         Simulation { time: keystead_region::clock::now(), given: Vec::new() }
     }
 
-    fn condition_context<'c>(&'c self, supposed: &'c Simulation) -> ConditionContext<'c> {
+    fn condition_context<'c>(&'c self, simulation: &'c Simulation) -> ConditionContext<'c> {
         ConditionContext {
             view: self.view,
             region: self.region.name(),
             principal: None,
             session: None,
-            source: RequestSource::Simulation(supposed),
+            source: RequestSource::Simulation(simulation),
         }
     }
 
@@ -104,7 +104,7 @@ impl Explainer<'_> {
         if let Ok(session) = arn.parse() {
             return self.session(&session);
         }
-        if let Some(session) = any_session(arn) {
+        if let Some(session) = simulated_session(arn) {
             return self.session(&session);
         }
         let named: PrincipalArn = arn.parse().map_err(|_| {
@@ -115,10 +115,10 @@ impl Explainer<'_> {
         })?;
         let account = named.account();
         if self.view.account(account).is_none() {
-            return Err(ExplainError::Absent(format!("There is no account {account}.")));
+            return Err(ExplainError::NotFound(format!("There is no account {account}.")));
         }
         let PrincipalArn::User(user) = &named else { return Ok(Principal::Root(account)) };
-        let absent = || ExplainError::Absent(format!("There is no user {arn}."));
+        let absent = || ExplainError::NotFound(format!("There is no user {arn}."));
         let id = self.view.principal_id(&named).ok_or_else(absent)?;
         let name = user.friendly_name().into();
         Ok(Principal::User { account, name, id: id.to_string().into() })
@@ -127,7 +127,7 @@ impl Explainer<'_> {
     /// Returns a session of an existing role, without session tags or session policies.
     fn session(&self, arn: &SessionArn) -> Result<Principal, ExplainError> {
         let role = self.view.role_named(arn.account, &arn.role).ok_or_else(|| {
-            ExplainError::Absent(format!(
+            ExplainError::NotFound(format!(
                 "There is no role {} in account {}.",
                 arn.role, arn.account
             ))
@@ -142,7 +142,7 @@ impl Explainer<'_> {
 
     /// Returns the decision, and the statements and grants that were not decisive. These include
     /// grants for other principals or operations, which a real request skips.
-    fn answer(
+    fn decision_and_steps(
         &self,
         question: &AuthorisationQuery<'_, '_>,
         key: &Key,
@@ -158,7 +158,7 @@ impl Explainer<'_> {
         let misses = others.map(|grant| grant.step(&question.query));
         let (decision, deciding) = match suspended {
             Some(account) => (to_proto::suspended(account), Vec::new()),
-            None => (to_proto::decision(&verdict), to_proto::deciding(&verdict)),
+            None => (to_proto::decision(&verdict), to_proto::deciding_sources(&verdict)),
         };
         let steps = steps.into_iter().chain(misses).filter(|step| !deciding.contains(&step.by));
         let steps = steps.map(|step| to_proto::step(&step, question.query.context)).collect();
@@ -167,7 +167,7 @@ impl Explainer<'_> {
 }
 
 /// Returns a simulated session of the role `arn`, to evaluate the role's permissions.
-fn any_session(arn: &str) -> Option<SessionArn> {
+fn simulated_session(arn: &str) -> Option<SessionArn> {
     let role: IamArn = arn.parse().ok()?;
     let session = "explain".parse().ok()?;
     Some(SessionArn { account: role.account, role: role.role_name()?.clone(), session })

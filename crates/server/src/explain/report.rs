@@ -62,7 +62,7 @@ impl Explainer<'_> {
             key.policy.document.statements_open_to(&Caller::root(stranger), &arn, &contexts);
         let open = statements.into_iter().map(|statement| proto::OpenKey {
             key: arn.clone(),
-            statement: to_proto::number(statement.index),
+            statement: to_proto::statement_number(statement.index),
             sid: statement.sid.map(str::to_owned),
         });
         open.collect()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use keystead_access::authorisation_query::Requester;
-use keystead_access::facts::Facts;
+use keystead_access::condition_values::ConditionValues;
 use keystead_access::resource::{RequestedName, ResolvedTarget, Resource};
 use keystead_policy::NamedPrincipal;
 use keystead_state::{Role, View};
@@ -12,10 +12,10 @@ use keystead_types::{Principal, RoleId};
 
 use super::Explainer;
 
-const ASSUME: &str = "sts:AssumeRole";
+const ASSUME_ROLE_ACTION: &str = "sts:AssumeRole";
 
 /// The name of simulated sessions.
-const ANY_SESSION: &str = "any";
+const SIMULATED_SESSION_NAME: &str = "any";
 
 /// Returns the roles of all accounts.
 pub(super) fn all(view: &View) -> impl Iterator<Item = &Arc<Role>> {
@@ -28,7 +28,7 @@ pub(super) fn session(role: &Role) -> Principal {
         account: role.account,
         role: role.arn().friendly_name().into(),
         id: role.id.to_string().into(),
-        session: ANY_SESSION.into(),
+        session: SIMULATED_SESSION_NAME.into(),
     }
 }
 
@@ -49,7 +49,7 @@ impl Explainer<'_> {
     }
 
     /// Returns the roles that sessions of `role` may have assumed, directly or by role chaining.
-    pub(crate) fn reached_from(&self, role: &Arc<Role>) -> Vec<Arc<Role>> {
+    pub(crate) fn reachable_roles(&self, role: &Arc<Role>) -> Vec<Arc<Role>> {
         let mut reached = BTreeMap::<RoleId, Arc<Role>>::new();
         let mut next = vec![role.clone()];
         while let Some(from) = next.pop() {
@@ -67,16 +67,16 @@ impl Explainer<'_> {
 
     fn may_assume(&self, principal: &Principal, role: &Arc<Role>) -> bool {
         let resource = Resource {
-            action: ASSUME,
-            facts: Facts::default(),
-            by_grant: None,
+            action: ASSUME_ROLE_ACTION,
+            condition_values: ConditionValues::default(),
+            authorising_grant: None,
             unused_days: None,
             requested: RequestedName::Role(role.arn().to_string()),
             owner: Some(role.account),
             resolved: ResolvedTarget::Role(role.clone()),
         };
-        let supposed = self.now();
-        let requester = Requester::new(principal, self.condition_context(&supposed));
+        let simulation = self.empty_simulation();
+        let requester = Requester::new(principal, self.condition_context(&simulation));
         !self.is_suspended(principal)
             && requester
                 .evaluate(&resource, |question| question.decide().is_allow())

@@ -27,7 +27,7 @@ pub(super) struct SimulatedRequest<'a> {
     pub(super) key: &'a str,
     /// The account of the key, for key names that include no account.
     pub(super) account: Option<AccountId>,
-    pub(super) supposed: Simulation,
+    pub(super) simulation: Simulation,
     encryption_context: BTreeMap<String, String>,
 }
 
@@ -57,7 +57,7 @@ impl<'a> SimulatedRequest<'a> {
         let mut encryption_context = BTreeMap::new();
         let mut given = Vec::<(String, Vec<String>)>::new();
         for proto::ConditionValue { key, value } in &asked.context {
-            if let Some(pair) = after(key, ENCRYPTION_CONTEXT) {
+            if let Some(pair) = strip_prefix_ignore_case(key, ENCRYPTION_CONTEXT) {
                 if encryption_context.insert(pair.to_owned(), value.clone()).is_some() {
                     return Err(invalid(format!("{key} has one value only.")));
                 }
@@ -68,9 +68,9 @@ impl<'a> SimulatedRequest<'a> {
                 None => given.push((key.clone(), vec![value.clone()])),
             }
         }
-        given.iter().try_for_each(|(key, values)| check(key, values))?;
-        let supposed = Simulation { time: clock::now(), given };
-        Ok(Self { action, key: &asked.key, account, supposed, encryption_context })
+        given.iter().try_for_each(|(key, values)| validate_condition(key, values))?;
+        let simulation = Simulation { time: clock::now(), given };
+        Ok(Self { action, key: &asked.key, account, simulation, encryption_context })
     }
 
     /// Resolves the key, and attaches the facts that a real request would supply.
@@ -83,24 +83,24 @@ impl<'a> SimulatedRequest<'a> {
         account: AccountId,
     ) -> Result<Resource<'_>, ExplainError> {
         let Explainer { view, region } = *explainer;
-        let target = Target::any_name(self.key, self.action.name)
-            .with_facts(self.action.facts.clone())
+        let target = Target::key_or_alias(self.key, self.action.name)
+            .with_condition_values(self.action.condition_values.clone())
             .context(&self.encryption_context);
-        let now = self.supposed.time.max(view.clock());
+        let now = self.simulation.time.max(view.clock());
         let via_service = false;
         let resolver = Resolver { view, region, account, via_service, now };
         let resolved = resolver.resolve(target);
-        let mut resource = resolved.map_err(|error| invalid(text(&error)))?;
+        let mut resource = resolved.map_err(|error| invalid(error_message(&error)))?;
         if let ResolvedTarget::NotFound(error) = &resource.resolved {
-            return Err(ExplainError::Absent(text(error)));
+            return Err(ExplainError::NotFound(error_message(error)));
         }
-        if !self.action.takes_alias
+        if !self.action.accepts_alias
             && let ResolvedTarget::Key(key) = &resource.resolved
         {
             let (region, account, id) = (region.name().clone(), key.account, key.id);
             resource.requested = RequestedName::Arn(KeyArn { region, account, id }.into());
         }
-        (self.action.add_shared_facts)(std::slice::from_mut(&mut resource));
+        (self.action.add_cross_resource_conditions)(std::slice::from_mut(&mut resource));
         Ok(resource)
     }
 }
@@ -110,17 +110,17 @@ fn invalid(text: String) -> ExplainError {
 }
 
 /// Returns the error message that a real request would get.
-fn text(error: &Error) -> String {
+fn error_message(error: &Error) -> String {
     error.message().unwrap_or(error.code().as_str()).to_owned()
 }
 
-fn after<'t>(text: &'t str, start: &str) -> Option<&'t str> {
+fn strip_prefix_ignore_case<'t>(text: &'t str, start: &str) -> Option<&'t str> {
     let (found, rest) = text.split_at_checked(start.len())?;
     (found.eq_ignore_ascii_case(start) && !rest.is_empty()).then_some(rest)
 }
 
 /// Rejects multiple values for a single-valued key, and unknown (misspelt) `kms:` or `aws:` keys.
-fn check(key: &str, values: &[String]) -> Result<(), ExplainError> {
+fn validate_condition(key: &str, values: &[String]) -> Result<(), ExplainError> {
     let service = key.split_once(':').map_or("", |(service, _)| service);
     let ours = ["kms", "aws"].iter().any(|known| service.eq_ignore_ascii_case(known));
     match condition_key(key) {

@@ -8,7 +8,7 @@ use keystead_types::AccountId;
 pub(super) const GRANT: &str = "grant";
 
 /// Returns the sources that decided a verdict, such as statements and grants.
-pub(super) fn deciding<'a>(verdict: &Verdict<'a>) -> Vec<By<'a>> {
+pub(super) fn deciding_sources<'a>(verdict: &Verdict<'a>) -> Vec<By<'a>> {
     match *verdict {
         Verdict::Allow { by, and } => [Some(by), and].into_iter().flatten().collect(),
         Verdict::ExplicitDeny(statement) => vec![By::Statement(statement)],
@@ -20,7 +20,7 @@ pub(super) fn decision(verdict: &Verdict<'_>) -> proto::Decision {
     proto::Decision {
         allowed: verdict.is_allow(),
         reason: verdict.to_string(),
-        by: deciding(verdict).iter().map(source).collect(),
+        by: deciding_sources(verdict).iter().map(source).collect(),
     }
 }
 
@@ -49,7 +49,7 @@ fn source(by: &By<'_>) -> proto::Source {
         By::Statement(statement) => proto::Source {
             kind: statement.source.to_string(),
             name: statement.document.to_owned(),
-            statement: Some(number(statement.index)),
+            statement: Some(statement_number(statement.index)),
             sid: statement.sid.map(str::to_owned),
         },
         By::Grant(id) => named(GRANT, id),
@@ -62,6 +62,6 @@ fn named(kind: &str, name: &str) -> proto::Source {
 }
 
 /// Converts a statement's index to its number, counted from 1.
-pub(super) fn number(index: usize) -> u32 {
+pub(super) fn statement_number(index: usize) -> u32 {
     u32::try_from(index + 1).unwrap_or(u32::MAX)
 }

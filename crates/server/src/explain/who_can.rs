@@ -16,7 +16,7 @@ use super::{ExplainError, Explainer, notes, to_proto};
 
 /// Finding who may assume a role takes one query for every user and role. Once either limit is
 /// reached (queries, or listed names), the remaining roles are listed without that information.
-const MAX_QUESTIONS: usize = 2_000_000;
+const MAX_QUERIES: usize = 2_000_000;
 const MAX_NAMES: usize = 100_000;
 
 impl Explainer<'_> {
@@ -35,7 +35,7 @@ impl Explainer<'_> {
         })?;
         let resource = supposition.resource(self, account)?;
         let key =
-            resource.key().ok_or_else(|| ExplainError::Absent("There is no such key.".into()))?;
+            resource.key().ok_or_else(|| ExplainError::NotFound("There is no such key.".into()))?;
         let decide = |requester: &Requester<'_>| {
             let decision =
                 requester.evaluate(&resource, |question| to_proto::decision(&question.decide()));
@@ -44,7 +44,7 @@ impl Explainer<'_> {
         let mut able = Vec::new();
         for principal in principals(self.view).filter(|principal| !self.is_suspended(principal)) {
             let requester =
-                Requester::new(&principal, self.condition_context(&supposition.supposed));
+                Requester::new(&principal, self.condition_context(&supposition.simulation));
             let kind = if principal.user_id().is_some() { "user" } else { "root" };
             let name = principal.to_string();
             able.extend(
@@ -55,10 +55,11 @@ impl Explainer<'_> {
         let (mut questions, mut names, mut left_out) = (0, 0, Vec::new());
         for role in roles::all(self.view) {
             let session = roles::session(role);
-            let requester = Requester::new(&session, self.condition_context(&supposition.supposed));
+            let requester =
+                Requester::new(&session, self.condition_context(&supposition.simulation));
             if let Some(decision) = decide(&requester).filter(|_| !self.is_suspended(&session)) {
                 let mut one = allowed_principal(&role.arn().to_string(), "role", decision);
-                if questions < MAX_QUESTIONS && names < MAX_NAMES {
+                if questions < MAX_QUERIES && names < MAX_NAMES {
                     one.taken_by = self.who_can_assume(role);
                     questions += candidates;
                     names += one.taken_by.len();
@@ -69,9 +70,9 @@ impl Explainer<'_> {
             }
         }
         for service in services(self.view, key) {
-            let supposed = of_service(service, &supposition.supposed);
+            let simulation = service_simulation(service, &supposition.simulation);
             let requester =
-                Requester::external(Caller::service(service), self.condition_context(&supposed));
+                Requester::external(Caller::service(service), self.condition_context(&simulation));
             able.extend(
                 decide(&requester).map(|decision| allowed_principal(service, "service", decision)),
             );
@@ -123,7 +124,7 @@ fn services<'a>(view: &'a View, key: &'a Key) -> BTreeSet<&'a str> {
 }
 
 /// Returns the simulated context of a service's request. Values in `given` override the defaults.
-fn of_service(name: &str, given: &Simulation) -> Simulation {
+fn service_simulation(name: &str, given: &Simulation) -> Simulation {
     let facts = [("aws:PrincipalIsAWSService", "true"), ("aws:PrincipalServiceName", name)];
     let facts = facts.map(|(key, value)| (key.to_owned(), vec![value.to_owned()]));
     let given_too = given.given.iter().cloned();

@@ -5,13 +5,13 @@ use http::{HeaderMap, header};
 
 const FETCH_SITE: &str = "sec-fetch-site";
 /// The value of `Sec-Fetch-Site` if the user opened the URL, for example in the address bar.
-const BY_USER: &str = "none";
+const USER_INITIATED: &str = "none";
 
 /// Returns whether the browser reports that a page caused the request. `Origin` is not enough,
 /// because browsers omit it for images, scripts and links.
 pub fn is_from_page(headers: &HeaderMap) -> bool {
     headers.contains_key(header::ORIGIN)
-        || headers.get_all(FETCH_SITE).iter().any(|site| site != BY_USER)
+        || headers.get_all(FETCH_SITE).iter().any(|site| site != USER_INITIATED)
 }
 
 /// Returns whether a page may have caused the request. Over plain HTTP, browsers send

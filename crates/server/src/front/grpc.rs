@@ -28,7 +28,7 @@ use tonic_types::{ErrorDetails, StatusExt};
 use tower::ServiceExt;
 
 use super::{
-    Front, add_state_headers, body_error, grpc_sts, health, is_grpc, refuse, serialization,
+    Front, add_state_headers, body_error, grpc_sts, health, is_grpc, refuse, serialization_error,
 };
 use crate::front::health::SERVICE;
 use crate::readiness::Readiness;
@@ -38,7 +38,7 @@ const HEALTH: &str = "/grpc.health.";
 const REFLECTION: &str = "/grpc.reflection.";
 
 /// The maximum size of a health or reflection request, which names a service, symbol or file.
-const MAX_NAME_MESSAGE: usize = 4096;
+const MAX_STANDARD_REQUEST_BYTES: usize = 4096;
 
 /// The memory that a stalled reflection call can hold: its requests and a few descriptors.
 const REFLECTION_BYTES: usize = 2 * CLIENT_WINDOW as usize;
@@ -62,23 +62,23 @@ const REGION: &str = "keystead-region";
 
 const ENCODING: &str = "grpc-encoding";
 /// The header that lists the accepted encodings.
-const ACCEPTED: &str = "grpc-accept-encoding";
+const ACCEPT_ENCODING: &str = "grpc-accept-encoding";
 const TIMEOUT: &str = "grpc-timeout";
 
 /// The maximum size of an error message. It is sent in headers twice, percent-encoded and in
 /// base64, and clients accept 16 KiB of headers by default.
-const MAX_TEXT: usize = 2400;
+const MAX_ERROR_MESSAGE_BYTES: usize = 2400;
 
 /// The size of the prefix of each message: a compression flag and the length.
 const FRAME_HEADER: usize = 5;
 
 /// The reflection and health services. Built on first use, because reflection would delay startup.
-pub(super) struct Services {
+pub(super) struct StandardServices {
     readiness: Arc<Readiness>,
     routes: OnceLock<Routes>,
 }
 
-impl Services {
+impl StandardServices {
     pub(super) fn new(readiness: Arc<Readiness>) -> Self {
         Self { readiness, routes: OnceLock::new() }
     }
@@ -86,7 +86,7 @@ impl Services {
     /// Handles a call for which [`is_standard_service`] returns `true`.
     pub(super) async fn serve(&self, request: http::Request<Incoming>) -> Response<Body> {
         let is_reflection = request.uri().path().starts_with(REFLECTION);
-        let bytes = if is_reflection { REFLECTION_BYTES } else { MAX_NAME_MESSAGE };
+        let bytes = if is_reflection { REFLECTION_BYTES } else { MAX_STANDARD_REQUEST_BYTES };
         if let Err(error) = body::reserve_stream(&request, bytes) {
             return status(&body_error(error), None).into_http();
         }
@@ -96,7 +96,7 @@ impl Services {
 
     fn build(&self) -> Routes {
         let health = health::service(self.readiness.clone());
-        let routes = Routes::new(health.max_decoding_message_size(MAX_NAME_MESSAGE));
+        let routes = Routes::new(health.max_decoding_message_size(MAX_STANDARD_REQUEST_BYTES));
         let reflection = || {
             let builder = tonic_reflection::server::Builder::configure();
             DESCRIPTORS.into_iter().fold(builder, |builder, descriptors| {
@@ -105,8 +105,8 @@ impl Services {
         };
         match (reflection().build_v1(), reflection().build_v1alpha()) {
             (Ok(current), Ok(older)) => routes
-                .add_service(current.max_decoding_message_size(MAX_NAME_MESSAGE))
-                .add_service(older.max_decoding_message_size(MAX_NAME_MESSAGE))
+                .add_service(current.max_decoding_message_size(MAX_STANDARD_REQUEST_BYTES))
+                .add_service(older.max_decoding_message_size(MAX_STANDARD_REQUEST_BYTES))
                 .prepare(),
             (Err(error), _) | (_, Err(error)) => {
                 tracing::error!(%error, "gRPC reflection is not available");
@@ -136,13 +136,13 @@ pub(super) async fn serve(
     let authentication = match &tls {
         Some(TlsConnection { certified: Some(_), .. }) => Authentication::Certificate,
         _ if front.options.bearer_tokens => Authentication::AccessKeyOrToken,
-        _ if has_token || method.is_some_and(grpc_sts::is_open) => Authentication::Token,
+        _ if has_token || method.is_some_and(grpc_sts::allows_anonymous) => Authentication::Token,
         _ => Authentication::Missing { is_secure },
     };
     let (parts, _) = request.into_parts();
     let message = refuse_compression(&parts.headers).and(body).and_then(unframe);
     let request = match WireRequest::new(parts, message, source, (connection, tls)) {
-        Ok(request) => request.with(authentication),
+        Ok(request) => request.with_authentication(authentication),
         Err(error) => return status(&error, None).into_http(),
     };
     respond(answer(front, request).await)
@@ -160,7 +160,7 @@ async fn answer(front: &Front, mut request: WireRequest) -> Reply {
         return Reply { result, index: None, leader: None, request_id };
     }
     let Some(default) = front.default_region() else {
-        return Reply::unevaluated(messages::internal(), request.request_id);
+        return Reply::early_error(messages::internal(), request.request_id);
     };
     let body_error = request.body_error.take();
     let found = || {
@@ -217,14 +217,14 @@ fn refuse_compression(headers: &HeaderMap) -> Result<(), Error> {
 /// Extracts the only message of a body, which is a gRPC Length-Prefixed-Message.
 fn unframe(mut body: Bytes) -> Result<Bytes, Error> {
     if body.len() < FRAME_HEADER {
-        return Err(serialization("The request holds no message."));
+        return Err(serialization_error("The request holds no message."));
     }
     if body.get_u8() != 0 {
-        return Err(serialization("Compressed messages are not supported."));
+        return Err(serialization_error("Compressed messages are not supported."));
     }
     match usize::try_from(body.get_u32()) {
         Ok(length) if length == body.len() => Ok(body),
-        _ => Err(serialization("The request is not one whole message.")),
+        _ => Err(serialization_error("The request is not one whole message.")),
     }
 }
 
@@ -265,10 +265,10 @@ pub(super) fn status(error: &Error, request_id: Option<RequestId>) -> Status {
     let metadata = std::collections::HashMap::from([("request_id".to_owned(), id.clone())]);
     let details = ErrorDetails::with_error_info(error.code().as_str(), ERROR_DOMAIN, metadata);
     let text = &*with_proto_field_names(error.cause());
-    let text = &text[..text.floor_char_boundary(MAX_TEXT)];
+    let text = &text[..text.floor_char_boundary(MAX_ERROR_MESSAGE_BYTES)];
     let mut status = Status::with_error_details(Code::from(error.grpc_code()), text, details);
     insert_metadata(status.metadata_mut(), "x-amzn-requestid", &id);
-    insert_metadata(status.metadata_mut(), ACCEPTED, "identity");
+    insert_metadata(status.metadata_mut(), ACCEPT_ENCODING, "identity");
     status
 }
 

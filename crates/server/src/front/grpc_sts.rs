@@ -46,7 +46,7 @@ const fn operation<I: Message, O: Message>(name: &'static str) -> Operation {
 }
 
 /// Returns whether an operation needs no credentials.
-pub(super) fn is_open(method: &str) -> bool {
+pub(super) fn allows_anonymous(method: &str) -> bool {
     method == "AssumeRoleWithWebIdentity"
 }
 
@@ -70,7 +70,7 @@ pub(super) async fn serve(
     let id = request.request_id.to_string();
     let answering = (&STS, Format::Json);
     let answered = answer(front, &request, answering, form.map_err(Fault::from), (&id, begun));
-    let text = answered.await.map_err(|fault| status_of(&fault))?;
+    let text = answered.await.map_err(|fault| to_grpc_error(&fault))?;
     let result = serde_json::from_str::<Value>(&text).ok();
     let result = result
         .and_then(|answer| reply(&answer[format!("{name}Response")][format!("{name}Result")]));
@@ -127,7 +127,7 @@ fn reply<M: Message>(result: &Value) -> Option<Bytes> {
 }
 
 /// Converts an STS error to the error that gRPC callers get.
-fn status_of(fault: &Fault) -> Error {
+fn to_grpc_error(fault: &Fault) -> Error {
     let code = match fault.code() {
         FaultCode::AccessDenied => ErrorCode::AccessDeniedException,
         FaultCode::ExpiredToken | FaultCode::ExpiredTokenException => {

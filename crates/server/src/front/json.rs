@@ -7,7 +7,7 @@ use keystead_kms::handle::{KmsRequest, Reply};
 use keystead_types::RequestId;
 use tonic::body::Body;
 
-use super::{Front, add_common_headers, add_state_headers, full, refuse, scoped_region};
+use super::{Front, add_common_headers, add_state_headers, full_response, refuse, scoped_region};
 
 const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
 
@@ -38,7 +38,7 @@ pub(super) async fn serve(front: &Front, mut request: WireRequest) -> Response<B
 fn respond(reply: Reply) -> Response<Body> {
     let mut response = match reply.result {
         Ok(body) => {
-            let mut response = full(StatusCode::OK, CONTENT_TYPE, body);
+            let mut response = full_response(StatusCode::OK, CONTENT_TYPE, body);
             add_common_headers(&mut response, Some(reply.request_id));
             response
         }
@@ -52,7 +52,7 @@ fn respond(reply: Reply) -> Response<Body> {
 pub(super) fn error(error: &Error, request_id: Option<RequestId>) -> Response<Body> {
     let status = StatusCode::from_u16(error.http_status());
     let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let mut response = full(status, CONTENT_TYPE, error.to_aws_json());
+    let mut response = full_response(status, CONTENT_TYPE, error.to_aws_json());
     add_common_headers(&mut response, request_id);
     response
 }

@@ -7,17 +7,17 @@ use http::{HeaderValue, Method, Response, StatusCode, header};
 use keystead_kms::published;
 use tonic::body::Body;
 
-use super::{Front, full, json, plain};
+use super::{Front, full_response, json, text_response};
 
 pub(super) const PATH: &str = "/.well-known/jwks.json";
 
 /// For up to `max-age`, a cache may serve a withdrawn key or lack a new one.
-const CACHING: &str = "public, max-age=60";
+const CACHE_CONTROL_VALUE: &str = "public, max-age=60";
 
 /// Serves an account's key set. `prefix` is the part of the path before [`PATH`].
 pub(super) async fn serve(front: &Front, method: &Method, prefix: &str) -> Response<Body> {
     if method != Method::GET && method != Method::HEAD {
-        let mut response = plain(StatusCode::METHOD_NOT_ALLOWED, "Use GET.\n");
+        let mut response = text_response(StatusCode::METHOD_NOT_ALLOWED, "Use GET.\n");
         response.headers_mut().insert(header::ALLOW, HeaderValue::from_static("GET, HEAD"));
         return response;
     }
@@ -28,15 +28,15 @@ pub(super) async fn serve(front: &Front, method: &Method, prefix: &str) -> Respo
     let (Some(account), Some(region)) = (account, front.default_region()) else {
         let text = "Use /ACCOUNT/.well-known/jwks.json with an account id of 12 digits. \
                     The path without an account needs the setting jwks.account.\n";
-        return plain(StatusCode::NOT_FOUND, text);
+        return text_response(StatusCode::NOT_FOUND, text);
     };
     let set = match published::key_set(region, account).await {
         Ok(set) => set,
         Err(error) => return json::error(&error, None),
     };
-    let mut response = full(StatusCode::OK, "application/json", set.to_string().into());
+    let mut response = full_response(StatusCode::OK, "application/json", set.to_string().into());
     let headers = response.headers_mut();
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(CACHING));
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(CACHE_CONTROL_VALUE));
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
     if method == Method::HEAD {
         *response.body_mut() = Body::empty();

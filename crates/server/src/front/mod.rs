@@ -50,7 +50,7 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The maximum number of concurrent requests per connection, including cancelled ones still
 /// running.
-const MAX_RUNNING: usize = 128;
+const MAX_REQUESTS_PER_CONNECTION: usize = 128;
 
 /// Options for handling client requests.
 #[derive(Debug, Clone, Copy, Default)]
@@ -70,7 +70,7 @@ pub struct Front {
     registry: Registry,
     options: FrontOptions,
     proxies: Proxies,
-    grpc: grpc::Services,
+    grpc: grpc::StandardServices,
     scheduler: FairScheduler,
     /// Requests that are still running after their caller cancelled or disconnected.
     detached: TaskTracker,
@@ -84,7 +84,7 @@ impl Front {
         readiness: Arc<Readiness>,
         options: FrontOptions,
     ) -> Self {
-        let grpc = grpc::Services::new(readiness);
+        let grpc = grpc::StandardServices::new(readiness);
         let proxies = Proxies::default();
         let (registry, scheduler) = (Registry::new(), FairScheduler::new());
         let detached = TaskTracker::new();
@@ -93,7 +93,7 @@ impl Front {
 
     /// Sets the trusted proxies.
     #[must_use]
-    pub fn behind(self, proxies: ProxyOptions) -> Self {
+    pub fn with_proxies(self, proxies: ProxyOptions) -> Self {
         Self { proxies: Proxies::new(proxies), ..self }
     }
 
@@ -141,7 +141,7 @@ impl Service for Front {
     type ConnectionInfo = ConnectionInfo;
 
     fn connection_info(&self, peer: IpAddr, session: Option<&ServerConnection>) -> ConnectionInfo {
-        let running = Arc::new(Semaphore::new(MAX_RUNNING));
+        let running = Arc::new(Semaphore::new(MAX_REQUESTS_PER_CONNECTION));
         ConnectionInfo {
             peer,
             connection: Connection::new(peer),
@@ -161,7 +161,8 @@ impl Service for Front {
             let answering = async move {
                 // Read the body before waiting for a permit or for the scheduler. Otherwise the
                 // connection's buffers would fill up while the request waits.
-                if grpc::is_standard_service(&request) && !self.is_refused_page(&request) {
+                if grpc::is_standard_service(&request) && !self.is_blocked_browser_request(&request)
+                {
                     return Box::pin(self.grpc.serve(request)).await;
                 }
                 let body = read(&mut request).await;
@@ -190,7 +191,7 @@ impl Service for Front {
 }
 
 impl Front {
-    fn is_refused_page(&self, request: &http::Request<Incoming>) -> bool {
+    fn is_blocked_browser_request(&self, request: &http::Request<Incoming>) -> bool {
         self.options.refuse_origin && browser::may_be_from_page(request.headers())
     }
 
@@ -204,8 +205,8 @@ impl Front {
         if let Some(prefix) = request.uri().path().strip_suffix(jwks::PATH) {
             return Box::pin(jwks::serve(self, request.method(), prefix)).await;
         }
-        if self.is_refused_page(&request) {
-            return plain(StatusCode::FORBIDDEN, "Requests from web pages are refused.\n");
+        if self.is_blocked_browser_request(&request) {
+            return text_response(StatusCode::FORBIDDEN, "Requests from web pages are refused.\n");
         }
         let source = self.proxies.client(peer, request.headers());
         if is_grpc(request.headers()) {
@@ -214,11 +215,11 @@ impl Front {
         let is_action = query::is_in_url(&request);
         if (request.method() != Method::POST && !is_action) || request.uri().path() != "/" {
             let text = "There is nothing here but POST / and GET /ACCOUNT/.well-known/jwks.json.\n";
-            return plain(StatusCode::NOT_FOUND, text);
+            return text_response(StatusCode::NOT_FOUND, text);
         }
         let (parts, _) = request.into_parts();
         let body = if parts.headers.contains_key(header::CONTENT_ENCODING) {
-            Err(serialization("Content-Encoding is not supported."))
+            Err(serialization_error("Content-Encoding is not supported."))
         } else {
             body
         };
@@ -254,8 +255,8 @@ fn body_error(error: BodyError) -> Error {
         BodyError::TooLarge => {
             Error::new(ErrorCode::RequestEntityTooLarge, "The request is larger than 1 MiB.")
         }
-        BodyError::Broken => serialization("The request body could not be read."),
-        BodyError::TimedOut => serialization("The request body did not arrive in time."),
+        BodyError::Broken => serialization_error("The request body could not be read."),
+        BodyError::TimedOut => serialization_error("The request body did not arrive in time."),
         BodyError::NoMemory => {
             let text = "The node's memory for large requests is used up. Try again.";
             Error::new(ErrorCode::ThrottlingException, text)
@@ -263,7 +264,7 @@ fn body_error(error: BodyError) -> Error {
     }
 }
 
-fn serialization(text: &'static str) -> Error {
+fn serialization_error(text: &'static str) -> Error {
     Error::new(ErrorCode::SerializationException, text)
 }
 
@@ -302,7 +303,7 @@ fn add_common_headers(response: &mut Response<Body>, request_id: Option<RequestI
     }
 }
 
-fn full(status: StatusCode, content_type: &'static str, body: Bytes) -> Response<Body> {
+fn full_response(status: StatusCode, content_type: &'static str, body: Bytes) -> Response<Body> {
     let mut response = Response::new(Body::new(Full::new(body)));
     *response.status_mut() = status;
     let content_type = HeaderValue::from_static(content_type);
@@ -310,8 +311,8 @@ fn full(status: StatusCode, content_type: &'static str, body: Bytes) -> Response
     response
 }
 
-fn plain(status: StatusCode, text: &'static str) -> Response<Body> {
-    full(status, "text/plain; charset=utf-8", Bytes::from_static(text.as_bytes()))
+fn text_response(status: StatusCode, text: &'static str) -> Response<Body> {
+    full_response(status, "text/plain; charset=utf-8", Bytes::from_static(text.as_bytes()))
 }
 
 /// Returns the Region in the signature's credential scope, if this node serves it.

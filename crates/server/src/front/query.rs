@@ -25,7 +25,7 @@ use keystead_state::View;
 use keystead_types::RequestId;
 use tonic::body::Body;
 
-use super::{Front, add_common_headers, full, scoped_region};
+use super::{Front, add_common_headers, full_response, scoped_region};
 
 /// The handler of an action.
 #[derive(Clone, Copy)]
@@ -33,7 +33,7 @@ enum ActionHandler {
     /// Runs after the caller is authenticated.
     Signed(Handler),
     /// Runs without authentication.
-    Open(UnsignedHandler),
+    Unsigned(UnsignedHandler),
 }
 
 /// The AWS name of an action, and its handler.
@@ -49,9 +49,9 @@ pub(super) struct Service {
     /// The implemented actions that need a signature.
     implemented: &'static [(&'static str, Handler)],
     /// The implemented actions that need no signature.
-    open: &'static [(&'static str, UnsignedHandler)],
+    unsigned: &'static [(&'static str, UnsignedHandler)],
     /// Finds the handler that rejects an AWS action that Keystead does not support.
-    absent: fn(&str) -> Option<(&'static str, Handler)>,
+    find_unsupported: fn(&str) -> Option<(&'static str, Handler)>,
 }
 
 pub(super) static STS: Service = Service {
@@ -59,8 +59,8 @@ pub(super) static STS: Service = Service {
     source: "sts.amazonaws.com",
     namespace: STS_NAMESPACE,
     implemented: sts::OPERATIONS,
-    open: sts::UNSIGNED_OPERATIONS,
-    absent: unsupported::sts_handler,
+    unsigned: sts::UNSIGNED_OPERATIONS,
+    find_unsupported: unsupported::sts_handler,
 };
 
 static IAM: Service = Service {
@@ -68,8 +68,8 @@ static IAM: Service = Service {
     source: "iam.amazonaws.com",
     namespace: IAM_NAMESPACE,
     implemented: iam::OPERATIONS,
-    open: &[],
-    absent: unsupported::iam_handler,
+    unsigned: &[],
+    find_unsupported: unsupported::iam_handler,
 };
 
 impl Service {
@@ -87,7 +87,7 @@ impl Service {
     /// cannot call IAM, because there is no multi-factor authentication.
     ///
     /// A service principal has no IAM entities, and a request made via a service may only use keys.
-    fn refuse_session(&self, caller: &Caller) -> Result<(), AuthenticationError> {
+    fn check_caller(&self, caller: &Caller) -> Result<(), AuthenticationError> {
         let service = caller.principal.service().is_some();
         if (service && self.scope == IAM.scope) || caller.via().is_some() {
             return Err(Rejection::InvalidToken.into());
@@ -100,11 +100,11 @@ impl Service {
     }
 
     fn find(&self, action: &str) -> Option<Action> {
-        if let Some((name, handler)) = self.open.iter().find(|(name, _)| *name == action) {
-            return Some((name, ActionHandler::Open(*handler)));
+        if let Some((name, handler)) = self.unsigned.iter().find(|(name, _)| *name == action) {
+            return Some((name, ActionHandler::Unsigned(*handler)));
         }
         let implemented = self.implemented.iter().find(|(name, _)| *name == action);
-        let implemented = implemented.copied().or_else(|| (self.absent)(action));
+        let implemented = implemented.copied().or_else(|| (self.find_unsupported)(action));
         implemented.map(|(name, handler)| (name, ActionHandler::Signed(handler)))
     }
 }
@@ -127,10 +127,10 @@ pub(super) async fn serve(front: &Front, mut request: WireRequest) -> Response<B
     let answering = answer(front, &request, (service, format), form, (&id, begun));
     let (status, body) = match answering.await {
         Ok(body) => (StatusCode::OK, body),
-        Err(fault) => failed(service, format, &fault, &id),
+        Err(fault) => encode_fault(service, format, &fault, &id),
     };
     let mut response = respond(status, format, body, Some(request.request_id));
-    if front.default_region().is_some_and(|region| token_proof::is_wanted(region)) {
+    if front.default_region().is_some_and(|region| token_proof::clients_should_send(region)) {
         response.headers_mut().insert(token_proof::HEADER, HeaderValue::from_static("true"));
     }
     response
@@ -168,11 +168,16 @@ pub(super) fn unavailable(
 ) -> Response<Body> {
     let id = request_id.as_ref().map(ToString::to_string).unwrap_or_default();
     let (service, format) = (Service::of(scoped_service(headers), ""), format(headers));
-    let (status, body) = failed(service, format, &error.into(), &id);
+    let (status, body) = encode_fault(service, format, &error.into(), &id);
     respond(status, format, body, request_id)
 }
 
-fn failed(service: &Service, format: Format, fault: &Fault, id: &str) -> (StatusCode, String) {
+fn encode_fault(
+    service: &Service,
+    format: Format,
+    fault: &Fault,
+    id: &str,
+) -> (StatusCode, String) {
     let status = StatusCode::from_u16(fault.http_status());
     let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     (status, format.fault(fault, service.namespace, id))
@@ -184,7 +189,7 @@ fn respond(
     body: String,
     request_id: Option<RequestId>,
 ) -> Response<Body> {
-    let mut response = full(status, format.content_type(), Bytes::from(body));
+    let mut response = full_response(status, format.content_type(), Bytes::from(body));
     add_common_headers(&mut response, request_id);
     response
 }
@@ -206,11 +211,11 @@ pub(super) async fn answer(
         found.map(|(name, handler)| (form, name, handler))
     });
     let name = found.as_ref().map_or("Unknown", |(_, name, _)| *name);
-    let mut record = request.record_of(service.source, name, region.name());
+    let mut record = request.start_record(service.source, name, region.name());
     let result = match found {
         Ok((form, _, handler)) => {
-            let way = Query { region, request, service, form: &form, id, format, handler };
-            pipeline::run(&way, region, request, &mut record).await
+            let query = Query { region, request, service, form: &form, id, format, handler };
+            pipeline::run(&query, region, request, &mut record).await
         }
         Err(fault) => Err(fault),
     };
@@ -233,11 +238,12 @@ impl RequestHandler for Query<'_> {
     type Fault = Fault;
 
     fn authenticate(&self, view: &View) -> Result<Option<Caller>, Fault> {
-        if matches!(self.handler, ActionHandler::Open(_)) {
+        if matches!(self.handler, ActionHandler::Unsigned(_)) {
             return Ok(None);
         }
         let Self { region, request, service, .. } = self;
-        let caller = authenticate::authenticate_query(request, region, view, service.scope)?;
+        let caller =
+            authenticate::authenticate_global_service(request, region, view, service.scope)?;
         Ok(Some(caller))
     }
 
@@ -247,12 +253,12 @@ impl RequestHandler for Query<'_> {
         let (handler, caller) = match (self.handler, caller) {
             (ActionHandler::Signed(handler), Some(caller)) => (handler, caller),
             (ActionHandler::Signed(_), None) => return Err(messages::internal().into()),
-            (ActionHandler::Open(handler), _) => {
+            (ActionHandler::Unsigned(handler), _) => {
                 return handler(&UnsignedCall { region, request, id, format, form, view }, record)
                     .await;
             }
         };
-        self.service.refuse_session(&caller).map_err(Fault::from)?;
+        self.service.check_caller(&caller).map_err(Fault::from)?;
         let account = caller.principal.account();
         if is_first {
             region.throttle.charge(account, Class::Iam).map_err(Fault::from)?;

@@ -120,12 +120,12 @@ async fn second_bind_fails_and_the_first_server_keeps_serving() {
     serve(&path, Vec::new(), AuditTrail::standard_error()).await;
 
     let second = AdminSocket::bind(&path).await;
-    assert!(matches!(second, Err(AdminSocketError::Served(_))));
+    assert!(matches!(second, Err(AdminSocketError::InUse(_))));
 
     // A socket that is being served is not replaced even if its lock file is missing.
     std::fs::remove_file(path.with_extension("lock")).unwrap();
     let third = AdminSocket::bind(&path).await;
-    assert!(matches!(third, Err(AdminSocketError::Served(_))));
+    assert!(matches!(third, Err(AdminSocketError::InUse(_))));
     AdminClient::connect(&path).await.unwrap().status().await.unwrap();
 }
 

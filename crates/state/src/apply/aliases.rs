@@ -2,7 +2,7 @@
 
 use keystead_types::{AccountId, AliasName};
 
-use super::{OpResult, Refusal, done, fresh_customer_key, key_id, refuse_pending_deletion};
+use super::{OpResult, Refusal, customer_key_unless_stale, done, key_id, refuse_pending_deletion};
 use crate::model::{Alias, Key};
 use crate::proto::{self, Reason};
 use crate::quotas::Quotas;
@@ -40,7 +40,7 @@ pub(super) fn update(
         old.id
     } else {
         let new = target(next, at, quotas, account, op.target.as_ref())?;
-        if old.usage != new.usage || kind(&old) != kind(&new) {
+        if old.usage != new.usage || key_type(&old) != key_type(&new) {
             return Err(Reason::AliasTargetMismatch.into());
         }
         let id = new.id;
@@ -67,7 +67,7 @@ pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteAlias
 fn target_of(next: &Transition<'_>, at: u64, alias: &Alias) -> Result<Key, Refusal> {
     let id = alias.target;
     let reference = proto::KeyRef { id: id.bytes().to_vec(), multi_region: id.multi_region() };
-    fresh_customer_key(next, at, Some(&reference))
+    customer_key_unless_stale(next, at, Some(&reference))
 }
 
 /// Returns the new target of an alias: a key in the same account that is not pending deletion and
@@ -79,7 +79,7 @@ fn target(
     account: AccountId,
     key: Option<&proto::KeyRef>,
 ) -> Result<Key, Refusal> {
-    let key = fresh_customer_key(next, at, key)?;
+    let key = customer_key_unless_stale(next, at, key)?;
     if key.account != account {
         return Err(Reason::KeyNotFound.into());
     }
@@ -97,7 +97,7 @@ fn mark_rights_removed(next: &mut Transition<'_>, key: Key) {
 }
 
 /// Returns the key type (symmetric, HMAC or asymmetric). An alias cannot move to another type.
-fn kind(key: &Key) -> u8 {
+fn key_type(key: &Key) -> u8 {
     use keystead_types::KeySpec as Spec;
     match key.spec {
         Spec::SymmetricDefault => 0,

@@ -25,7 +25,7 @@ pub(super) fn initialise(
         version: version.max(FIRST_VERSION),
         sealed_roots: op.sealed_roots.iter().cloned().map(Into::into).collect(),
         domain_key_epoch: domain_key.epoch,
-        uses_known_since: None,
+        usage_tracked_since: None,
         incarnation: Incarnation::FIRST,
         used_join_tokens: Vec::new(),
     };
@@ -130,7 +130,7 @@ pub(super) fn create_account(next: &mut Transition<'_>, op: &proto::CreateAccoun
         suspended: false,
         rights_removed_at: 0,
         sessions_valid_after: UnixMillis(0),
-        ended_until: UnixMillis(0),
+        suspension_cutoff: UnixMillis(0),
         service,
     });
     next.put_credential(Credential {

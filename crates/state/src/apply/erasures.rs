@@ -19,7 +19,7 @@ pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordErased) -> OpR
     let (node, through) = (NodeId(op.node_id), op.through);
     if next.view.erasures().erased_through(node) < through {
         let at = next.view.clock;
-        next.put_erased(ErasureReport { node, through, at });
+        next.put_erasure_report(ErasureReport { node, through, at });
     }
     prune_expired(next);
     Ok(done())
@@ -31,11 +31,11 @@ fn prune_expired(next: &mut Transition<'_>) {
     let lost = next.view.erasures().after(0);
     let old = lost.take_while(|lost| lost.at.plus(LOST_MATERIAL_RETENTION_MS) <= clock);
     let old: Vec<KeyId> = old.take(MAX_PRUNED_PER_COMMAND).map(|lost| lost.key).collect();
-    old.iter().for_each(|key| next.forget_lost(key));
+    old.iter().for_each(|key| next.remove_lost_material(key));
 
     let Some(first) = next.view.erasures().after(0).next().map(|lost| lost.index) else { return };
     let reported = next.view.erasures().reports();
     let useless: Vec<ErasureReport> =
         reported.filter(|reported| reported.through < first).collect();
-    useless.into_iter().for_each(|reported| next.forget_erased(reported));
+    useless.into_iter().for_each(|reported| next.remove_erasure_report(reported));
 }

@@ -33,7 +33,7 @@ impl From<Reason> for Refusal {
 pub(super) type OpResult = Result<OutcomeResult, Refusal>;
 
 /// Returns the named key, or `Stale` if a permission on it was removed after authorisation.
-pub(super) fn fresh_key(
+pub(super) fn key_unless_stale(
     next: &Transition<'_>,
     authorised_at: u64,
     key: Option<&proto::KeyRef>,
@@ -47,12 +47,12 @@ pub(super) fn fresh_key(
 
 /// Like [`key_unless_stale`], but rejects AWS managed keys. They cannot be changed, and their key
 /// policy should already have denied the request.
-pub(super) fn fresh_customer_key(
+pub(super) fn customer_key_unless_stale(
     next: &Transition<'_>,
     authorised_at: u64,
     key: Option<&proto::KeyRef>,
 ) -> Result<Key, Refusal> {
-    let key = fresh_key(next, authorised_at, key)?;
+    let key = key_unless_stale(next, authorised_at, key)?;
     match key.manager {
         KeyManager::Customer => Ok(key),
         KeyManager::Aws => Err(Reason::KeyAwsManaged.into()),
@@ -80,8 +80,8 @@ pub(super) fn refuse_pending_deletion(key: &Key) -> Result<(), Reason> {
 
 /// Rejects a multi-Region key while this Region is catching up after a rollback: until all peers
 /// have answered, another Region may hold the primary.
-pub(super) fn refuse_unknown_relatives(next: &Transition<'_>, key: &Key) -> Result<(), Reason> {
-    let unknown = key.multi_region.is_some() && next.view.may_have_lost_relatives();
+pub(super) fn refuse_until_resynced(next: &Transition<'_>, key: &Key) -> Result<(), Reason> {
+    let unknown = key.multi_region.is_some() && next.view.awaits_full_sync();
     if unknown { Err(Reason::RelativesUnknown) } else { Ok(()) }
 }
 

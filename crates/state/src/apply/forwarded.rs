@@ -23,7 +23,7 @@ pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordForwarded) -> 
     if next.view.forwarded.count() >= MAX_FORWARDED_CALLS {
         return Err(Reason::ForwardedLimit.into());
     }
-    next.put_forwarded(forwarding);
+    next.put_forwarded_call(forwarding);
     Ok(done())
 }
 
@@ -33,7 +33,7 @@ fn prune_expired(next: &mut Transition<'_>) {
         else {
             return;
         };
-        next.forget_forwarded(first);
+        next.remove_forwarded_call(first);
     }
 }
 

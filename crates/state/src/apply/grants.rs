@@ -2,7 +2,7 @@
 
 use keystead_policy::NamedPrincipal;
 
-use super::{OpResult, done, fresh_key, policies};
+use super::{OpResult, done, key_unless_stale, policies};
 use crate::model::{Grant, GrantPrincipal};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Reason};
@@ -19,7 +19,7 @@ pub(super) fn create(
     let grant = op.grant.clone().and_then(read_grant).ok_or(Reason::Malformed)?;
     let reference =
         proto::KeyRef { id: grant.key.bytes().to_vec(), multi_region: grant.key.multi_region() };
-    let key = fresh_key(next, at, Some(&reference))?;
+    let key = key_unless_stale(next, at, Some(&reference))?;
     crate::apply::refuse_pending_deletion(&key)?;
     let grantee = resolve(next, grant.grantee)?;
     let retiring = match grant.retiring {
@@ -43,7 +43,7 @@ pub(super) fn create(
 }
 
 pub(super) fn remove(next: &mut Transition<'_>, at: u64, op: &proto::RemoveGrant) -> OpResult {
-    let mut key = fresh_key(next, at, op.key.as_ref())?;
+    let mut key = key_unless_stale(next, at, op.key.as_ref())?;
     let id = op.grant_id.as_slice().try_into().map_err(|_| Reason::Malformed)?;
     let grant = next.view.grant(&keystead_types::GrantId::new(id)).cloned();
     let grant = grant.filter(|grant| grant.key == key.id).ok_or(Reason::GrantNotFound)?;

@@ -2,7 +2,7 @@
 
 use keystead_types::{KeySpec, KeyState, MaterialId, Origin, UnixMillis};
 
-use super::{OpResult, Refusal, done, fresh_customer_key, key_id, refuse_pending_deletion};
+use super::{OpResult, Refusal, customer_key_unless_stale, done, key_id, refuse_pending_deletion};
 use crate::model::{Key, Material, MaterialState};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, ImportIntent, Reason};
@@ -13,7 +13,7 @@ pub(super) fn import(next: &mut Transition<'_>, at: u64, op: &proto::ImportMater
     let clock = next.view.clock;
     let mut key = imported_key(next, at, op.key.as_ref())?;
     refuse_pending_deletion(&key)?;
-    let material = read(op, clock).ok_or(Reason::Malformed)?;
+    let material = parse_material(op, clock).ok_or(Reason::Malformed)?;
     if op.token_expires_ms <= clock.0 {
         return Err(Reason::ImportTokenExpired.into());
     }
@@ -92,7 +92,7 @@ fn imported_key(
     authorised_at: u64,
     key: Option<&proto::KeyRef>,
 ) -> Result<Key, Refusal> {
-    let mut key = fresh_customer_key(next, authorised_at, key)?;
+    let mut key = customer_key_unless_stale(next, authorised_at, key)?;
     if key.origin != Origin::External {
         return Err(Reason::KeyNotImported.into());
     }
@@ -103,7 +103,7 @@ fn imported_key(
 }
 
 /// Parses the key material in the command. The result is in the state `PendingRotation`.
-fn read(op: &proto::ImportMaterial, created: UnixMillis) -> Option<Material> {
+fn parse_material(op: &proto::ImportMaterial, created: UnixMillis) -> Option<Material> {
     let record = op.material.as_ref()?;
     let origin = code(record.origin, Origin::from_code)?;
     if origin != Origin::External || record.wrapped.is_empty() {

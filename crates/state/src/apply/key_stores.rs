@@ -26,18 +26,18 @@ pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateKeyStore) -> O
 }
 
 pub(super) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateKeyStore) -> OpResult {
-    let record = fresh_store(next, at, &op.id)?.record();
+    let record = key_store_unless_stale(next, at, &op.id)?.record();
     put(next, KeyStoreRecord { settings: op.settings.clone(), ..record })
 }
 
 pub(super) fn set_connection(next: &mut Transition<'_>, op: &proto::SetConnection) -> OpResult {
-    let record = fresh_store(next, op.revision, &op.id)?.record();
+    let record = key_store_unless_stale(next, op.revision, &op.id)?.record();
     let (connection, error_code) = (op.connection, op.error_code.clone());
     put(next, KeyStoreRecord { connection, error_code, ..record })
 }
 
 pub(super) fn delete(next: &mut Transition<'_>, at: u64, op: &proto::DeleteKeyStore) -> OpResult {
-    fresh_store(next, at, &op.id)?;
+    key_store_unless_stale(next, at, &op.id)?;
     if next.view.key_stores().any_key(&op.id).is_some() {
         return Err(Reason::KeyStoreHasKeys.into());
     }
@@ -52,7 +52,7 @@ pub(super) fn check_new_key(
     account: AccountId,
     key: &proto::StoredKey,
 ) -> Result<(), Refusal> {
-    let store = fresh_store(next, at, &key.store_id)?;
+    let store = key_store_unless_stale(next, at, &key.store_id)?;
     if store.account != account || store.connection != Connection::Connected {
         return Err(Reason::Malformed.into());
     }
@@ -63,7 +63,7 @@ pub(super) fn check_new_key(
 }
 
 /// Returns the key store, or `Stale` if it was changed or deleted after log index `since`.
-fn fresh_store<'v>(
+fn key_store_unless_stale<'v>(
     next: &'v Transition<'_>,
     since: u64,
     id: &str,

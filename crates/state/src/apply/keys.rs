@@ -4,9 +4,9 @@ use keystead_types::{
     AccountId, KeyArn, KeyManager, KeySpec, KeyState, KeyUsage, Origin, UnixMillis,
 };
 
-use super::{OpResult, done, fresh_customer_key, key_id, key_stores, policies, regions};
+use super::{OpResult, customer_key_unless_stale, done, key_id, key_stores, policies, regions};
 use crate::apply::refuse_pending_deletion;
-use crate::model::{Family, Key, MultiRegion};
+use crate::model::{FamilySecret, Key, MultiRegion};
 use crate::proto::outcome::Result as OutcomeResult;
 use crate::proto::{self, Command, Reason};
 use crate::quotas::Quotas;
@@ -58,7 +58,7 @@ pub(super) fn create(
     let origin = code(op.origin, Origin::from_code).ok_or(Reason::Malformed)?;
     let spec = code(op.spec, KeySpec::from_code).ok_or(Reason::Malformed)?;
     let usage = code(op.usage, KeyUsage::from_code).ok_or(Reason::Malformed)?;
-    let family = Family::read(&op.family).ok_or(Reason::Malformed)?;
+    let family = FamilySecret::read(&op.family).ok_or(Reason::Malformed)?;
     let relatives = || Box::new(MultiRegion::new_primary(region, family));
     let policy = match given {
         Some(policy) => next.share_policy(policy),
@@ -103,7 +103,7 @@ fn set_state(
     key: Option<&proto::KeyRef>,
     state: KeyState,
 ) -> OpResult {
-    let mut key = fresh_customer_key(next, at, key)?;
+    let mut key = customer_key_unless_stale(next, at, key)?;
     refuse_pending_deletion(&key)?;
     match key.state {
         KeyState::PendingImport => return Err(Reason::KeyPendingImport.into()),
@@ -124,12 +124,12 @@ fn set_state(
     Ok(done())
 }
 
-pub(super) fn describe(
+pub(super) fn update_description(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::UpdateKeyDescription,
 ) -> OpResult {
-    let mut key = fresh_customer_key(next, at, op.key.as_ref())?;
+    let mut key = customer_key_unless_stale(next, at, op.key.as_ref())?;
     refuse_pending_deletion(&key)?;
     key.description = op.description.as_str().into();
     next.put_key(key);
@@ -141,7 +141,7 @@ pub(super) fn schedule_deletion(
     at: u64,
     op: &proto::ScheduleKeyDeletion,
 ) -> OpResult {
-    let mut key = fresh_customer_key(next, at, op.key.as_ref())?;
+    let mut key = customer_key_unless_stale(next, at, op.key.as_ref())?;
     refuse_pending_deletion(&key)?;
     if key.state == KeyState::Updating {
         return Err(Reason::KeyUpdating.into());
@@ -167,7 +167,7 @@ pub(super) fn cancel_deletion(
     at: u64,
     op: &proto::CancelKeyDeletion,
 ) -> OpResult {
-    let mut key = fresh_customer_key(next, at, op.key.as_ref())?;
+    let mut key = customer_key_unless_stale(next, at, op.key.as_ref())?;
     if !matches!(key.state, KeyState::PendingDeletion | KeyState::PendingReplicaDeletion) {
         return Err(Reason::KeyNotPendingDeletion.into());
     }

@@ -27,7 +27,7 @@ pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedKey) ->
         return Err(Reason::AccountNotFound.into());
     }
     if let Some(first) = next.view.alias(key.account, &name) {
-        return Ok(created(first.target));
+        return Ok(key_created_outcome(first.target));
     }
     if next.view.key(&key.id).is_some() {
         return Err(Reason::KeyExists.into());
@@ -45,7 +45,7 @@ pub(super) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedKey) ->
     };
     next.put_key(key);
     next.put_alias(Alias { account, name, target: id, created: now, updated: now });
-    Ok(created(id))
+    Ok(key_created_outcome(id))
 }
 
 impl Key {
@@ -83,7 +83,7 @@ fn alias_of(service: &str) -> Option<AliasName> {
     named.then(|| format!("{}{service}", AliasName::RESERVED_PREFIX).parse().ok())?
 }
 
-fn created(id: KeyId) -> OutcomeResult {
+fn key_created_outcome(id: KeyId) -> OutcomeResult {
     let key = proto::KeyRef { id: id.bytes().to_vec(), multi_region: id.multi_region() };
     OutcomeResult::KeyCreated(proto::KeyCreated { key: Some(key) })
 }

@@ -21,7 +21,8 @@ mod uses;
 mod versions;
 
 use execution::{
-    OpResult, Refusal, done, fresh_customer_key, fresh_key, key_id, refuse_pending_deletion,
+    OpResult, Refusal, customer_key_unless_stale, done, key_id, key_unless_stale,
+    refuse_pending_deletion,
 };
 use keystead_types::UnixMillis;
 use versions::FIRST_VERSION;
@@ -84,7 +85,7 @@ pub fn apply(view: &mut View, index: u64, command: &Command) -> Result<Applied, 
         *next.view = uninitialised;
         return Ok(Applied { outcome, changes: Vec::new() });
     }
-    requests::remember(&mut next, command, &outcome);
+    requests::store_result(&mut next, command, &outcome);
     Ok(Applied { outcome, changes: next.finish() })
 }
 
@@ -107,7 +108,7 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::CreateManagedKey(op) => managed_keys::create(next, op),
         Operation::EnableKey(op) => keys::enable(next, at, op),
         Operation::DisableKey(op) => keys::disable(next, at, op),
-        Operation::UpdateKeyDescription(op) => keys::describe(next, at, op),
+        Operation::UpdateKeyDescription(op) => keys::update_description(next, at, op),
         Operation::ScheduleKeyDeletion(op) => keys::schedule_deletion(next, at, op),
         Operation::CancelKeyDeletion(op) => keys::cancel_deletion(next, at, op),
         Operation::DeleteDueKeys(op) => keys::delete_due(next, op),
@@ -176,8 +177,8 @@ fn execute(next: &mut Transition<'_>, command: &Command, operation: &Operation) 
         Operation::UpdateRole(op) => iam::roles::update(next, at, op),
         Operation::UpdateAssumeRolePolicy(op) => iam::roles::put_trust_policy(next, at, op),
         Operation::RevokeSessions(op) => iam::sessions::revoke(next, at, op),
-        Operation::PutRoleBoundary(op) => iam::boundaries::put_of_role(next, at, op),
-        Operation::DeleteRoleBoundary(op) => iam::boundaries::delete_of_role(next, at, op),
+        Operation::PutRoleBoundary(op) => iam::boundaries::put_for_role(next, at, op),
+        Operation::DeleteRoleBoundary(op) => iam::boundaries::delete_for_role(next, at, op),
         Operation::CreateOidcProvider(op) => iam::oidc_providers::create(next, op),
         Operation::AddClientId(op) => iam::oidc_providers::add_client_id(next, at, op),
         Operation::RemoveClientId(op) => iam::oidc_providers::remove_client_id(next, at, op),

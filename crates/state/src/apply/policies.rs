@@ -9,7 +9,7 @@ use keystead_policy::{
 use keystead_types::{IamArn, KeyArn, PrincipalArn, SessionArn};
 
 use super::versions::AWS_POLICY_VERSION;
-use super::{OpResult, done, fresh_customer_key};
+use super::{OpResult, customer_key_unless_stale, done};
 use crate::model::Policy;
 use crate::proto::{self, Command, Reason};
 use crate::transition::Transition;
@@ -20,7 +20,7 @@ pub(super) fn put(
     command: &Command,
     op: &proto::PutKeyPolicy,
 ) -> OpResult {
-    let mut key = fresh_customer_key(next, command.authorised_at, op.key.as_ref())?;
+    let mut key = customer_key_unless_stale(next, command.authorised_at, op.key.as_ref())?;
     let policy = parse_key_policy(next.view, &op.policy)?;
     if let Some(check) = &op.lockout_check {
         let region = next.view.region().cloned().ok_or(Reason::NotInitialised)?;
@@ -63,7 +63,7 @@ fn bind_principals(
     let unbound = make(BTreeMap::new());
     // A peer Region with a newer version may offer a replica whose policy version 8 cannot parse.
     let is_too_new = rules(view) == Rules::Version8
-        && Document::parse_by(Rules::Version8, kind, &unbound.text).is_err();
+        && Document::parse_with_rules(Rules::Version8, kind, &unbound.text).is_err();
     if unbound.error.is_some() || unbound.document.kind() != kind || is_too_new {
         return Err(Reason::PolicyMalformed);
     }
@@ -80,7 +80,7 @@ fn bind_principals(
 /// valid principal, and `None` if the principal does not exist.
 pub(super) fn resolve(view: &View, named: &NamedPrincipal) -> Option<Option<(String, String)>> {
     match named {
-        NamedPrincipal::Everybody | NamedPrincipal::Service(_) | NamedPrincipal::Federated(_) => {
+        NamedPrincipal::Wildcard | NamedPrincipal::Service(_) | NamedPrincipal::Federated(_) => {
             Some(None)
         }
         NamedPrincipal::Account(account) => view.account(*account).map(|_| None),

@@ -9,7 +9,7 @@ use crate::requests::RequestResult;
 use crate::transition::Transition;
 
 /// Stores a result. `Stale` is not stored, because the proposer authorises again and retries.
-pub(super) fn remember(next: &mut Transition<'_>, command: &Command, outcome: &Outcome) {
+pub(super) fn store_result(next: &mut Transition<'_>, command: &Command, outcome: &Outcome) {
     let Some(id) = request_id(command) else { return };
     if matches!(outcome.result, Some(OutcomeResult::Stale(_))) {
         return;

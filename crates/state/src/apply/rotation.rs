@@ -2,8 +2,8 @@
 
 use keystead_types::{KeyState, Origin, UnixMillis};
 
-use super::{OpResult, done, fresh_customer_key, key_id, refuse_pending_deletion};
-use crate::apply::execution::refuse_unknown_relatives;
+use super::{OpResult, customer_key_unless_stale, done, key_id, refuse_pending_deletion};
+use crate::apply::execution::refuse_until_resynced;
 use crate::limits::ON_DEMAND_ROTATIONS;
 use crate::model::{Key, Material, MaterialRotation, MaterialState, Rotation};
 use crate::proto::outcome::Result as OutcomeResult;
@@ -44,13 +44,13 @@ pub(super) fn disable(
 
 /// Rotates a key on demand. The schedule of automatic rotations does not change.
 pub(super) fn rotate(next: &mut Transition<'_>, at: u64, op: &proto::RotateKey) -> OpResult {
-    let mut key = fresh_customer_key(next, at, op.key.as_ref())?;
+    let mut key = customer_key_unless_stale(next, at, op.key.as_ref())?;
     let clock = next.view.clock;
     if key.expire(clock) {
         key.rights_removed_at = next.index();
     }
     refuse_unusable(&key)?;
-    refuse_unknown_relatives(next, &key)?;
+    refuse_until_resynced(next, &key)?;
     if !key.can_rotate() {
         return Err(Reason::Malformed.into());
     }
@@ -81,7 +81,7 @@ pub(super) fn rotate_due(next: &mut Transition<'_>, op: &proto::RotateDueKeys) -
         let id = key_id(due.key.as_ref())?;
         let is_due = |key: &Key| key.rotation_due().is_some_and(|due| due <= clock);
         let Some(key) = next.key(&id).filter(|key| is_due(key)) else { continue };
-        if refuse_unknown_relatives(next, &key).is_err() {
+        if refuse_until_resynced(next, &key).is_err() {
             continue;
         }
         if rotated.iter().any(|(_, other)| other.id == id) {
@@ -108,9 +108,9 @@ fn auto_rotatable_key(
     at: u64,
     key: Option<&proto::KeyRef>,
 ) -> Result<Key, super::Refusal> {
-    let key = fresh_customer_key(next, at, key)?;
+    let key = customer_key_unless_stale(next, at, key)?;
     refuse_unusable(&key)?;
-    refuse_unknown_relatives(next, &key)?;
+    refuse_until_resynced(next, &key)?;
     if !key.can_rotate() || key.origin != Origin::AwsKms {
         return Err(Reason::Malformed.into());
     }

@@ -1,6 +1,6 @@
 //! Commands for key tags. Policies can match tags, so every change may remove a permission.
 
-use super::{OpResult, done, fresh_customer_key, refuse_pending_deletion};
+use super::{OpResult, customer_key_unless_stale, done, refuse_pending_deletion};
 use crate::proto::{self, Reason};
 use crate::quotas::Quotas;
 use crate::transition::Transition;
@@ -11,7 +11,7 @@ pub(super) fn tag(
     quotas: Quotas,
     op: &proto::TagKey,
 ) -> OpResult {
-    let mut key = fresh_customer_key(next, at, op.key.as_ref())?;
+    let mut key = customer_key_unless_stale(next, at, op.key.as_ref())?;
     refuse_pending_deletion(&key)?;
     let before = key.tags.len();
     key.tags.extend(op.tags.clone());
@@ -25,7 +25,7 @@ pub(super) fn tag(
 }
 
 pub(super) fn untag(next: &mut Transition<'_>, at: u64, op: &proto::UntagKey) -> OpResult {
-    let mut key = fresh_customer_key(next, at, op.key.as_ref())?;
+    let mut key = customer_key_unless_stale(next, at, op.key.as_ref())?;
     refuse_pending_deletion(&key)?;
     for name in &op.tag_keys {
         key.tags.remove(name);

@@ -24,7 +24,7 @@ pub(super) fn record(next: &mut Transition<'_>, op: &proto::RecordKeyUses) -> Op
         let reported = KeyUse { at: reported.at.min(latest), ..reported };
         let later = next.view.last_use(&reported.key).is_none_or(|known| known.at < reported.at);
         if later && next.view.key(&reported.key).is_some() {
-            next.put_use(reported);
+            next.put_key_use(reported);
         }
     }
     for reported in op.identities.iter().map(IdentityUse::from_record) {

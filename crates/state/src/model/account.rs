@@ -16,7 +16,7 @@ pub struct Account {
     /// Sessions of the account root issued before this time are revoked; zero if none are.
     pub sessions_valid_after: UnixMillis,
     /// The cutoff of the last suspension: all sessions issued before this time are invalid.
-    pub ended_until: UnixMillis,
+    pub suspension_cutoff: UnixMillis,
     /// The service that owns the account, if any. That service is then the account root.
     pub service: Option<ServiceName>,
 }

@@ -9,7 +9,7 @@ use keystead_types::{AccountId, IamPath, PolicyId, PolicyName, UnixMillis};
 use crate::model::{ManagedPolicy, Policy, PolicyVersion};
 
 /// An entry of the AWS Managed Policy Reference.
-struct Published {
+struct PublishedPolicy {
     name: &'static str,
     id: &'static str,
     /// The creation time, in seconds since 1970.
@@ -21,8 +21,8 @@ struct Published {
 }
 
 /// The supported policies, ordered by name.
-const PUBLISHED: &[Published] = &[
-    Published {
+const PUBLISHED: &[PublishedPolicy] = &[
+    PublishedPolicy {
         name: "AdministratorAccess",
         id: "ANPAIWMBCKSKIEE64ZLYK",
         created: 1_423_247_986,
@@ -34,7 +34,7 @@ const PUBLISHED: &[Published] = &[
   "Statement" : [ { "Effect" : "Allow", "Action" : "*", "Resource" : "*" } ]
 }"#,
     },
-    Published {
+    PublishedPolicy {
         name: "AWSKeyManagementServicePowerUser",
         id: "ANPAJNPP7PPPPMJRV2SA4",
         created: 1_423_248_020,
@@ -54,7 +54,7 @@ const PUBLISHED: &[Published] = &[
   } ]
 }"#,
     },
-    Published {
+    PublishedPolicy {
         name: "IAMFullAccess",
         id: "ANPAI7XKCFMBPM3QQRRVQ",
         created: 1_423_248_038,
@@ -76,7 +76,7 @@ const PUBLISHED: &[Published] = &[
   } ]
 }"#,
     },
-    Published {
+    PublishedPolicy {
         name: "IAMReadOnlyAccess",
         id: "ANPAJKSO7NDY4T57MWDSQ",
         created: 1_423_248_039,
@@ -95,7 +95,7 @@ const PUBLISHED: &[Published] = &[
   } ]
 }"#,
     },
-    Published {
+    PublishedPolicy {
         name: "PowerUserAccess",
         id: "ANPAJYRXTHIB4FOVS3ZXS",
         created: 1_423_247_987,
@@ -123,7 +123,7 @@ const PUBLISHED: &[Published] = &[
 ];
 
 static POLICIES: LazyLock<Vec<Arc<ManagedPolicy>>> =
-    LazyLock::new(|| PUBLISHED.iter().filter_map(Published::policy).collect());
+    LazyLock::new(|| PUBLISHED.iter().filter_map(PublishedPolicy::policy).collect());
 
 /// Returns all AWS managed policies, ordered by name, ignoring case.
 pub(crate) fn all() -> &'static [Arc<ManagedPolicy>] {
@@ -136,10 +136,10 @@ pub(crate) fn by_id(id: &PolicyId) -> Option<&'static Arc<ManagedPolicy>> {
 
 /// Returns the policy with this name, ignoring case.
 pub(crate) fn named(name: &PolicyName) -> Option<&'static Arc<ManagedPolicy>> {
-    all().iter().find(|policy| policy.name.folded() == name.folded())
+    all().iter().find(|policy| policy.name.case_folded() == name.case_folded())
 }
 
-impl Published {
+impl PublishedPolicy {
     fn policy(&self) -> Option<Arc<ManagedPolicy>> {
         let [created, updated] = [self.created, self.updated].map(|at| UnixMillis(at * 1000));
         let policy = Arc::new(Policy::new(self.document, BTreeMap::new()));

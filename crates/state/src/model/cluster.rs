@@ -13,7 +13,7 @@ pub(crate) struct Cluster {
     pub(crate) version: u32,
     pub(crate) sealed_roots: Vec<SealedRoot>,
     pub(crate) domain_key_epoch: u32,
-    pub(crate) uses_known_since: Option<UnixMillis>,
+    pub(crate) usage_tracked_since: Option<UnixMillis>,
     pub(crate) incarnation: Incarnation,
     pub(crate) used_join_tokens: Vec<UsedJoinToken>,
 }

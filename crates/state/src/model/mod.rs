@@ -24,4 +24,4 @@ pub use policy::{Policy, policy_size};
 pub use regions::{RegionIdentity, RegionPeer, RegionStream};
 pub(crate) use regions::{generation, stream_name};
 pub(crate) use relatives::read_optional_id;
-pub use relatives::{Family, GivenUp, MultiRegion, RefusedOffer, Replica, Revision};
+pub use relatives::{FamilySecret, GivenUp, MultiRegion, RefusedOffer, Replica, Revision};

@@ -49,7 +49,7 @@ impl Policy {
         }
         let (document, error) = match parsed {
             Ok(document) => (document.bound(|arn| principals.get(arn).cloned()), None),
-            Err(error) => (Document::denying(kind), Some(error)),
+            Err(error) => (Document::deny_all(kind), Some(error)),
         };
         let id = keystead_crypto::digest::sha256(&identity);
         Self { id, text: text.to_owned(), principals, document, error }

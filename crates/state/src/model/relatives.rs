@@ -44,7 +44,7 @@ const FAILOVER_EPOCHS: u64 = 3;
 impl Revision {
     /// Returns the first revision of the new primary after a failover.
     #[must_use]
-    pub(crate) fn failed_over(self, tag: u64) -> Self {
+    pub(crate) fn after_failover(self, tag: u64) -> Self {
         self.first_after(FAILOVER_EPOCHS, tag)
     }
 
@@ -57,9 +57,9 @@ impl Revision {
 /// A secret that only related keys share; a Region uses it to prove that it has such a key. The
 /// seeded keys of a development node have no secret.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
-pub struct Family(Option<[u8; 16]>);
+pub struct FamilySecret(Option<[u8; 16]>);
 
-impl Family {
+impl FamilySecret {
     /// Parses 16 bytes, or an empty slice for no secret. Returns `None` for any other length.
     pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
         read_optional_id(bytes).map(Self)
@@ -82,7 +82,7 @@ impl Family {
     }
 }
 
-impl fmt::Debug for Family {
+impl fmt::Debug for FamilySecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Family(..)")
     }
@@ -130,7 +130,7 @@ pub struct MultiRegion {
     /// On a primary: the Region that was asked to take over, until it answers.
     pub successor: Option<Region>,
     /// The secret that only the related keys know.
-    pub family: Family,
+    pub family: FamilySecret,
     /// The changes that were discarded because a failover left the key with two primaries.
     pub given_up: Option<Box<GivenUp>>,
     /// The last refused replica offer for each Region.
@@ -171,7 +171,7 @@ pub struct RefusedOffer {
 
 impl MultiRegion {
     /// Returns the configuration of a new primary without replicas.
-    pub(crate) fn new_primary(region: Region, family: Family) -> Self {
+    pub(crate) fn new_primary(region: Region, family: FamilySecret) -> Self {
         Self {
             primary: region,
             replicas: Vec::new(),

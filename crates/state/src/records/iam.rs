@@ -24,9 +24,9 @@ pub(crate) fn user(user: &User) -> Vec<u8> {
         created_ms: user.created.0,
         tags: user.tags.clone(),
         inline_policies: inline(&user.permissions),
-        attached_policies: texts(&user.permissions.attached),
+        attached_policies: to_strings(&user.permissions.attached),
         boundary: user.boundary.map(|id| id.to_string()).unwrap_or_default(),
-        groups: texts(&user.groups),
+        groups: to_strings(&user.groups),
         rights_removed_at: user.rights_removed_at,
         sessions_valid_after_ms: user.sessions_valid_after.0,
     }
@@ -44,7 +44,7 @@ pub(crate) fn read_user(record: proto::UserRecord, shared: &PolicyLookup<'_>) ->
         tags: record.tags,
         permissions,
         boundary: read_boundary(&record.boundary)?,
-        groups: read_all(&record.groups)?,
+        groups: parse_all(&record.groups)?,
         rights_removed_at: record.rights_removed_at,
         sessions_valid_after: UnixMillis(record.sessions_valid_after_ms),
     })
@@ -60,7 +60,7 @@ pub(crate) fn role(role: &Role) -> Vec<u8> {
         max_session_seconds: role.max_session_seconds,
         trust_policy_id: role.trust_policy.id.to_vec(),
         inline_policies: inline(&role.permissions),
-        attached_policies: texts(&role.permissions.attached),
+        attached_policies: to_strings(&role.permissions.attached),
         boundary: role.boundary.map(|id| id.to_string()).unwrap_or_default(),
         tags: role.tags.clone(),
         created_ms: role.created.0,
@@ -126,7 +126,7 @@ pub(crate) fn group(group: &Group) -> Vec<u8> {
         name: group.name.to_string(),
         created_ms: group.created.0,
         inline_policies: inline(&group.permissions),
-        attached_policies: texts(&group.permissions.attached),
+        attached_policies: to_strings(&group.permissions.attached),
         rights_removed_at: group.rights_removed_at,
     }
     .encode_to_vec()
@@ -214,7 +214,7 @@ fn read_permissions(
         Some((record.name.parse().ok()?, shared(&record.policy_id)?))
     };
     let inline = inline.into_iter().map(read).collect::<Option<_>>()?;
-    Some(Permissions { inline, attached: read_all(attached)? })
+    Some(Permissions { inline, attached: parse_all(attached)? })
 }
 
 /// Returns `Some(None)` if there is no permissions boundary, and `None` if the id is malformed.
@@ -223,10 +223,10 @@ fn read_boundary(id: &str) -> Option<Option<PolicyId>> {
     if id.is_empty() { Some(None) } else { id.parse().ok().map(Some) }
 }
 
-fn texts<'a, T: Display + 'a>(ids: impl IntoIterator<Item = &'a T>) -> Vec<String> {
+fn to_strings<'a, T: Display + 'a>(ids: impl IntoIterator<Item = &'a T>) -> Vec<String> {
     ids.into_iter().map(ToString::to_string).collect()
 }
 
-fn read_all<T: FromStr, C: FromIterator<T>>(texts: &[String]) -> Option<C> {
+fn parse_all<T: FromStr, C: FromIterator<T>>(texts: &[String]) -> Option<C> {
     texts.iter().map(|text| text.parse().ok()).collect()
 }

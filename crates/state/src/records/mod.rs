@@ -45,7 +45,7 @@ pub(crate) fn cluster(cluster: &Cluster, clock: UnixMillis) -> Vec<u8> {
         clock_ms: clock.0,
         sealed_roots: cluster.sealed_roots.iter().cloned().map(Into::into).collect(),
         domain_key_epoch: cluster.domain_key_epoch,
-        uses_known_since_ms: cluster.uses_known_since.map(|since| since.0),
+        uses_known_since_ms: cluster.usage_tracked_since.map(|since| since.0),
         losses_known: true,
         incarnation: cluster.incarnation.0,
         used_join_tokens: cluster.used_join_tokens.clone(),
@@ -60,7 +60,7 @@ pub(crate) fn read_cluster(record: proto::ClusterRecord) -> Option<Cluster> {
         version: record.version,
         sealed_roots: record.sealed_roots.into_iter().map(Into::into).collect(),
         domain_key_epoch: record.domain_key_epoch,
-        uses_known_since: record.uses_known_since_ms.map(UnixMillis),
+        usage_tracked_since: record.uses_known_since_ms.map(UnixMillis),
         incarnation: Incarnation(record.incarnation),
         used_join_tokens: record.used_join_tokens,
     })
@@ -136,7 +136,7 @@ pub(crate) fn account(account: &Account) -> Vec<u8> {
         suspended: account.suspended,
         rights_removed_at: account.rights_removed_at,
         sessions_valid_after_ms: account.sessions_valid_after.0,
-        ended_until_ms: account.ended_until.0,
+        ended_until_ms: account.suspension_cutoff.0,
         service: account.service.as_ref().map(ToString::to_string).unwrap_or_default(),
     }
     .encode_to_vec()
@@ -149,7 +149,7 @@ pub(crate) fn read_account(record: &proto::AccountRecord) -> Option<Account> {
         suspended: record.suspended,
         rights_removed_at: record.rights_removed_at,
         sessions_valid_after: UnixMillis(record.sessions_valid_after_ms),
-        ended_until: UnixMillis(record.ended_until_ms),
+        suspension_cutoff: UnixMillis(record.ended_until_ms),
         service: match record.service.as_str() {
             "" => None,
             name => Some(name.parse().ok()?),

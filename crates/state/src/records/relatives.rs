@@ -2,7 +2,9 @@
 
 use keystead_types::{MaterialId, Origin, UnixMillis};
 
-use crate::model::{Family, GivenUp, Key, Material, MultiRegion, RefusedOffer, Replica, Revision};
+use crate::model::{
+    FamilySecret, GivenUp, Key, Material, MultiRegion, RefusedOffer, Replica, Revision,
+};
 use crate::proto::{self, Reason};
 use crate::records;
 
@@ -131,7 +133,7 @@ pub(crate) fn read_multi_region(record: proto::MultiRegionRecord) -> Option<Mult
             "" => None,
             region => Some(region.parse().ok()?),
         },
-        family: Family::read(&record.family)?,
+        family: FamilySecret::read(&record.family)?,
         given_up: match &record.given_up {
             Some(given_up) => Some(Box::new(read_given_up(given_up)?)),
             None => None,

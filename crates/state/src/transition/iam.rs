@@ -13,9 +13,9 @@ impl Transition<'_> {
         let old = self.view.directory.users.get(user.id).cloned();
         let record = records::user;
         self.put(rows::user(user.id), old.as_deref().map(record), record(&user));
-        self.swap_documents(
-            old.as_ref().map_or(Vec::new(), |old| documents(&old.permissions)),
-            documents(&user.permissions),
+        self.update_policy_refcounts(
+            old.as_ref().map_or(Vec::new(), |old| inline_policy_ids(&old.permissions)),
+            inline_policy_ids(&user.permissions),
         );
         if let Some(old) = old {
             self.view.directory.index_user(&old, false);
@@ -27,7 +27,7 @@ impl Transition<'_> {
     pub(crate) fn remove_user(&mut self, user: &User) {
         let old = self.view.directory.users.get(user.id).map(|old| records::user(old));
         self.delete(rows::user(user.id), old);
-        self.swap_documents(documents(&user.permissions), Vec::new());
+        self.update_policy_refcounts(inline_policy_ids(&user.permissions), Vec::new());
         self.view.directory.index_user(user, false);
         self.view.directory.users.remove(user);
     }
@@ -36,9 +36,9 @@ impl Transition<'_> {
         let old = self.view.directory.roles.get(role.id).cloned();
         let record = records::role;
         self.put(rows::role(role.id), old.as_deref().map(record), record(&role));
-        self.swap_documents(
-            old.as_ref().map_or(Vec::new(), |old| documents_of_role(old)),
-            documents_of_role(&role),
+        self.update_policy_refcounts(
+            old.as_ref().map_or(Vec::new(), |old| role_policy_ids(old)),
+            role_policy_ids(&role),
         );
         if let Some(old) = old {
             self.view.directory.index_role(&old, false);
@@ -48,10 +48,10 @@ impl Transition<'_> {
     }
 
     pub(crate) fn remove_role(&mut self, role: &Role) {
-        self.forget_identity(&role.id.to_string());
+        self.remove_identity_use(&role.id.to_string());
         let old = self.view.directory.roles.get(role.id).map(|old| records::role(old));
         self.delete(rows::role(role.id), old);
-        self.swap_documents(documents_of_role(role), Vec::new());
+        self.update_policy_refcounts(role_policy_ids(role), Vec::new());
         self.view.directory.index_role(role, false);
         self.view.directory.roles.remove(role);
     }
@@ -60,9 +60,9 @@ impl Transition<'_> {
         let old = self.view.directory.groups.get(group.id).cloned();
         let record = records::group;
         self.put(rows::group(group.id), old.as_deref().map(record), record(&group));
-        self.swap_documents(
-            old.as_ref().map_or(Vec::new(), |old| documents(&old.permissions)),
-            documents(&group.permissions),
+        self.update_policy_refcounts(
+            old.as_ref().map_or(Vec::new(), |old| inline_policy_ids(&old.permissions)),
+            inline_policy_ids(&group.permissions),
         );
         if let Some(old) = old {
             self.view.directory.index_group(&old, false);
@@ -74,7 +74,7 @@ impl Transition<'_> {
     pub(crate) fn remove_group(&mut self, group: &Group) {
         let old = self.view.directory.groups.get(group.id).map(|old| records::group(old));
         self.delete(rows::group(group.id), old);
-        self.swap_documents(documents(&group.permissions), Vec::new());
+        self.update_policy_refcounts(inline_policy_ids(&group.permissions), Vec::new());
         self.view.directory.index_group(group, false);
         self.view.directory.groups.remove(group);
     }
@@ -83,7 +83,10 @@ impl Transition<'_> {
         let old = self.view.directory.policies.get(policy.id).cloned();
         let record = records::managed_policy;
         self.put(rows::managed_policy(policy.id), old.as_deref().map(record), record(&policy));
-        self.swap_documents(old.map_or(Vec::new(), |old| versions(&old)), versions(&policy));
+        self.update_policy_refcounts(
+            old.map_or(Vec::new(), |old| version_policy_ids(&old)),
+            version_policy_ids(&policy),
+        );
         self.view.directory.policies.put(Arc::new(policy));
     }
 
@@ -91,7 +94,7 @@ impl Transition<'_> {
         let old =
             self.view.directory.policies.get(policy.id).map(|old| records::managed_policy(old));
         self.delete(rows::managed_policy(policy.id), old);
-        self.swap_documents(versions(policy), Vec::new());
+        self.update_policy_refcounts(version_policy_ids(policy), Vec::new());
         self.view.directory.policies.remove(policy);
     }
 
@@ -110,7 +113,7 @@ impl Transition<'_> {
     }
 
     pub(crate) fn remove_credential(&mut self, credential: &Credential) {
-        self.forget_identity(credential.id.as_str());
+        self.remove_identity_use(credential.id.as_str());
         let old = self.view.credential(&credential.id).map(|old| records::credential(old));
         self.delete(rows::credential(&credential.id), old);
         self.view.credentials.remove_mut(&credential.id);
@@ -119,10 +122,10 @@ impl Transition<'_> {
     }
 
     /// Updates policy reference counts. Adds first, so that a policy in both lists is not deleted.
-    fn swap_documents(&mut self, old: Vec<[u8; 32]>, new: Vec<[u8; 32]>) {
+    fn update_policy_refcounts(&mut self, old: Vec<[u8; 32]>, new: Vec<[u8; 32]>) {
         if old != new {
-            new.iter().for_each(|id| self.count_policy(id, true));
-            old.iter().for_each(|id| self.count_policy(id, false));
+            new.iter().for_each(|id| self.adjust_policy_refcount(id, true));
+            old.iter().for_each(|id| self.adjust_policy_refcount(id, false));
         }
     }
 
@@ -133,16 +136,16 @@ impl Transition<'_> {
     }
 }
 
-fn documents(permissions: &Permissions) -> Vec<[u8; 32]> {
+fn inline_policy_ids(permissions: &Permissions) -> Vec<[u8; 32]> {
     permissions.inline.values().map(|policy| policy.id).collect()
 }
 
-fn documents_of_role(role: &Role) -> Vec<[u8; 32]> {
-    let mut documents = documents(&role.permissions);
+fn role_policy_ids(role: &Role) -> Vec<[u8; 32]> {
+    let mut documents = inline_policy_ids(&role.permissions);
     documents.push(role.trust_policy.id);
     documents
 }
 
-fn versions(policy: &ManagedPolicy) -> Vec<[u8; 32]> {
+fn version_policy_ids(policy: &ManagedPolicy) -> Vec<[u8; 32]> {
     policy.versions.iter().map(|version| version.policy.id).collect()
 }

@@ -88,9 +88,9 @@ impl<'v> Transition<'v> {
     /// Records the current time as the start of key usage tracking, unless tracking has started.
     pub(crate) fn start_usage_tracking(&mut self) {
         let Some(cluster) = self.view.cluster.as_deref() else { return };
-        if cluster.uses_known_since.is_none() {
-            let uses_known_since = Some(self.view.clock);
-            self.put_cluster(Cluster { uses_known_since, ..cluster.clone() });
+        if cluster.usage_tracked_since.is_none() {
+            let usage_tracked_since = Some(self.view.clock);
+            self.put_cluster(Cluster { usage_tracked_since, ..cluster.clone() });
         }
     }
 
@@ -149,7 +149,7 @@ impl<'v> Transition<'v> {
     pub(crate) fn put_key(&mut self, mut key: Key) {
         let old = self.view.keys.get(&key.id).cloned();
         if let Some(old) = &old {
-            self.note_shared_change(old, &mut key);
+            self.propagate_shared_change(old, &mut key);
         }
         self.put(rows::key(&key.id), old.as_deref().map(records::key), records::key(&key));
         match old {
@@ -167,7 +167,7 @@ impl<'v> Transition<'v> {
                 if let Some(stored) = &key.stored {
                     self.view.key_stores.keys.insert_mut(stored.entry());
                 }
-                self.count_key(&key, true);
+                self.adjust_key_count(&key, true);
                 self.index_key(&key);
             }
         }
@@ -180,14 +180,14 @@ impl<'v> Transition<'v> {
             |key: &Key| (key.policy.id, key.deletion, key.rotation_due(), key.next_expiry());
         if indexed(old) != indexed(new) {
             // Count the new policy first, so that a policy that both versions use is not deleted.
-            self.count_policy(&new.policy.id, true);
+            self.adjust_policy_refcount(&new.policy.id, true);
             self.unindex_key(old);
             self.index_dates(new);
         }
     }
 
     fn index_key(&mut self, key: &Key) {
-        self.count_policy(&key.policy.id, true);
+        self.adjust_policy_refcount(&key.policy.id, true);
         self.index_dates(key);
     }
 
@@ -219,7 +219,7 @@ impl<'v> Transition<'v> {
         }
         self.unindex_key(key);
         if self.view.keys_by_account.remove_mut(&(key.account, key.id)) {
-            self.count_key(key, false);
+            self.adjust_key_count(key, false);
         }
         if let Some(stored) = &key.stored {
             self.view.key_stores.keys.remove_mut(&stored.entry());
@@ -233,55 +233,55 @@ impl<'v> Transition<'v> {
     }
 
     /// Updates the account's key count. AWS managed keys do not count towards the quota.
-    fn count_key(&mut self, key: &Key, add: bool) {
+    fn adjust_key_count(&mut self, key: &Key, add: bool) {
         if key.manager == KeyManager::Customer {
-            count(&mut self.view.key_counts, key.account, add);
+            adjust_count(&mut self.view.key_counts, key.account, add);
         }
     }
 
     /// Records that every node must erase key material of this key.
     fn record_lost_material(&mut self, key: &Key) {
         let (index, at) = (self.index(), self.view.clock);
-        self.put_lost(LostMaterial { key: key.id, account: key.account, index, at });
+        self.put_lost_material(LostMaterial { key: key.id, account: key.account, index, at });
     }
 
-    pub(crate) fn put_lost(&mut self, lost: LostMaterial) {
+    pub(crate) fn put_lost_material(&mut self, lost: LostMaterial) {
         let old = self.view.erasures.of(&lost.key).map(|old| old.record().encode_to_vec());
         self.put(rows::lost_material(&lost.key), old, lost.record().encode_to_vec());
         self.view.erasures.put(lost);
     }
 
     /// Removes the record that a key lost key material.
-    pub(crate) fn forget_lost(&mut self, key: &KeyId) {
+    pub(crate) fn remove_lost_material(&mut self, key: &KeyId) {
         let old = self.view.erasures.of(key).map(|old| old.record().encode_to_vec());
         self.delete(rows::lost_material(key), old);
-        self.view.erasures.forget(key);
+        self.view.erasures.remove(key);
     }
 
-    pub(crate) fn put_erased(&mut self, erased: ErasureReport) {
+    pub(crate) fn put_erasure_report(&mut self, erased: ErasureReport) {
         let old = self.view.erasures.stored(erased).map(|old| old.record().encode_to_vec());
         self.put(rows::erased(erased.node, erased.through), old, erased.record().encode_to_vec());
-        self.view.erasures.put_erased(erased);
+        self.view.erasures.put_erasure_report(erased);
     }
 
-    pub(crate) fn forget_erased(&mut self, erased: ErasureReport) {
+    pub(crate) fn remove_erasure_report(&mut self, erased: ErasureReport) {
         let old = self.view.erasures.stored(erased).map(|old| old.record().encode_to_vec());
         self.delete(rows::erased(erased.node, erased.through), old);
-        self.view.erasures.forget_erased(erased);
+        self.view.erasures.remove_erasure_report(erased);
     }
 
-    pub(crate) fn put_forwarded(&mut self, forwarding: ForwardedCall) {
+    pub(crate) fn put_forwarded_call(&mut self, forwarding: ForwardedCall) {
         let record = forwarding.record().encode_to_vec();
         let old = self.view.forwarded.contains(&forwarding).then(|| record.clone());
         self.put(rows::forwarded(forwarding.signed, &forwarding.digest), old, record);
         self.view.forwarded.put(forwarding);
     }
 
-    pub(crate) fn forget_forwarded(&mut self, forwarding: ForwardedCall) {
+    pub(crate) fn remove_forwarded_call(&mut self, forwarding: ForwardedCall) {
         let record = || forwarding.record().encode_to_vec();
         let old = self.view.forwarded.contains(&forwarding).then(record);
         self.delete(rows::forwarded(forwarding.signed, &forwarding.digest), old);
-        self.view.forwarded.forget(forwarding);
+        self.view.forwarded.remove(forwarding);
     }
 
     pub(crate) fn put_key_store(&mut self, store: KeyStore) {
@@ -296,7 +296,7 @@ impl<'v> Transition<'v> {
         self.view.key_stores.by_id.remove_mut(id);
     }
 
-    pub(crate) fn put_use(&mut self, key_use: KeyUse) {
+    pub(crate) fn put_key_use(&mut self, key_use: KeyUse) {
         let old = self.view.uses.get(&key_use.key).map(|old| old.record().encode_to_vec());
         self.put(rows::key_use(&key_use.key), old, key_use.record().encode_to_vec());
         self.view.uses.insert_mut(key_use.key, key_use);
@@ -309,7 +309,7 @@ impl<'v> Transition<'v> {
     }
 
     /// Removes the last use of a deleted access key or role.
-    pub(crate) fn forget_identity(&mut self, id: &str) {
+    pub(crate) fn remove_identity_use(&mut self, id: &str) {
         if let Some(old) = self.view.identity_uses.get(id) {
             self.delete(rows::identity_use(id), Some(old.record().encode_to_vec()));
             self.view.identity_uses.remove_mut(id);
@@ -317,7 +317,7 @@ impl<'v> Transition<'v> {
     }
 
     fn unindex_key(&mut self, key: &Key) {
-        self.count_policy(&key.policy.id, false);
+        self.adjust_policy_refcount(&key.policy.id, false);
         if let Some(deletion) = key.deletion {
             self.view.deletions.remove_mut(&(deletion, key.id));
         }
@@ -330,7 +330,7 @@ impl<'v> Transition<'v> {
     }
 
     /// Increments or decrements a policy's reference count, and deletes the policy at zero.
-    pub(crate) fn count_policy(&mut self, id: &[u8; 32], add: bool) {
+    pub(crate) fn adjust_policy_refcount(&mut self, id: &[u8; 32], add: bool) {
         let Some(shared) = self.view.policies.get(id).cloned() else { return };
         let uses = if add { shared.uses + 1 } else { shared.uses.saturating_sub(1) };
         if uses == 0 {
@@ -368,7 +368,7 @@ impl<'v> Transition<'v> {
         self.put(rows::grant(&grant.key, &grant.id), old, records::grant(&grant));
         let (key, id) = (grant.key, grant.id);
         if !self.view.grants_by_key.contains(&(key, id)) {
-            count(&mut self.view.grant_counts, key, true);
+            adjust_count(&mut self.view.grant_counts, key, true);
         }
         self.view.grants_by_key.insert_mut((key, id));
         self.view.grants_by_grantee.insert_mut((key, grant.grantee.key(), id));
@@ -381,7 +381,7 @@ impl<'v> Transition<'v> {
     pub(crate) fn remove_grant(&mut self, grant: &Grant) {
         let (key, id) = (grant.key, grant.id);
         if self.view.grants_by_key.remove_mut(&(key, id)) {
-            count(&mut self.view.grant_counts, key, false);
+            adjust_count(&mut self.view.grant_counts, key, false);
         }
         self.view.grants_by_grantee.remove_mut(&(key, grant.grantee.key(), id));
         if let Some(retiring) = &grant.retiring {
@@ -440,7 +440,7 @@ impl<'v> Transition<'v> {
 }
 
 /// Increments or decrements a count, and removes the entry at zero.
-fn count<K: Hash + Eq + Copy>(counts: &mut HashTrieMapSync<K, usize>, of: K, add: bool) {
+fn adjust_count<K: Hash + Eq + Copy>(counts: &mut HashTrieMapSync<K, usize>, of: K, add: bool) {
     let before = counts.get(&of).copied().unwrap_or_default();
     match if add { before + 1 } else { before.saturating_sub(1) } {
         0 => {

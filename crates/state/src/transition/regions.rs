@@ -105,8 +105,8 @@ impl Transition<'_> {
     /// Gives a primary a new revision and notifies its replicas if its shared properties have
     /// changed. Every key update passes through here. Skips a primary without replicas, and a key
     /// whose revision the caller has already changed.
-    pub(crate) fn note_shared_change(&mut self, old: &Key, new: &mut Key) {
-        self.note_imported(old, new);
+    pub(crate) fn propagate_shared_change(&mut self, old: &Key, new: &mut Key) {
+        self.report_pending_import(old, new);
         let has_replicas =
             |key: &Key| key.as_primary().is_some_and(|primary| !primary.replicas.is_empty());
         let revision = |key: &Key| key.multi_region.as_deref().map(|relatives| relatives.revision);
@@ -121,7 +121,7 @@ impl Transition<'_> {
 
     /// Reports a replica's pending imported key material to the primary, if that key material or
     /// the primary has changed.
-    fn note_imported(&mut self, old: &Key, new: &Key) {
+    fn report_pending_import(&mut self, old: &Key, new: &Key) {
         let Some(replica) = new.as_replica() else { return };
         let primary = old.multi_region.as_deref().map(|relatives| &relatives.primary);
         let (before, now) = (old.pending_import(), new.pending_import());

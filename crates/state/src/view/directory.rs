@@ -61,33 +61,33 @@ impl Directory {
     /// Adds a user's groups, attached policies and boundary to the indices, or removes them.
     pub(crate) fn index_user(&mut self, user: &User, add: bool) {
         for group in &user.groups {
-            set(&mut self.members, (*group, user.id), add);
+            insert_or_remove(&mut self.members, (*group, user.id), add);
         }
         for policy in &user.permissions.attached {
-            set(&mut self.uses, (*policy, PolicyUse::User(user.id)), add);
+            insert_or_remove(&mut self.uses, (*policy, PolicyUse::User(user.id)), add);
         }
         if let Some(policy) = user.boundary {
-            set(&mut self.uses, (policy, PolicyUse::Boundary(user.id)), add);
+            insert_or_remove(&mut self.uses, (policy, PolicyUse::Boundary(user.id)), add);
         }
     }
 
     pub(crate) fn index_role(&mut self, role: &Role, add: bool) {
         for policy in &role.permissions.attached {
-            set(&mut self.uses, (*policy, PolicyUse::Role(role.id)), add);
+            insert_or_remove(&mut self.uses, (*policy, PolicyUse::Role(role.id)), add);
         }
         if let Some(policy) = role.boundary {
-            set(&mut self.uses, (policy, PolicyUse::RoleBoundary(role.id)), add);
+            insert_or_remove(&mut self.uses, (policy, PolicyUse::RoleBoundary(role.id)), add);
         }
     }
 
     pub(crate) fn index_group(&mut self, group: &Group, add: bool) {
         for policy in &group.permissions.attached {
-            set(&mut self.uses, (*policy, PolicyUse::Group(group.id)), add);
+            insert_or_remove(&mut self.uses, (*policy, PolicyUse::Group(group.id)), add);
         }
     }
 }
 
-fn set<T: Ord>(index: &mut RedBlackTreeSetSync<T>, entry: T, add: bool) {
+fn insert_or_remove<T: Ord>(index: &mut RedBlackTreeSetSync<T>, entry: T, add: bool) {
     if add {
         index.insert_mut(entry);
     } else {
@@ -119,7 +119,7 @@ macro_rules! entity {
             }
 
             fn folded_name(&self) -> Arc<str> {
-                self.name.folded()
+                self.name.case_folded()
             }
         }
     };
@@ -146,7 +146,7 @@ impl Entity for OidcProvider {
     }
 
     fn folded_name(&self) -> Arc<str> {
-        self.issuer.shared()
+        self.issuer.to_arc()
     }
 }
 
@@ -211,7 +211,7 @@ impl<E: Entity> Table<E> {
                 let name = (old.account(), old.folded_name());
                 self.by_name.remove_mut(&name);
             }
-            None => self.recount(entity.account(), true),
+            None => self.adjust_count(entity.account(), true),
         }
         self.by_name.insert_mut((entity.account(), entity.folded_name()), entity.clone());
         self.by_id.insert_mut(entity.id(), entity);
@@ -220,11 +220,11 @@ impl<E: Entity> Table<E> {
     pub(crate) fn remove(&mut self, entity: &E) {
         self.by_name.remove_mut(&(entity.account(), entity.folded_name()));
         if self.by_id.remove_mut(&entity.id()) {
-            self.recount(entity.account(), false);
+            self.adjust_count(entity.account(), false);
         }
     }
 
-    fn recount(&mut self, account: AccountId, add: bool) {
+    fn adjust_count(&mut self, account: AccountId, add: bool) {
         let count = self.count(account);
         let count = if add { count + 1 } else { count.saturating_sub(1) };
         if count == 0 {

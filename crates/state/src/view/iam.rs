@@ -31,7 +31,7 @@ impl View {
 
     /// Returns the account's user with this name, ignoring case.
     pub fn user_named(&self, account: AccountId, name: &UserName) -> Option<&Arc<User>> {
-        self.directory.users.named(account, name.folded())
+        self.directory.users.named(account, name.case_folded())
     }
 
     /// Returns an account's users whose names come after `after`, ordered by name, ignoring case.
@@ -40,7 +40,7 @@ impl View {
         account: AccountId,
         after: Option<&UserName>,
     ) -> impl Iterator<Item = &Arc<User>> {
-        self.directory.users.of(account, after.map(UserName::folded))
+        self.directory.users.of(account, after.map(UserName::case_folded))
     }
 
     /// Returns the role with this unique id.
@@ -50,7 +50,7 @@ impl View {
 
     /// Returns the account's role with this name, ignoring case.
     pub fn role_named(&self, account: AccountId, name: &RoleName) -> Option<&Arc<Role>> {
-        self.directory.roles.named(account, name.folded())
+        self.directory.roles.named(account, name.case_folded())
     }
 
     /// Returns an account's roles, ordered and paged like [`View::users_of`].
@@ -59,7 +59,7 @@ impl View {
         account: AccountId,
         after: Option<&RoleName>,
     ) -> impl Iterator<Item = &Arc<Role>> {
-        self.directory.roles.of(account, after.map(RoleName::folded))
+        self.directory.roles.of(account, after.map(RoleName::case_folded))
     }
 
     /// Returns the group with this unique id.
@@ -69,7 +69,7 @@ impl View {
 
     /// Returns the account's group with this name, ignoring case.
     pub fn group_named(&self, account: AccountId, name: &GroupName) -> Option<&Arc<Group>> {
-        self.directory.groups.named(account, name.folded())
+        self.directory.groups.named(account, name.case_folded())
     }
 
     /// Returns an account's groups, ordered and paged like [`View::users_of`].
@@ -78,7 +78,7 @@ impl View {
         account: AccountId,
         after: Option<&GroupName>,
     ) -> impl Iterator<Item = &Arc<Group>> {
-        self.directory.groups.of(account, after.map(GroupName::folded))
+        self.directory.groups.of(account, after.map(GroupName::case_folded))
     }
 
     /// Returns the managed policy with this unique id.
@@ -95,11 +95,11 @@ impl View {
         if account == AccountId::AWS {
             return aws_policies::named(name);
         }
-        self.directory.policies.named(account, name.folded())
+        self.directory.policies.named(account, name.case_folded())
     }
 
     /// Returns the managed policy with this ARN. The path must match too.
-    pub fn managed_policy_at(&self, arn: &IamArn) -> Option<&Arc<ManagedPolicy>> {
+    pub fn managed_policy_by_arn(&self, arn: &IamArn) -> Option<&Arc<ManagedPolicy>> {
         let IamResource::Policy(name) = &arn.resource else { return None };
         self.managed_policy_named(arn.account, name).filter(|policy| policy.path == arn.path)
     }
@@ -110,7 +110,7 @@ impl View {
         account: AccountId,
         after: Option<&PolicyName>,
     ) -> impl Iterator<Item = &Arc<ManagedPolicy>> {
-        self.directory.policies.of(account, after.map(PolicyName::folded))
+        self.directory.policies.of(account, after.map(PolicyName::case_folded))
     }
 
     /// Returns the AWS managed policies, which every account can use, ordered by name.
@@ -129,11 +129,11 @@ impl View {
         account: AccountId,
         issuer: &Issuer,
     ) -> Option<&Arc<OidcProvider>> {
-        self.directory.oidc_providers.named(account, issuer.shared())
+        self.directory.oidc_providers.named(account, issuer.to_arc())
     }
 
     /// Returns the OIDC provider with this ARN.
-    pub fn oidc_provider_at(&self, arn: &OidcProviderArn) -> Option<&Arc<OidcProvider>> {
+    pub fn oidc_provider_by_arn(&self, arn: &OidcProviderArn) -> Option<&Arc<OidcProvider>> {
         self.oidc_provider_of(arn.account, &arn.issuer)
     }
 
@@ -155,19 +155,19 @@ impl View {
         let group = *group;
         self.directory
             .members
-            .range((Bound::Included((group, UserId::LEAST)), Bound::Unbounded))
+            .range((Bound::Included((group, UserId::MIN)), Bound::Unbounded))
             .take_while(move |(of, _)| *of == group)
             .filter_map(|(_, user)| self.directory.users.get(*user))
     }
 
     /// Returns the uses of a managed policy in one account: users, groups, user boundaries, roles
     /// and role boundaries, each ordered by unique id.
-    pub fn entities_in(
+    pub fn policy_uses_in_account(
         &self,
         account: AccountId,
         policy: &PolicyId,
     ) -> impl Iterator<Item = PolicyUse> {
-        self.entities_of(policy).filter(move |entity| self.account_of(*entity) == Some(account))
+        self.policy_uses(policy).filter(move |entity| self.account_of(*entity) == Some(account))
     }
 
     fn account_of(&self, entity: PolicyUse) -> Option<AccountId> {
@@ -178,12 +178,12 @@ impl View {
         }
     }
 
-    /// Returns the uses of a managed policy in all accounts, ordered like [`View::entities_in`].
-    pub fn entities_of(&self, policy: &PolicyId) -> impl Iterator<Item = PolicyUse> {
+    /// Returns the uses of a managed policy in all accounts, ordered like [`View::policy_uses_in_account`].
+    pub fn policy_uses(&self, policy: &PolicyId) -> impl Iterator<Item = PolicyUse> {
         let policy = *policy;
         self.directory
             .uses
-            .range((Bound::Included((policy, PolicyUse::User(UserId::LEAST))), Bound::Unbounded))
+            .range((Bound::Included((policy, PolicyUse::User(UserId::MIN))), Bound::Unbounded))
             .take_while(move |(of, _)| *of == policy)
             .map(|(_, entity)| *entity)
     }
@@ -195,7 +195,7 @@ impl View {
         user: Option<&UserId>,
     ) -> impl Iterator<Item = &Arc<Credential>> {
         let owner = (account, user.copied());
-        let start = (owner.0, owner.1, keystead_types::AccessKeyId::least());
+        let start = (owner.0, owner.1, keystead_types::AccessKeyId::min_value());
         self.directory
             .access_keys
             .range((Bound::Included(start), Bound::Unbounded))

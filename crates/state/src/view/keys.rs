@@ -58,8 +58,8 @@ impl View {
     }
 
     /// Returns when nodes started to report key usage, if they have.
-    pub fn uses_known_since(&self) -> Option<UnixMillis> {
-        self.cluster.as_ref()?.uses_known_since
+    pub fn usage_tracked_since(&self) -> Option<UnixMillis> {
+        self.cluster.as_ref()?.usage_tracked_since
     }
 
     /// Returns which keys lost key material, and which nodes have erased it.
@@ -118,7 +118,7 @@ impl View {
     ) -> impl Iterator<Item = &Alias> {
         let start = match after {
             Some(name) => Bound::Excluded((account, name.clone())),
-            None => Bound::Included((account, AliasName::least())),
+            None => Bound::Included((account, AliasName::min_value())),
         };
         self.aliases
             .range((start, Bound::Unbounded))
@@ -129,7 +129,7 @@ impl View {
     /// Returns the names of a key's aliases, sorted.
     pub fn aliases_to(&self, key: KeyId) -> impl Iterator<Item = &AliasName> {
         self.aliases_by_key
-            .range((Bound::Included((key, AliasName::least())), Bound::Unbounded))
+            .range((Bound::Included((key, AliasName::min_value())), Bound::Unbounded))
             .take_while(move |(target, _)| *target == key)
             .map(|(_, name)| name)
     }
@@ -198,7 +198,7 @@ impl View {
     }
 
     /// Returns the keys with key material that has expired by `clock`, earliest first.
-    pub fn keys_expired(&self, clock: UnixMillis) -> impl Iterator<Item = KeyId> {
+    pub fn keys_with_expired_material(&self, clock: UnixMillis) -> impl Iterator<Item = KeyId> {
         self.expiries.iter().take_while(move |(due, _)| *due <= clock).map(|(_, id)| *id)
     }
 

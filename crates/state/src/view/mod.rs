@@ -83,7 +83,7 @@ pub(crate) struct SharedPolicy {
 
 /// The branching factor of the `requests` trie, the largest map, whose keys are random. An insert
 /// copies every node on its path, so narrow nodes are cheaper despite the longer path.
-const REQUEST_BRANCHES: u8 = 8;
+const REQUEST_TRIE_DEGREE: u8 = 8;
 
 impl Default for View {
     fn default() -> Self {
@@ -117,7 +117,7 @@ impl Default for View {
             grant_counts: HashTrieMapSync::default(),
             grants_by_grantee: RedBlackTreeSetSync::default(),
             grants_by_retiring: RedBlackTreeSetSync::default(),
-            requests: HashTrieMapSync::new_sync_with_degree(REQUEST_BRANCHES),
+            requests: HashTrieMapSync::new_sync_with_degree(REQUEST_TRIE_DEGREE),
             request_chunks: RedBlackTreeMapSync::default(),
         }
     }
@@ -191,7 +191,7 @@ impl View {
     }
 
     /// Returns the node that used a join token; `None` if the token is unused or expired long ago.
-    pub fn joined_by(&self, token: &[u8]) -> Option<NodeId> {
+    pub fn node_for_join_token(&self, token: &[u8]) -> Option<NodeId> {
         let used = &self.cluster.as_ref()?.used_join_tokens;
         used.iter().find(|used| used.id == token).map(|used| NodeId(used.node_id))
     }

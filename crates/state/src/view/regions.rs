@@ -104,7 +104,7 @@ impl View {
 
     /// Returns whether this Region was rolled back and awaits a full sync from any peer. Until
     /// then, its keys may have related keys that it does not know.
-    pub fn may_have_lost_relatives(&self) -> bool {
+    pub fn awaits_full_sync(&self) -> bool {
         self.regions.streams.values().any(RegionStream::is_behind)
     }
 

@@ -5,11 +5,11 @@ use keystead_state::proto::command::Operation;
 use keystead_state::proto::{self, ImportIntent, Reason};
 use keystead_types::{NodeId, Origin};
 
-const ONE: NodeId = NodeId(1);
-const TWO: NodeId = NodeId(u64::MAX);
+const NODE_A: NodeId = NodeId(1);
+const NODE_B: NodeId = NodeId(u64::MAX);
 const YEAR: u64 = 366 * DAY;
 
-fn erased(node: NodeId, through: u64) -> Operation {
+fn erasure_report(node: NodeId, through: u64) -> Operation {
     Operation::RecordErased(proto::RecordErased { node_id: node.0, through })
 }
 
@@ -22,7 +22,7 @@ fn delete(replica: &mut Replica, key: u8) -> u64 {
     replica.view.applied()
 }
 
-fn lost(replica: &Replica, key: u8) -> Option<u64> {
+fn lost_at_index(replica: &Replica, key: u8) -> Option<u64> {
     replica.view.erasures().of(&key_id(key)).map(|lost| lost.index)
 }
 
@@ -60,12 +60,12 @@ fn lost_material_is_recorded_only_when_the_key_is_deleted() {
         replica.run(describe(key, "still there"));
         replica.run(disable(key));
     }
-    assert_eq!((lost(&replica, 1), replica.view.erasures().latest()), (None, 0));
+    assert_eq!((lost_at_index(&replica, 1), replica.view.erasures().latest()), (None, 0));
     let index = delete(&mut replica, 1);
     let told = *replica.view.erasures().of(&key_id(1)).unwrap();
     assert_eq!((told.index, told.at), (index, replica.view.clock()));
     assert_eq!(told.account, account(ACCOUNTS[0]));
-    assert_eq!(lost(&replica, 3), None);
+    assert_eq!(lost_at_index(&replica, 3), None);
     assert_eq!(replica.view.erasures().latest(), index);
 }
 
@@ -73,12 +73,12 @@ fn lost_material_is_recorded_only_when_the_key_is_deleted() {
 fn imported_material_is_lost_on_deletion_or_expiry_but_not_on_reimport() {
     let mut replica = imported_key();
     replica.run(import(1, ImportIntent::Existing));
-    assert_eq!(lost(&replica, 1), None, "the same material, in another wrap");
+    assert_eq!(lost_at_index(&replica, 1), None, "the same material, in another wrap");
     replica.run(delete_material());
     let first = replica.view.applied();
-    assert_eq!(lost(&replica, 1), Some(first));
+    assert_eq!(lost_at_index(&replica, 1), Some(first));
     replica.run(delete_material());
-    assert_eq!(lost(&replica, 1), Some(first), "there was nothing to lose");
+    assert_eq!(lost_at_index(&replica, 1), Some(first), "there was nothing to lose");
 
     let mut again = import(1, ImportIntent::Existing);
     if let Operation::ImportMaterial(import) = &mut again {
@@ -86,11 +86,11 @@ fn imported_material_is_lost_on_deletion_or_expiry_but_not_on_reimport() {
     }
     let imported = replica.run(again);
     assert!(matches!(imported, proto::outcome::Result::MaterialImported(_)), "{imported:?}");
-    assert_eq!(lost(&replica, 1), Some(first));
+    assert_eq!(lost_at_index(&replica, 1), Some(first));
     replica.wait(DAY);
     let keys = key_ref(1).into_iter().collect();
     replica.run(Operation::ExpireMaterials(proto::ExpireMaterials { keys }));
-    assert_eq!(lost(&replica, 1), Some(replica.view.applied()));
+    assert_eq!(lost_at_index(&replica, 1), Some(replica.view.applied()));
     let all: Vec<_> = replica.view.erasures().after(0).map(|lost| lost.index).collect();
     assert_eq!(all, [replica.view.applied()], "the last time is the one that counts");
 }
@@ -105,20 +105,20 @@ fn erasure_reports_record_log_index_and_time_per_node() {
     let at = |replica: &Replica, node, index| {
         replica.view.erasures().erased_at(node, index).map(|at| at.0)
     };
-    assert_eq!(at(&replica, ONE, first), None);
+    assert_eq!(at(&replica, NODE_A, first), None);
     replica.wait(MINUTE);
     let when = replica.view.clock().0;
-    assert_eq!(replica.run(erased(ONE, first)), done());
+    assert_eq!(replica.run(erasure_report(NODE_A, first)), done());
     replica.wait(MINUTE);
-    assert_eq!(replica.run(erased(ONE, second)), done());
-    assert_eq!(replica.run(erased(ONE, first)), done());
-    assert_eq!(at(&replica, ONE, first), Some(when), "when it told first");
-    assert_eq!(at(&replica, ONE, second), Some(when + MINUTE));
-    assert_eq!(at(&replica, ONE, second + 1), None);
-    assert_eq!((at(&replica, TWO, first), at(&replica, NodeId(0), first)), (None, None));
-    assert_eq!(replica.view.erasures().erased_through(ONE), second);
-    assert_eq!(replica.view.erasures().erased_through(TWO), 0);
-    assert_eq!(replica.run(erased(TWO, second)), done());
+    assert_eq!(replica.run(erasure_report(NODE_A, second)), done());
+    assert_eq!(replica.run(erasure_report(NODE_A, first)), done());
+    assert_eq!(at(&replica, NODE_A, first), Some(when), "when it told first");
+    assert_eq!(at(&replica, NODE_A, second), Some(when + MINUTE));
+    assert_eq!(at(&replica, NODE_A, second + 1), None);
+    assert_eq!((at(&replica, NODE_B, first), at(&replica, NodeId(0), first)), (None, None));
+    assert_eq!(replica.view.erasures().erased_through(NODE_A), second);
+    assert_eq!(replica.view.erasures().erased_through(NODE_B), 0);
+    assert_eq!(replica.run(erasure_report(NODE_B, second)), done());
 
     let (rows, indexes) = (replica.rows(), |replica: &Replica| -> Vec<u64> {
         replica.view.erasures().after(first).map(|lost| lost.index).collect()
@@ -126,7 +126,7 @@ fn erasure_reports_record_log_index_and_time_per_node() {
     assert_eq!(indexes(&replica), [second]);
     replica.reload();
     assert_eq!(replica.rows(), rows);
-    assert_eq!((indexes(&replica), at(&replica, ONE, first)), (vec![second], Some(when)));
+    assert_eq!((indexes(&replica), at(&replica, NODE_A, first)), (vec![second], Some(when)));
 }
 
 #[test]
@@ -134,9 +134,9 @@ fn erasure_report_for_a_future_log_index_is_rejected() {
     let mut replica = Replica::initialised();
     let beyond = replica.view.applied() + 2;
     let before = replica.rows();
-    assert_eq!(replica.run(erased(ONE, beyond)), rejected(Reason::Malformed));
+    assert_eq!(replica.run(erasure_report(NODE_A, beyond)), rejected(Reason::Malformed));
     assert_eq!(replica.rows(), before);
-    assert_eq!(replica.view.erasures().erased_through(ONE), 0);
+    assert_eq!(replica.view.erasures().erased_through(NODE_A), 0);
 }
 
 #[test]
@@ -146,17 +146,17 @@ fn lost_material_records_and_reports_are_pruned_after_a_year() {
         replica.run(create_key(key));
     }
     let first = delete(&mut replica, 1);
-    replica.run(erased(ONE, first));
-    replica.run(erased(TWO, first));
+    replica.run(erasure_report(NODE_A, first));
+    replica.run(erasure_report(NODE_B, first));
     let second = delete(&mut replica, 2);
     replica.wait(YEAR - 7 * DAY);
     let third = delete(&mut replica, 3);
-    assert_eq!(lost(&replica, 1), Some(first), "until a node tells something");
-    replica.run(erased(ONE, third));
-    assert_eq!((lost(&replica, 1), lost(&replica, 2)), (None, None));
-    assert_eq!(lost(&replica, 3), Some(third));
-    assert_eq!(replica.view.erasures().erased_through(TWO), 0, "of no use any more");
-    assert_eq!(replica.view.erasures().erased_through(ONE), third);
+    assert_eq!(lost_at_index(&replica, 1), Some(first), "until a node tells something");
+    replica.run(erasure_report(NODE_A, third));
+    assert_eq!((lost_at_index(&replica, 1), lost_at_index(&replica, 2)), (None, None));
+    assert_eq!(lost_at_index(&replica, 3), Some(third));
+    assert_eq!(replica.view.erasures().erased_through(NODE_B), 0, "of no use any more");
+    assert_eq!(replica.view.erasures().erased_through(NODE_A), third);
     assert!(second < third);
     let rows = replica.rows();
     assert_eq!(rows.keys().filter(|key| [0x25, 0x26].contains(&key[0])).count(), 2);

@@ -7,7 +7,7 @@ use keystead_state::proto::{self, Reason};
 use keystead_state::{limits, policy_size};
 
 /// Sets the name and id of a create operation, for more ids than [`user_id`] can produce.
-fn numbered(operation: Operation, number: usize, name: &str) -> Operation {
+fn with_id_and_name(operation: Operation, number: usize, name: &str) -> Operation {
     let (id, name) = (format!("{number:017}"), name.to_owned());
     match operation {
         Operation::CreateUser(op) => {
@@ -29,18 +29,18 @@ fn numbered(operation: Operation, number: usize, name: &str) -> Operation {
 }
 
 /// Creates entities up to the limit, and checks that one more is accepted only after a deletion.
-fn fill(prototype: &Operation, limit: usize, reason: Reason, delete: &Operation) {
+fn check_entity_limit(prototype: &Operation, limit: usize, reason: Reason, delete: &Operation) {
     let mut replica = Replica::initialised();
     let one_more = |replica: &mut Replica, number: usize| {
         let name = format!("name{number}");
-        replica.run(numbered(prototype.clone(), number, &name))
+        replica.run(with_id_and_name(prototype.clone(), number, &name))
     };
     for number in 0..limit {
         assert_eq!(one_more(&mut replica, number), done(), "{number}");
     }
     assert_eq!(one_more(&mut replica, limit), rejected(reason));
     // The limit applies to each account separately.
-    let elsewhere = match numbered(prototype.clone(), limit, "elsewhere") {
+    let elsewhere = match with_id_and_name(prototype.clone(), limit, "elsewhere") {
         Operation::CreateUser(op) => {
             Operation::CreateUser(proto::CreateUser { account: ACCOUNTS[1], ..op })
         }
@@ -67,13 +67,13 @@ fn fill(prototype: &Operation, limit: usize, reason: Reason, delete: &Operation)
 #[test]
 fn entity_limits_are_enforced_per_account() {
     let user = user("NAME7");
-    fill(&create_user(0, ""), 5_000, Reason::UserLimit, &delete_entity(user));
+    check_entity_limit(&create_user(0, ""), 5_000, Reason::UserLimit, &delete_entity(user));
     let group = group("name7");
-    fill(&create_group(0, ""), 300, Reason::GroupLimit, &delete_entity(group));
+    check_entity_limit(&create_group(0, ""), 300, Reason::GroupLimit, &delete_entity(group));
     let role = role("name7");
-    fill(&create_role(0, ""), 1_000, Reason::RoleLimit, &delete_entity(role));
+    check_entity_limit(&create_role(0, ""), 1_000, Reason::RoleLimit, &delete_entity(role));
     let policy = delete_entity(managed("name7"));
-    fill(&create_policy(0, "", "{}"), 1_500, Reason::ManagedPolicyLimit, &policy);
+    check_entity_limit(&create_policy(0, "", "{}"), 1_500, Reason::ManagedPolicyLimit, &policy);
 }
 
 #[test]

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use crate::common::iam::model::{
     Model, ModelGroup, ModelPermissions, ModelPolicy, ModelRole, ModelUser, time_at,
 };
-use crate::common::iam::{self, Author, GROUPS, KEYS, NUMBERS, POLICIES, ROLES, USERS};
+use crate::common::iam::{
+    self, ACCESS_KEY_IDS, Author, ENTITY_COUNT, GROUPS, POLICIES, ROLES, USERS,
+};
 use crate::common::*;
 use keystead_state::proto::command::Operation;
 use keystead_state::{Command, Group, ManagedPolicy, Permissions, PolicyUse, Role, User, View};
@@ -88,7 +90,7 @@ fn check(view: &View, model: &Model) {
         check_access_keys(view, model, account_number, None);
         let there = view.account(account(account_number)).unwrap();
         assert_eq!(there.suspended, model.suspended.contains(&account_number));
-        assert_eq!(there.rights_removed_at, model.lost_at(&account_number.to_string()));
+        assert_eq!(there.rights_removed_at, model.rights_removed_at(&account_number.to_string()));
         let valid_after = model.valid_after.get(&account_number.to_string()).copied();
         assert_eq!(there.sessions_valid_after.0, valid_after.unwrap_or_default());
     }
@@ -99,12 +101,12 @@ fn check(view: &View, model: &Model) {
 }
 
 fn check_entities(view: &View, model: &Model) {
-    for number in 0..NUMBERS {
+    for number in 0..ENTITY_COUNT {
         let user = view.user(&iam::user_id(number).parse().unwrap());
         let known = model.users.get(&iam::user_id(number));
         assert_eq!(user.map(|user| model_user(user)).as_ref(), known);
         if let Some(user) = user {
-            assert_eq!(user.rights_removed_at, model.lost_at(&user.id.to_string()));
+            assert_eq!(user.rights_removed_at, model.rights_removed_at(&user.id.to_string()));
             let valid_after = model.valid_after.get(&user.id.to_string()).copied();
             assert_eq!(user.sessions_valid_after.0, valid_after.unwrap_or_default());
         }
@@ -112,7 +114,7 @@ fn check_entities(view: &View, model: &Model) {
         let known = model.groups.get(&iam::group_id(number));
         assert_eq!(group.map(|group| model_group(group)).as_ref(), known);
         if let Some(group) = group {
-            assert_eq!(group.rights_removed_at, model.lost_at(&group.id.to_string()));
+            assert_eq!(group.rights_removed_at, model.rights_removed_at(&group.id.to_string()));
             let members = view.members_of(&group.id).map(|user| user.id.to_string());
             let expected =
                 model.users.values().filter(|u| u.groups.contains(&group.id.to_string()));
@@ -128,7 +130,7 @@ fn check_role(view: &View, model: &Model, number: u8) {
     let known = model.roles.get(&iam::role_id(number));
     assert_eq!(role.map(|role| model_role(role)).as_ref(), known);
     let (Some(role), Some(known)) = (role, known) else { return };
-    assert_eq!(role.rights_removed_at, model.lost_at(&known.id));
+    assert_eq!(role.rights_removed_at, model.rights_removed_at(&known.id));
     let valid_after = model.valid_after.get(&known.id).copied().unwrap_or_default();
     assert_eq!(role.sessions_valid_after.0, valid_after);
     let named = |policy: keystead_state::NamedPolicy| (policy.name, policy.policy.text.clone());
@@ -136,9 +138,11 @@ fn check_role(view: &View, model: &Model, number: u8) {
     let inline = known.permissions.inline.iter();
     let mut expected: Vec<_> =
         inline.map(|(name, text)| (format!("role/{}/{name}", known.name), text.clone())).collect();
-    expected.extend(known.permissions.attached.iter().map(|id| model.policies[id].in_force()));
+    expected.extend(
+        known.permissions.attached.iter().map(|id| model.policies[id].arn_and_default_document()),
+    );
     assert_eq!(own.identity.into_iter().map(named).collect::<Vec<_>>(), expected);
-    let boundary = known.boundary.as_ref().map(|id| model.policies[id].in_force());
+    let boundary = known.boundary.as_ref().map(|id| model.policies[id].arn_and_default_document());
     assert_eq!(own.boundary.map(named), boundary);
     assert_eq!(view.principal_arn(&known.id), Some(role.arn()));
     assert_eq!(view.unique_id(&role.arn()), Some(known.id.clone()));
@@ -149,12 +153,12 @@ fn check_policy(view: &View, model: &Model, number: u8) {
     let known = model.policies.get(&iam::policy_id(number));
     assert_eq!(policy.map(|policy| model_policy(policy)).as_ref(), known);
     let Some(policy) = policy else { return };
-    assert_eq!(policy.rights_removed_at, model.lost_at(&policy.id.to_string()));
-    assert_eq!(view.managed_policy_at(&policy.arn()), Some(policy));
+    assert_eq!(policy.rights_removed_at, model.rights_removed_at(&policy.id.to_string()));
+    assert_eq!(view.managed_policy_by_arn(&policy.arn()), Some(policy));
     let elsewhere =
         keystead_types::IamArn { path: "/else/where/".parse().unwrap(), ..policy.arn() };
-    assert_eq!(view.managed_policy_at(&elsewhere), None);
-    let uses = view.entities_of(&policy.id).map(|entity| match entity {
+    assert_eq!(view.managed_policy_by_arn(&elsewhere), None);
+    let uses = view.policy_uses(&policy.id).map(|entity| match entity {
         PolicyUse::User(id) => format!("1 {id}"),
         PolicyUse::Group(id) => format!("2 {id}"),
         PolicyUse::Boundary(id) => format!("3 {id}"),
@@ -214,7 +218,7 @@ fn check_user(view: &View, model: &Model, user: &ModelUser) {
     let named = |policy: keystead_state::NamedPolicy| (policy.name, policy.policy.text.clone());
     let policies: Vec<_> = view.identity_policies(there).into_iter().map(named).collect();
     assert_eq!(policies, model.identity_policies(user));
-    let boundary = user.boundary.as_ref().map(|id| model.policies[id].in_force());
+    let boundary = user.boundary.as_ref().map(|id| model.policies[id].arn_and_default_document());
     assert_eq!(view.boundary_of(there).map(named), boundary);
 }
 
@@ -289,7 +293,7 @@ fn random_commands_reach_every_outcome() {
         .map(|reason| format!("{:?}", rejected(reason)))
         .chain(["Stale(Stale)".to_owned()])
         .collect();
-    assert!(KEYS.len() > 4 && missing.len() > 10);
+    assert!(ACCESS_KEY_IDS.len() > 4 && missing.len() > 10);
 
     let mut runner = TestRunner::deterministic();
     for round in 0..400 {

@@ -56,7 +56,7 @@ const BOB: Author = Author::User(OWNER, 1, Some("AKIA1"));
 const CAROL: Author = Author::User(OWNER, 2, None);
 const ROOT: Author = Author::Key(OWNER, ACCESS_KEYS[0]);
 const OTHER_ROOT_KEY: Author = Author::Key(OWNER, "AKIA2");
-const STRANGER: Author = Author::Key(ACCOUNTS[1], ACCESS_KEYS[1]);
+const OTHER_ACCOUNT_ROOT: Author = Author::Key(ACCOUNTS[1], ACCESS_KEYS[1]);
 
 /// Returns the outcome of an author's command authorised at a log index, without changing `view`.
 fn outcome_for(view: &View, author: &Author, authorised_at: u64) -> OutcomeResult {
@@ -65,7 +65,7 @@ fn outcome_for(view: &View, author: &Author, authorised_at: u64) -> OutcomeResul
 }
 
 /// Applies a change, and checks that exactly these authors have to be authorised again.
-fn check_loss(what: &str, change: Operation, losers: &[&Author]) {
+fn check_stale_authors(what: &str, change: Operation, losers: &[&Author]) {
     let mut replica = two_teams();
     let before = replica.view.applied();
     let system = Author::System.sends(before, change);
@@ -76,7 +76,7 @@ fn check_loss(what: &str, change: Operation, losers: &[&Author]) {
             | OutcomeResult::AccessKeyCreated(_)
     ));
     let everybody =
-        [&ALICE, &ALICE_BY_CERTIFICATE, &BOB, &CAROL, &ROOT, &OTHER_ROOT_KEY, &STRANGER];
+        [&ALICE, &ALICE_BY_CERTIFICATE, &BOB, &CAROL, &ROOT, &OTHER_ROOT_KEY, &OTHER_ACCOUNT_ROOT];
     for author in everybody {
         let loses = losers.iter().any(|loser| format!("{loser:?}") == format!("{author:?}"));
         let expected = if loses { stale() } else { done() };
@@ -92,7 +92,7 @@ fn check_loss(what: &str, change: Operation, losers: &[&Author]) {
 
 #[test]
 fn no_command_is_stale_if_nothing_changed() {
-    check_loss("nothing", tick(), &[]);
+    check_stale_authors("nothing", tick(), &[]);
 }
 
 #[test]
@@ -126,28 +126,32 @@ fn permission_changes_make_a_users_commands_stale() {
         ("its group was renamed", update_entity(group("devs"), Some("leads"), None)),
     ];
     for (what, change) in losses {
-        check_loss(what, change, &alice);
+        check_stale_authors(what, change, &alice);
     }
 }
 
 #[test]
 fn inactive_or_deleted_access_key_makes_only_its_own_commands_stale() {
-    check_loss("switched off", update_access_key("alice", "AKIA0", false), &[&ALICE]);
-    check_loss("deleted", delete_access_key("alice", "AKIA0"), &[&ALICE]);
-    check_loss("root's switched off", update_access_key("", "AKIA2", false), &[&OTHER_ROOT_KEY]);
-    check_loss("root's deleted", delete_access_key("", "AKIA2"), &[&OTHER_ROOT_KEY]);
+    check_stale_authors("switched off", update_access_key("alice", "AKIA0", false), &[&ALICE]);
+    check_stale_authors("deleted", delete_access_key("alice", "AKIA0"), &[&ALICE]);
+    check_stale_authors(
+        "root's switched off",
+        update_access_key("", "AKIA2", false),
+        &[&OTHER_ROOT_KEY],
+    );
+    check_stale_authors("root's deleted", delete_access_key("", "AKIA2"), &[&OTHER_ROOT_KEY]);
 }
 
 #[test]
 fn commands_of_a_deleted_user_are_stale() {
-    check_loss("deleted", delete_entity(user("carol")), &[&CAROL]);
+    check_stale_authors("deleted", delete_entity(user("carol")), &[&CAROL]);
 }
 
 #[test]
 fn suspension_makes_commands_of_all_principals_in_the_account_stale() {
     let all = [&ALICE, &ALICE_BY_CERTIFICATE, &BOB, &CAROL, &ROOT, &OTHER_ROOT_KEY];
-    check_loss("suspended", suspend(OWNER, true), &all);
-    check_loss("another suspended", suspend(ACCOUNTS[1], true), &[&STRANGER]);
+    check_stale_authors("suspended", suspend(OWNER, true), &all);
+    check_stale_authors("another suspended", suspend(ACCOUNTS[1], true), &[&OTHER_ACCOUNT_ROOT]);
 }
 
 #[test]
@@ -170,7 +174,7 @@ fn changes_that_remove_no_permission_make_no_command_stale() {
     ] {
         // Some of these changes modify Carol, which makes her commands stale.
         let losers: &[&Author] = if what.starts_with("another's") { &[&CAROL] } else { &[] };
-        check_loss(what, change, losers);
+        check_stale_authors(what, change, losers);
     }
 }
 
@@ -231,7 +235,7 @@ fn an_inactive_access_key_counts_towards_the_limit() {
 }
 
 /// Returns every operation on the user "alice".
-fn touching_alice() -> Vec<Operation> {
+fn operations_on_alice() -> Vec<Operation> {
     vec![
         update_entity(user("alice"), Some("alicia"), None),
         delete_entity(user("alice")),
@@ -252,7 +256,7 @@ fn touching_alice() -> Vec<Operation> {
 }
 
 /// Every operation on the policy "spare".
-fn touching_spare() -> Vec<Operation> {
+fn operations_on_spare_policy() -> Vec<Operation> {
     vec![
         delete_entity(managed("spare")),
         tag_entity(managed("spare"), &[("a", "b")]),
@@ -271,7 +275,7 @@ fn touching_spare() -> Vec<Operation> {
 }
 
 /// Every operation on the group "devs".
-fn touching_devs() -> Vec<Operation> {
+fn operations_on_devs_group() -> Vec<Operation> {
     vec![
         update_entity(group("devs"), None, Some("/a/")),
         delete_entity(group("devs")),
@@ -288,9 +292,9 @@ fn touching_devs() -> Vec<Operation> {
 #[test]
 fn commands_on_an_entity_are_stale_after_it_changes() {
     let cases = [
-        (update_entity(user("alice"), None, Some("/a/")), touching_alice()),
-        (tag_entity(managed("spare"), &[("a", "c")]), touching_spare()),
-        (update_entity(group("devs"), None, Some("/b/")), touching_devs()),
+        (update_entity(user("alice"), None, Some("/a/")), operations_on_alice()),
+        (tag_entity(managed("spare"), &[("a", "c")]), operations_on_spare_policy()),
+        (update_entity(group("devs"), None, Some("/b/")), operations_on_devs_group()),
     ];
     for (change, touching) in cases {
         for operation in touching {

@@ -33,24 +33,24 @@ fn import(key: u8, number: u8) -> proto::ImportMaterial {
     }
 }
 
-fn new(import: proto::ImportMaterial) -> proto::ImportMaterial {
+fn as_new(import: proto::ImportMaterial) -> proto::ImportMaterial {
     proto::ImportMaterial { intent: ImportIntent::New.into(), ..import }
 }
 
-fn existing(import: proto::ImportMaterial) -> proto::ImportMaterial {
+fn as_existing(import: proto::ImportMaterial) -> proto::ImportMaterial {
     proto::ImportMaterial { intent: ImportIntent::Existing.into(), ..import }
 }
 
-fn until(millis: u64, mut import: proto::ImportMaterial) -> proto::ImportMaterial {
+fn expiring_after(millis: u64, mut import: proto::ImportMaterial) -> proto::ImportMaterial {
     import.material.as_mut().unwrap().expires_ms = Some(START + millis);
     import
 }
 
-fn imported(import: proto::ImportMaterial) -> Operation {
+fn import_operation(import: proto::ImportMaterial) -> Operation {
     Operation::ImportMaterial(import)
 }
 
-fn accepted(number: u8) -> OutcomeResult {
+fn material_imported(number: u8) -> OutcomeResult {
     let material_id = vec![number; 32];
     OutcomeResult::MaterialImported(proto::MaterialImported { material_id })
 }
@@ -71,23 +71,23 @@ fn expire(keys: &[u8]) -> Operation {
 }
 
 /// Returns a state in which key 1 is pending import.
-fn waiting() -> Replica {
+fn with_key_pending_import() -> Replica {
     let mut replica = Replica::initialised();
     replica.run(Operation::CreateKey(external_key(1)));
     replica
 }
 
 /// Returns a state in which key 1 has its first key material.
-fn with_first() -> Replica {
-    let mut replica = waiting();
-    assert_eq!(replica.run(imported(import(1, FIRST))), accepted(FIRST));
+fn with_first_material() -> Replica {
+    let mut replica = with_key_pending_import();
+    assert_eq!(replica.run(import_operation(import(1, FIRST))), material_imported(FIRST));
     replica
 }
 
 /// Returns a state in which key 1 also has a second key material, pending rotation.
-fn with_second() -> Replica {
-    let mut replica = with_first();
-    assert_eq!(replica.run(imported(new(import(1, SECOND)))), accepted(SECOND));
+fn with_second_material() -> Replica {
+    let mut replica = with_first_material();
+    assert_eq!(replica.run(import_operation(as_new(import(1, SECOND)))), material_imported(SECOND));
     replica
 }
 
@@ -101,7 +101,7 @@ fn materials(replica: &Replica) -> Vec<(u8, MaterialState, bool)> {
     key(replica).materials.iter().map(shown).collect()
 }
 
-fn refused(replica: &mut Replica, operation: Operation, reason: Reason) {
+fn assert_rejected(replica: &mut Replica, operation: Operation, reason: Reason) {
     let rows = replica.rows();
     assert_eq!(replica.run(operation), rejected(reason));
     assert_eq!(replica.rows(), rows);
@@ -109,10 +109,10 @@ fn refused(replica: &mut Replica, operation: Operation, reason: Reason) {
 
 #[test]
 fn first_imported_material_becomes_current() {
-    for first in [import(1, FIRST), new(import(1, FIRST))] {
-        let mut replica = waiting();
+    for first in [import(1, FIRST), as_new(import(1, FIRST))] {
+        let mut replica = with_key_pending_import();
         assert_eq!(replica.key_state(1), Some(KeyState::PendingImport));
-        assert_eq!(replica.run(imported(first)), accepted(FIRST));
+        assert_eq!(replica.run(import_operation(first)), material_imported(FIRST));
         assert_eq!(replica.key_state(1), Some(KeyState::Enabled));
         assert_eq!(materials(&replica), [(FIRST, MaterialState::Current, true)]);
         assert_eq!(key(&replica).current().unwrap().created, replica.view.clock());
@@ -124,19 +124,35 @@ fn first_imported_material_becomes_current() {
 
 #[test]
 fn first_import_as_existing_material_is_rejected() {
-    refused(&mut waiting(), imported(existing(import(1, FIRST))), Reason::MaterialMismatch);
+    assert_rejected(
+        &mut with_key_pending_import(),
+        import_operation(as_existing(import(1, FIRST))),
+        Reason::MaterialMismatch,
+    );
 }
 
 #[test]
 fn mismatched_material_is_rejected_even_after_the_original_is_deleted() {
-    let mut replica = with_first();
+    let mut replica = with_first_material();
     for _ in 0..2 {
-        refused(&mut replica, imported(import(1, SECOND)), Reason::MaterialMismatch);
-        refused(&mut replica, imported(existing(import(1, SECOND))), Reason::MaterialMismatch);
-        refused(&mut replica, imported(new(import(1, FIRST))), Reason::MaterialMismatch);
+        assert_rejected(
+            &mut replica,
+            import_operation(import(1, SECOND)),
+            Reason::MaterialMismatch,
+        );
+        assert_rejected(
+            &mut replica,
+            import_operation(as_existing(import(1, SECOND))),
+            Reason::MaterialMismatch,
+        );
+        assert_rejected(
+            &mut replica,
+            import_operation(as_new(import(1, FIRST))),
+            Reason::MaterialMismatch,
+        );
         replica.run(delete(1, None));
     }
-    assert_eq!(replica.run(imported(import(1, FIRST))), accepted(FIRST));
+    assert_eq!(replica.run(import_operation(import(1, FIRST))), material_imported(FIRST));
     assert_eq!(replica.key_state(1), Some(KeyState::Enabled));
 }
 
@@ -146,31 +162,43 @@ fn only_symmetric_encryption_keys_accept_a_second_material() {
     let spec = KeySpec::Hmac256.code().into();
     let usage = KeyUsage::GenerateVerifyMac.code().into();
     replica.run(Operation::CreateKey(proto::CreateKey { spec, usage, ..external_key(1) }));
-    replica.run(imported(import(1, FIRST)));
-    refused(&mut replica, imported(new(import(1, SECOND))), Reason::MaterialMismatch);
+    replica.run(import_operation(import(1, FIRST)));
+    assert_rejected(
+        &mut replica,
+        import_operation(as_new(import(1, SECOND))),
+        Reason::MaterialMismatch,
+    );
 }
 
 #[test]
 fn only_one_imported_material_can_be_pending_rotation() {
-    let mut replica = with_second();
+    let mut replica = with_second_material();
     let both =
         [(FIRST, MaterialState::Current, true), (SECOND, MaterialState::PendingRotation, true)];
     assert_eq!(materials(&replica), both);
-    refused(&mut replica, imported(new(import(1, THIRD))), Reason::MaterialPendingRotation);
-    refused(&mut replica, imported(new(import(1, SECOND))), Reason::MaterialMismatch);
-    assert_eq!(replica.run(imported(import(1, SECOND))), accepted(SECOND));
+    assert_rejected(
+        &mut replica,
+        import_operation(as_new(import(1, THIRD))),
+        Reason::MaterialPendingRotation,
+    );
+    assert_rejected(
+        &mut replica,
+        import_operation(as_new(import(1, SECOND))),
+        Reason::MaterialMismatch,
+    );
+    assert_eq!(replica.run(import_operation(import(1, SECOND))), material_imported(SECOND));
     assert_eq!(materials(&replica), both);
     // Pending key material has encrypted nothing, so it can be dropped and replaced.
     assert_eq!(replica.run(delete(1, Some(SECOND))), deleted(SECOND));
     assert_eq!(materials(&replica), both[..1]);
     assert_eq!(replica.key_state(1), Some(KeyState::Enabled));
-    assert_eq!(replica.run(imported(new(import(1, THIRD)))), accepted(THIRD));
+    assert_eq!(replica.run(import_operation(as_new(import(1, THIRD)))), material_imported(THIRD));
     assert_eq!(key(&replica).current().unwrap().id.bytes()[0], FIRST);
 }
 
 #[test]
 fn deleting_material_removes_its_bytes_but_keeps_its_id() {
-    let mut replica = with_second();
+    let mut replica = with_second_material();
     let before = replica.view.applied();
     assert_eq!(replica.run(delete(1, None)), deleted(FIRST));
     assert_eq!(replica.key_state(1), Some(KeyState::PendingImport));
@@ -184,18 +212,18 @@ fn deleting_material_removes_its_bytes_but_keeps_its_id() {
     // Deleting the key material again makes no request stale.
     assert_eq!(replica.run(delete(1, Some(FIRST))), deleted(FIRST));
     assert_eq!(key(&replica).rights_removed_at, rights);
-    refused(&mut replica, delete(1, Some(THIRD)), Reason::MaterialNotFound);
+    assert_rejected(&mut replica, delete(1, Some(THIRD)), Reason::MaterialNotFound);
 }
 
 #[test]
 fn key_is_pending_import_until_all_used_material_is_reimported() {
-    let mut replica = waiting();
+    let mut replica = with_key_pending_import();
     // Give the key two key materials, as after a rotation.
     let mut both: Vec<_> =
         [FIRST, SECOND].into_iter().map(|number| import(1, number).material.unwrap()).collect();
     both[1].state = proto::MaterialState::Current.into();
     let rows = replica.view.rows().map(|(row, value)| {
-        if row[0] != key_row() {
+        if row[0] != key_row_tag() {
             return (row, value);
         }
         use prost::Message;
@@ -208,15 +236,15 @@ fn key_is_pending_import_until_all_used_material_is_reimported() {
     assert_eq!(replica.run(delete(1, Some(FIRST))), deleted(FIRST));
     assert_eq!(replica.key_state(1), Some(KeyState::PendingImport));
     assert_eq!(replica.run(delete(1, None)), deleted(SECOND));
-    assert_eq!(replica.run(imported(import(1, SECOND))), accepted(SECOND));
+    assert_eq!(replica.run(import_operation(import(1, SECOND))), material_imported(SECOND));
     assert_eq!(replica.key_state(1), Some(KeyState::PendingImport));
-    assert_eq!(replica.run(imported(import(1, FIRST))), accepted(FIRST));
+    assert_eq!(replica.run(import_operation(import(1, FIRST))), material_imported(FIRST));
     assert_eq!(replica.key_state(1), Some(KeyState::Enabled));
 }
 
 /// Returns the row tag of keys.
-fn key_row() -> u8 {
-    let replica = waiting();
+fn key_row_tag() -> u8 {
+    let replica = with_key_pending_import();
     let before = Replica::initialised().rows();
     let rows = replica.rows();
     let tags = rows.keys().filter(|row| !before.contains_key(*row)).map(|row| row[0]);
@@ -226,11 +254,11 @@ fn key_row() -> u8 {
 
 #[test]
 fn material_expires_by_the_replicated_clock() {
-    let mut replica = waiting();
-    replica.run(imported(until(MINUTE, import(1, FIRST))));
+    let mut replica = with_key_pending_import();
+    replica.run(import_operation(expiring_after(MINUTE, import(1, FIRST))));
     let expires = UnixMillis(START + MINUTE);
-    assert_eq!(replica.view.keys_expired(expires).collect::<Vec<_>>(), [key_id(1)]);
-    assert_eq!(replica.view.keys_expired(UnixMillis(expires.0 - 1)).count(), 0);
+    assert_eq!(replica.view.keys_with_expired_material(expires).collect::<Vec<_>>(), [key_id(1)]);
+    assert_eq!(replica.view.keys_with_expired_material(UnixMillis(expires.0 - 1)).count(), 0);
     // Too early: `apply` checks the expiry again, against the replicated clock.
     assert_eq!(replica.run(expire(&[1, 2])), done());
     assert_eq!(replica.key_state(1), Some(KeyState::Enabled));
@@ -242,7 +270,7 @@ fn material_expires_by_the_replicated_clock() {
     assert_eq!(replica.run(expire(&[1])), done());
     assert_eq!(replica.key_state(1), Some(KeyState::PendingImport));
     assert_eq!(materials(&replica), [(FIRST, MaterialState::Current, false)]);
-    assert_eq!(replica.view.keys_expired(UnixMillis(u64::MAX)).count(), 0);
+    assert_eq!(replica.view.keys_with_expired_material(UnixMillis(u64::MAX)).count(), 0);
     assert_eq!(replica.run_authorised_at(before, describe(1, "late")), stale());
     // No row contains the wrapped key material.
     let wrapped = vec![FIRST; 80];
@@ -251,8 +279,8 @@ fn material_expires_by_the_replicated_clock() {
 
 #[test]
 fn expired_material_is_unusable_even_before_it_is_removed() {
-    let mut replica = waiting();
-    replica.run(imported(until(MINUTE, import(1, FIRST))));
+    let mut replica = with_key_pending_import();
+    replica.run(import_operation(expiring_after(MINUTE, import(1, FIRST))));
     let key = replica.view.key(&key_id(1)).unwrap();
     let at = |millis| key.as_of(UnixMillis(START + millis));
     assert_eq!(at(MINUTE - 1), *key);
@@ -263,21 +291,21 @@ fn expired_material_is_unusable_even_before_it_is_removed() {
 
 #[test]
 fn reimport_updates_the_expiry_time() {
-    let mut replica = waiting();
-    replica.run(imported(until(MINUTE, import(1, FIRST))));
-    replica.run(imported(until(5 * MINUTE, import(1, FIRST))));
-    assert_eq!(replica.view.keys_expired(UnixMillis(START + MINUTE)).count(), 0);
-    assert_eq!(replica.view.keys_expired(UnixMillis(START + 5 * MINUTE)).count(), 1);
+    let mut replica = with_key_pending_import();
+    replica.run(import_operation(expiring_after(MINUTE, import(1, FIRST))));
+    replica.run(import_operation(expiring_after(5 * MINUTE, import(1, FIRST))));
+    assert_eq!(replica.view.keys_with_expired_material(UnixMillis(START + MINUTE)).count(), 0);
+    assert_eq!(replica.view.keys_with_expired_material(UnixMillis(START + 5 * MINUTE)).count(), 1);
     replica.reload();
-    assert_eq!(replica.view.keys_expired(UnixMillis(START + 5 * MINUTE)).count(), 1);
-    replica.run(imported(import(1, FIRST)));
-    assert_eq!(replica.view.keys_expired(UnixMillis(u64::MAX)).count(), 0);
+    assert_eq!(replica.view.keys_with_expired_material(UnixMillis(START + 5 * MINUTE)).count(), 1);
+    replica.run(import_operation(import(1, FIRST)));
+    assert_eq!(replica.view.keys_with_expired_material(UnixMillis(u64::MAX)).count(), 0);
 }
 
 #[test]
 fn expired_pending_material_is_removed_entirely() {
-    let mut replica = with_first();
-    replica.run(imported(new(until(MINUTE, import(1, SECOND)))));
+    let mut replica = with_first_material();
+    replica.run(import_operation(as_new(expiring_after(MINUTE, import(1, SECOND)))));
     replica.wait(MINUTE);
     replica.run(expire(&[1]));
     assert_eq!(materials(&replica), [(FIRST, MaterialState::Current, true)]);
@@ -286,13 +314,13 @@ fn expired_pending_material_is_removed_entirely() {
 
 #[test]
 fn import_with_expired_material_or_token_is_rejected() {
-    let mut replica = waiting();
+    let mut replica = with_key_pending_import();
     replica.wait(MINUTE);
-    let late = until(MINUTE, import(1, FIRST));
-    refused(&mut replica, imported(late), Reason::MaterialExpired);
+    let late = expiring_after(MINUTE, import(1, FIRST));
+    assert_rejected(&mut replica, import_operation(late), Reason::MaterialExpired);
     let token_expires_ms = START + MINUTE;
     let late = proto::ImportMaterial { token_expires_ms, ..import(1, FIRST) };
-    refused(&mut replica, imported(late), Reason::ImportTokenExpired);
+    assert_rejected(&mut replica, import_operation(late), Reason::ImportTokenExpired);
 }
 
 #[test]
@@ -300,11 +328,11 @@ fn reimport_keeps_the_description_unless_a_new_one_is_given() {
     let described = |text: &str, description_given| {
         let mut import = proto::ImportMaterial { description_given, ..import(1, FIRST) };
         import.material.as_mut().unwrap().description = text.into();
-        imported(import)
+        import_operation(import)
     };
-    let mut replica = waiting();
+    let mut replica = with_key_pending_import();
     let mut then = |operation| {
-        assert_eq!(replica.run(operation), accepted(FIRST));
+        assert_eq!(replica.run(operation), material_imported(FIRST));
         key(&replica).materials[0].description.to_string()
     };
     assert_eq!(then(described("one", true)), "one");
@@ -315,10 +343,10 @@ fn reimport_keeps_the_description_unless_a_new_one_is_given() {
 
 #[test]
 fn key_pending_deletion_rejects_imports_and_its_material_still_expires() {
-    let mut replica = waiting();
-    replica.run(imported(until(DAY, import(1, FIRST))));
+    let mut replica = with_key_pending_import();
+    replica.run(import_operation(expiring_after(DAY, import(1, FIRST))));
     replica.run(schedule(1, 7));
-    refused(&mut replica, imported(import(1, FIRST)), Reason::KeyPendingDeletion);
+    assert_rejected(&mut replica, import_operation(import(1, FIRST)), Reason::KeyPendingDeletion);
     replica.wait(2 * DAY);
     replica.run(expire(&[1]));
     assert_eq!(replica.key_state(1), Some(KeyState::PendingDeletion));
@@ -330,9 +358,9 @@ fn key_pending_deletion_rejects_imports_and_its_material_still_expires() {
 
 #[test]
 fn a_disabled_key_stays_disabled_after_reimport() {
-    let mut replica = with_first();
+    let mut replica = with_first_material();
     replica.run(disable(1));
-    assert_eq!(replica.run(imported(import(1, FIRST))), accepted(FIRST));
+    assert_eq!(replica.run(import_operation(import(1, FIRST))), material_imported(FIRST));
     assert_eq!(replica.key_state(1), Some(KeyState::Disabled));
     replica.run(delete(1, None));
     assert_eq!(replica.key_state(1), Some(KeyState::PendingImport));
@@ -342,23 +370,29 @@ fn a_disabled_key_stays_disabled_after_reimport() {
 fn importing_or_deleting_material_requires_external_origin() {
     let mut replica = Replica::initialised();
     replica.run(create_key(1));
-    refused(&mut replica, imported(import(1, FIRST)), Reason::KeyNotImported);
-    refused(&mut replica, imported(import(1, 1)), Reason::KeyNotImported);
-    refused(&mut replica, delete(1, None), Reason::KeyNotImported);
+    assert_rejected(&mut replica, import_operation(import(1, FIRST)), Reason::KeyNotImported);
+    assert_rejected(&mut replica, import_operation(import(1, 1)), Reason::KeyNotImported);
+    assert_rejected(&mut replica, delete(1, None), Reason::KeyNotImported);
 }
 
 #[test]
 fn retried_imports_and_deletions_return_the_first_result() {
-    let mut replica = with_second();
+    let mut replica = with_second_material();
     let send = |replica: &mut Replica, number, operation| {
         let authorised_at = replica.view.applied();
         let request_id = request_id(number);
         replica.send(&Command { authorised_at, request_id, ..command(0, operation) })
     };
     assert_eq!(send(&mut replica, 1, delete(1, Some(SECOND))), deleted(SECOND));
-    assert_eq!(send(&mut replica, 2, imported(new(import(1, THIRD)))), accepted(THIRD));
+    assert_eq!(
+        send(&mut replica, 2, import_operation(as_new(import(1, THIRD)))),
+        material_imported(THIRD)
+    );
     let rows = replica.rows();
     assert_eq!(send(&mut replica, 1, delete(1, Some(SECOND))), deleted(SECOND));
-    assert_eq!(send(&mut replica, 2, imported(new(import(1, THIRD)))), accepted(THIRD));
+    assert_eq!(
+        send(&mut replica, 2, import_operation(as_new(import(1, THIRD)))),
+        material_imported(THIRD)
+    );
     assert_eq!(replica.rows(), rows);
 }

@@ -14,7 +14,7 @@ fn settings() -> Option<proto::KeyStoreSettings> {
     Some(proto::KeyStoreSettings { name: "store".into(), sealed_secret: vec![1], backend })
 }
 
-fn set(replica: &Replica, connection: Connection) -> Operation {
+fn set_connection(replica: &Replica, connection: Connection) -> Operation {
     let revision = replica.view.key_stores().get(ID).unwrap().revision;
     let (id, connection) = (ID.into(), connection.into());
     Operation::SetConnection(proto::SetConnection {
@@ -39,7 +39,7 @@ fn connected() -> Replica {
     let mut replica = Replica::initialised();
     let (id, account, settings) = (ID.into(), symmetric_key(1).account, settings());
     replica.run(Operation::CreateKeyStore(proto::CreateKeyStore { id, account, settings }));
-    assert_eq!(replica.run(set(&replica, Connection::Connected)), done());
+    assert_eq!(replica.run(set_connection(&replica, Connection::Connected)), done());
     replica
 }
 
@@ -47,8 +47,9 @@ fn connected() -> Replica {
 fn commands_authorised_before_a_disconnect_are_stale() {
     let mut replica = connected();
     assert_eq!(replica.run(stored_key(1)), created(1));
-    let (before, reconnect) = (replica.view.applied(), set(&replica, Connection::Connected));
-    assert_eq!(replica.run(set(&replica, Connection::Disconnecting)), done());
+    let (before, reconnect) =
+        (replica.view.applied(), set_connection(&replica, Connection::Connected));
+    assert_eq!(replica.run(set_connection(&replica, Connection::Disconnecting)), done());
     let update = proto::UpdateKeyStore { id: ID.into(), settings: settings() };
     for late in [stored_key(2), Operation::UpdateKeyStore(update), delete()] {
         assert_eq!(replica.run_authorised_at(before, late), stale());

@@ -7,7 +7,7 @@ use keystead_state::Command;
 use keystead_state::proto::command::Operation;
 use keystead_state::proto::{FailOver, RaiseVersion, ReplicateKey};
 
-fn raise(replica: &mut Replica, version: u32) {
+fn raise_version(replica: &mut Replica, version: u32) {
     let operation = Operation::RaiseVersion(RaiseVersion { version });
     assert_eq!(replica.send(&Command { version, ..command(START, operation) }), done());
 }
@@ -16,11 +16,11 @@ fn raise(replica: &mut Replica, version: u32) {
 fn changes_discarded_by_failover_are_recorded_from_version_9() {
     for (version, is_recorded) in [(8, false), (9, true)] {
         let mut regions = Regions::replicated();
-        raise(&mut regions.here, version);
-        raise(&mut regions.there, 9);
+        raise_version(&mut regions.here, version);
+        raise_version(&mut regions.there, 9);
         regions.here.run(enable_rotation(KEY, 100));
         regions.there.run(Operation::FailOver(FailOver { region: HERE.into(), keys: Vec::new() }));
-        regions.settle();
+        regions.deliver_all();
         let relatives = regions.primary().multi_region.as_deref().unwrap();
         assert_eq!(relatives.primary.as_str(), THERE);
         assert_eq!(relatives.given_up.is_some(), is_recorded, "version {version}");
@@ -33,14 +33,14 @@ fn a_replica_with_newer_policy_syntax_is_accepted_from_version_9() {
     let month = r#""Principal":"*","Condition":{"DateLessThan":{"aws:CurrentTime":"2999-01"}}"#;
     for (part, version) in [(guest, 8), (guest, 9), (month, 8), (month, 9)] {
         let mut regions = Regions::connected();
-        raise(&mut regions.here, 9);
-        raise(&mut regions.there, version);
+        raise_version(&mut regions.here, 9);
+        raise_version(&mut regions.there, version);
         let Operation::ReplicateKey(offer) = replicate(THERE) else { unreachable!() };
         let rest = r#""Effect":"Allow","Action":"kms:*","Resource":"*""#;
         let policy = format!(r#"{{"Statement":{{{rest},{part}}}}}"#);
         let offer = Operation::ReplicateKey(ReplicateKey { policy, ..offer });
         assert_eq!(regions.here.run(offer), done());
-        regions.settle();
+        regions.deliver_all();
         assert_eq!(regions.there.view.key(&key_id(KEY)).is_some(), version == 9, "{part}");
     }
 }

@@ -39,7 +39,7 @@ fn bytes() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
         Just(vec![]),
         proptest::collection::vec(any::<u8>(), 0..40),
-        (0..actions::KEYS).prop_map(|key| key_id(key).bytes().to_vec()),
+        (0..actions::KEY_COUNT).prop_map(|key| key_id(key).bytes().to_vec()),
     ]
 }
 
@@ -121,7 +121,7 @@ fn create_managed_key() -> impl Strategy<Value = Operation> {
     )
 }
 
-fn on_key() -> impl Strategy<Value = Operation> {
+fn key_operation() -> impl Strategy<Value = Operation> {
     let tags = proptest::collection::btree_map(text(), text(), 0..3);
     (key(), text(), any::<u32>(), tags, proptest::option::of(material()), 0..11_u8).prop_map(
         |(key, text, window_days, tags, material, which)| match which {
@@ -166,7 +166,7 @@ fn uses() -> impl Strategy<Value = Operation> {
     })
 }
 
-fn on_material() -> impl Strategy<Value = Operation> {
+fn material_operation() -> impl Strategy<Value = Operation> {
     let import = (key(), proptest::option::of(material()), any::<i32>(), any::<u64>());
     (import, bytes(), 0..3_u8).prop_map(|(import, material_id, which)| {
         let (key, material, intent, token_expires_ms) = import;
@@ -187,7 +187,7 @@ fn on_material() -> impl Strategy<Value = Operation> {
     })
 }
 
-fn on_alias() -> impl Strategy<Value = Operation> {
+fn alias_operation() -> impl Strategy<Value = Operation> {
     (number(), text(), key(), 0..3_u8).prop_map(|(account, name, target, which)| match which {
         0 => Operation::CreateAlias(proto::CreateAlias { account, name, target }),
         1 => Operation::UpdateAlias(proto::UpdateAlias { account, name, target }),
@@ -195,7 +195,7 @@ fn on_alias() -> impl Strategy<Value = Operation> {
     })
 }
 
-fn on_cluster() -> impl Strategy<Value = Operation> {
+fn cluster_operation() -> impl Strategy<Value = Operation> {
     let region = prop_oneof![text(), Just("eu-central-1".to_owned())];
     let domain_key = proptest::option::of((any::<u32>(), any::<u64>()));
     (bytes(), region, domain_key, number(), any::<bool>()).prop_map(
@@ -228,10 +228,10 @@ fn operation() -> impl Strategy<Value = Operation> {
     prop_oneof![
         2 => create_key(),
         1 => create_managed_key(),
-        3 => on_key(),
-        2 => on_material(),
-        3 => on_alias(),
-        1 => on_cluster(),
+        3 => key_operation(),
+        2 => material_operation(),
+        3 => alias_operation(),
+        1 => cluster_operation(),
         1 => due,
         1 => uses(),
         1 => (any::<u64>(), any::<u64>()).prop_map(|(node_id, through)| {

@@ -6,7 +6,7 @@ use keystead_state::proto::{self, ImportIntent, Reason};
 use keystead_state::{Command, Key, Quotas};
 use keystead_types::{KeyManager, KeySpec, KeyState, KeyUsage, Origin, UnixMillis};
 
-const MINE: u64 = ACCOUNTS[0];
+const OWNER: u64 = ACCOUNTS[0];
 const OTHER: u64 = ACCOUNTS[1];
 
 /// Returns a state with the AWS managed key 1, and the customer key 3 with "alias/a".
@@ -14,7 +14,7 @@ fn with_keys() -> Replica {
     let mut replica = Replica::initialised();
     assert_eq!(replica.run(create_managed_key(1, "s3")), created(1));
     assert_eq!(replica.run(create_key(3)), created(3));
-    assert_eq!(replica.run(create_alias(MINE, "alias/a", 3)), done());
+    assert_eq!(replica.run(create_alias(OWNER, "alias/a", 3)), done());
     replica
 }
 
@@ -39,8 +39,8 @@ fn an_account_has_one_managed_key_per_service() {
     let others = proto::CreateManagedKey { account: OTHER, ..managed_key(4, "s3") };
     assert_eq!(replica.run(Operation::CreateManagedKey(others)), created(4));
     for _ in 0..2 {
-        assert_eq!(target(&replica, MINE, "alias/aws/s3"), Some(key_id(1)));
-        assert_eq!(target(&replica, MINE, "alias/aws/ebs"), Some(key_id(3)));
+        assert_eq!(target(&replica, OWNER, "alias/aws/s3"), Some(key_id(1)));
+        assert_eq!(target(&replica, OWNER, "alias/aws/ebs"), Some(key_id(3)));
         assert_eq!(target(&replica, OTHER, "alias/aws/s3"), Some(key_id(4)));
         assert_eq!(target(&replica, OTHER, "alias/aws/ebs"), None);
         replica.reload();
@@ -54,7 +54,7 @@ fn managed_keys_have_the_same_properties_as_in_aws() {
     replica.run(create_managed_key(1, "s3"));
     let now = UnixMillis(START + 5 * DAY);
     let made = key(&replica, 1);
-    assert_eq!((made.account, made.manager), (account(MINE), KeyManager::Aws));
+    assert_eq!((made.account, made.manager), (account(OWNER), KeyManager::Aws));
     assert_eq!((made.spec, made.usage), (KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt));
     assert_eq!((made.origin, made.state), (Origin::AwsKms, KeyState::Enabled));
     assert_eq!((&*made.description, &*made.policy.text), ("protects s3", "{}"));
@@ -65,7 +65,7 @@ fn managed_keys_have_the_same_properties_as_in_aws() {
 }
 
 /// Returns every operation with which an account could change key 1.
-fn changes() -> Vec<Operation> {
+fn mutating_operations() -> Vec<Operation> {
     let key = || key_ref(1);
     let origin = Origin::External.code().into();
     vec![
@@ -76,14 +76,14 @@ fn changes() -> Vec<Operation> {
         cancel(1),
         tag(1, &[("a", "b")]),
         untag(1, &["a"]),
-        create_alias(MINE, "alias/b", 1),
-        update_alias(MINE, "alias/a", 1),
+        create_alias(OWNER, "alias/b", 1),
+        update_alias(OWNER, "alias/a", 1),
         enable_rotation(1, 90),
         disable_rotation(1),
         rotate(1, 10),
         Operation::PutKeyPolicy(proto::PutKeyPolicy {
             key: key(),
-            policy: keystead_policy::default_key_policy(account(MINE)),
+            policy: keystead_policy::default_key_policy(account(OWNER)),
             lockout_check: None,
         }),
         Operation::ImportMaterial(proto::ImportMaterial {
@@ -100,7 +100,7 @@ fn changes() -> Vec<Operation> {
 #[test]
 fn managed_keys_cannot_be_modified() {
     let mut replica = with_keys();
-    for operation in changes() {
+    for operation in mutating_operations() {
         let before = replica.rows();
         let outcome = replica.run(operation.clone());
         assert_eq!(outcome, rejected(Reason::KeyAwsManaged), "{operation:?}");
@@ -121,17 +121,17 @@ fn aliases_with_the_aws_prefix_are_reserved() {
     let before = replica.rows();
     for name in ["alias/aws/s3", "alias/aws/sqs", "alias/aws/of/mine"] {
         for operation in [
-            create_alias(MINE, name, 3),
-            create_alias(MINE, name, 1),
-            update_alias(MINE, name, 3),
-            delete_alias(MINE, name),
+            create_alias(OWNER, name, 3),
+            create_alias(OWNER, name, 1),
+            update_alias(OWNER, name, 3),
+            delete_alias(OWNER, name),
         ] {
             let outcome = replica.run(operation.clone());
             assert_eq!(outcome, rejected(Reason::AliasReserved), "{operation:?}");
         }
     }
     assert!(replica.rows() == before);
-    assert_eq!(replica.run(create_alias(MINE, "alias/aws", 3)), done());
+    assert_eq!(replica.run(create_alias(OWNER, "alias/aws", 3)), done());
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn managed_keys_do_not_count_towards_the_key_quota() {
     let mut replica = Replica::initialised();
     let mut send = |operation| {
         let mut command = Command { authorised_at: u64::MAX, ..command(START, operation) };
-        quotas.put_into(&mut command);
+        quotas.add_to_command(&mut command);
         replica.send(&command)
     };
     assert_eq!(send(create_key(0)), created(0));
@@ -149,8 +149,8 @@ fn managed_keys_do_not_count_towards_the_key_quota() {
     assert_eq!(send(create_key(3)), rejected(Reason::KeyLimit));
     assert_eq!(send(create_managed_key(4, "ebs")), created(4), "nor does one stand in its way");
     for _ in 0..2 {
-        assert_eq!(replica.view.key_count_of(account(MINE)), 2);
-        assert_eq!(replica.view.keys_of(account(MINE), None).count(), 4);
+        assert_eq!(replica.view.key_count_of(account(OWNER)), 2);
+        assert_eq!(replica.view.keys_of(account(OWNER), None).count(), 4);
         replica.reload();
     }
 }
@@ -180,8 +180,8 @@ fn grants_on_managed_keys_can_be_created_and_removed() {
     let grant = proto::GrantRecord {
         id: vec![9; 32],
         key_id: key_id(1).bytes().to_vec(),
-        issuing_account: MINE,
-        grantee: Some(principal(format!("arn:aws:iam::{MINE}:root"))),
+        issuing_account: OWNER,
+        grantee: Some(principal(format!("arn:aws:iam::{OWNER}:root"))),
         operations: vec![1],
         ..proto::GrantRecord::default()
     };

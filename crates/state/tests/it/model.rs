@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::common::actions::{
-    self, ANY_ACCOUNT, Action, KEYS, KINDS, MANAGED, NAMES, NewKey, Step, steps,
+    self, ALIAS_NAMES, ALL_ACCOUNTS, Action, KEY_COUNT, KEY_KINDS, MANAGED_ALIASES, NewKey, Step,
+    steps,
 };
 use crate::common::*;
 use keystead_state::limits::{ALIASES_PER_KEY, TAGS_PER_KEY};
@@ -55,11 +56,11 @@ struct Model {
     aliases: BTreeMap<(u64, &'static str), ModelAlias>,
     /// When each key was last used, and by which operation.
     uses: BTreeMap<KeyId, (u64, u32)>,
-    uses_known_since: Option<u64>,
+    usage_tracked_since: Option<u64>,
     requests: BTreeMap<u32, (u64, OutcomeResult)>,
 }
 
-type Answer = Result<OutcomeResult, OutcomeResult>;
+type ModelResult = Result<OutcomeResult, OutcomeResult>;
 
 impl Model {
     /// Returns the model state that matches `Replica::initialised`.
@@ -73,7 +74,7 @@ impl Model {
             keys: BTreeMap::new(),
             aliases: BTreeMap::new(),
             uses: BTreeMap::new(),
-            uses_known_since: None,
+            usage_tracked_since: None,
             requests: BTreeMap::new(),
         }
     }
@@ -90,7 +91,7 @@ impl Model {
         let known = step.access_key.is_none_or(|key| {
             self.access_keys.get(key).is_some_and(|set_at| *set_at <= authorised_at)
         });
-        let answer = if known { self.act(authorised_at, &step.action) } else { Err(stale()) };
+        let answer = if known { self.execute(authorised_at, &step.action) } else { Err(stale()) };
         let outcome = answer.unwrap_or_else(|refusal| refusal);
         if let Some(request) = step.request.filter(|_| outcome != stale()) {
             self.requests.insert(request, (clock, outcome.clone()));
@@ -98,7 +99,7 @@ impl Model {
         outcome
     }
 
-    fn act(&mut self, at: u64, action: &Action) -> Answer {
+    fn execute(&mut self, at: u64, action: &Action) -> ModelResult {
         match action {
             Action::CreateAccount(account, access_key) => {
                 ensure(!self.accounts.contains_key(account), Reason::AccountExists)?;
@@ -114,8 +115,8 @@ impl Model {
             Action::CreateManagedKey(account, name, number) => {
                 return self.create_managed_key(*account, name, *number);
             }
-            Action::Enable(key) => self.switch(at, *key, true)?,
-            Action::Disable(key) => self.switch(at, *key, false)?,
+            Action::Enable(key) => self.set_enabled(at, *key, true)?,
+            Action::Disable(key) => self.set_enabled(at, *key, false)?,
             Action::Describe(key, text) => self.live_key(at, *key)?.description.clone_from(text),
             Action::Schedule(key, days) => {
                 let deletion = self.clock + u64::from(*days) * DAY;
@@ -129,7 +130,7 @@ impl Model {
             }
             Action::Cancel(key) => {
                 let clock = self.clock;
-                let key = self.fresh(at, key_id(*key))?;
+                let key = self.customer_key_unless_stale(at, key_id(*key))?;
                 let deletion = key.deletion.ok_or(rejected(Reason::KeyNotPendingDeletion))?;
                 ensure(deletion > clock, Reason::KeyNotFound)?;
                 key.state = KeyState::Disabled;
@@ -137,7 +138,7 @@ impl Model {
             }
             Action::DeleteDue(keys) => keys.iter().for_each(|&key| self.delete_due(key_id(key))),
             Action::CreateAlias(account, name, key) => {
-                ensure(!MANAGED.contains(name), Reason::AliasReserved)?;
+                ensure(!MANAGED_ALIASES.contains(name), Reason::AliasReserved)?;
                 self.alias_target(at, *account, key_id(*key))?;
                 ensure(!self.aliases.contains_key(&(*account, *name)), Reason::AliasExists)?;
                 let (target, created) = (key_id(*key), self.clock);
@@ -146,13 +147,13 @@ impl Model {
                 self.aliases.insert((*account, name), alias);
             }
             Action::UpdateAlias(account, name, key) => {
-                ensure(!MANAGED.contains(name), Reason::AliasReserved)?;
+                ensure(!MANAGED_ALIASES.contains(name), Reason::AliasReserved)?;
                 self.update_alias(at, (*account, name), key_id(*key))?;
             }
             Action::DeleteAlias(account, name) => {
-                ensure(!MANAGED.contains(name), Reason::AliasReserved)?;
+                ensure(!MANAGED_ALIASES.contains(name), Reason::AliasReserved)?;
                 let target = self.alias(&(*account, *name))?.target;
-                self.fresh(at, target)?;
+                self.customer_key_unless_stale(at, target)?;
                 self.remove_rights(target);
                 self.aliases.remove(&(*account, *name));
             }
@@ -187,7 +188,7 @@ impl Model {
             }
             Action::RotateDue(keys) => return self.rotate_due(keys),
             Action::Uses(uses) => {
-                self.uses_known_since.get_or_insert(self.clock);
+                self.usage_tracked_since.get_or_insert(self.clock);
                 for &(key, at, operation) in uses {
                     let (id, at) = (key_id(key), at.min(self.clock));
                     let known = self.uses.get(&id).is_some_and(|(last, _)| *last >= at);
@@ -202,7 +203,7 @@ impl Model {
         Ok(done())
     }
 
-    fn create_key(&mut self, new: &NewKey) -> Answer {
+    fn create_key(&mut self, new: &NewKey) -> ModelResult {
         let id = key_id(new.number);
         ensure(self.accounts.contains_key(&new.account), Reason::AccountNotFound)?;
         ensure(!self.keys.contains_key(&id), Reason::KeyExists)?;
@@ -227,12 +228,12 @@ impl Model {
         Ok(created(new.number))
     }
 
-    fn create_managed_key(&mut self, account: u64, name: &'static str, number: u8) -> Answer {
+    fn create_managed_key(&mut self, account: u64, name: &'static str, number: u8) -> ModelResult {
         let (id, now) = (key_id(number), self.clock);
         ensure(!id.multi_region(), Reason::Malformed)?;
         ensure(self.accounts.contains_key(&account), Reason::AccountNotFound)?;
         if let Some(alias) = self.aliases.get(&(account, name)) {
-            return Ok(created((0..KEYS).find(|n| key_id(*n) == alias.target).unwrap()));
+            return Ok(created((0..KEY_COUNT).find(|n| key_id(*n) == alias.target).unwrap()));
         }
         ensure(!self.keys.contains_key(&id), Reason::KeyExists)?;
         let key = ModelKey {
@@ -256,7 +257,7 @@ impl Model {
         Ok(created(number))
     }
 
-    fn switch(&mut self, at: u64, key: u8, on: bool) -> Result<(), OutcomeResult> {
+    fn set_enabled(&mut self, at: u64, key: u8, on: bool) -> Result<(), OutcomeResult> {
         let index = self.index;
         let key = self.live_key(at, key)?;
         ensure(key.state != KeyState::PendingImport, Reason::KeyPendingImport)?;
@@ -278,12 +279,12 @@ impl Model {
         target: KeyId,
     ) -> Result<(), OutcomeResult> {
         let old_target = self.alias(&name)?.target;
-        let old = self.fresh(at, old_target)?.clone();
+        let old = self.customer_key_unless_stale(at, old_target)?.clone();
         if old_target == target {
             ensure(old.deletion.is_none(), Reason::KeyPendingDeletion)?;
         } else {
             let new = self.alias_target(at, name.0, target)?;
-            let same = class(&old) == class(&new) && old.usage == new.usage;
+            let same = key_type(&old) == key_type(&new) && old.usage == new.usage;
             ensure(same, Reason::AliasTargetMismatch)?;
             self.remove_rights(old_target);
             self.remove_rights(target);
@@ -300,7 +301,7 @@ impl Model {
         account: u64,
         id: KeyId,
     ) -> Result<ModelKey, OutcomeResult> {
-        let key = self.fresh(at, id)?.clone();
+        let key = self.customer_key_unless_stale(at, id)?.clone();
         ensure(key.account == account, Reason::KeyNotFound)?;
         ensure(key.deletion.is_none(), Reason::KeyPendingDeletion)?;
         Ok(key)
@@ -310,7 +311,11 @@ impl Model {
         self.aliases.get(name).ok_or(rejected(Reason::AliasNotFound))
     }
 
-    fn fresh(&mut self, at: u64, id: KeyId) -> Result<&mut ModelKey, OutcomeResult> {
+    fn customer_key_unless_stale(
+        &mut self,
+        at: u64,
+        id: KeyId,
+    ) -> Result<&mut ModelKey, OutcomeResult> {
         let key = self.keys.get_mut(&id).ok_or(rejected(Reason::KeyNotFound))?;
         if key.rights_removed_at > at {
             return Err(stale());
@@ -320,7 +325,7 @@ impl Model {
     }
 
     fn live_key(&mut self, at: u64, key: u8) -> Result<&mut ModelKey, OutcomeResult> {
-        let key = self.fresh(at, key_id(key))?;
+        let key = self.customer_key_unless_stale(at, key_id(key))?;
         ensure(key.deletion.is_none(), Reason::KeyPendingDeletion)?;
         Ok(key)
     }
@@ -333,7 +338,7 @@ impl Model {
         Ok(key)
     }
 
-    fn rotate_due(&mut self, keys: &[(u8, u8)]) -> Answer {
+    fn rotate_due(&mut self, keys: &[(u8, u8)]) -> ModelResult {
         let (mut rotated, mut next) = (Vec::new(), self.keys.clone());
         for (number, material) in keys {
             let Some(key) = next.get_mut(&key_id(*number)) else { continue };
@@ -367,8 +372,8 @@ fn ensure(holds: bool, reason: Reason) -> Result<(), OutcomeResult> {
     if holds { Ok(()) } else { Err(rejected(reason)) }
 }
 
-fn class(key: &ModelKey) -> u8 {
-    KINDS.iter().find(|(spec, _, _)| *spec == key.spec).unwrap().2
+fn key_type(key: &ModelKey) -> u8 {
+    KEY_KINDS.iter().find(|(spec, _, _)| *spec == key.spec).unwrap().2
 }
 
 fn model_key(key: &Key) -> ModelKey {
@@ -415,11 +420,11 @@ fn check(view: &View, model: &Model) {
     assert_eq!(authority, model.authority);
     let accounts: BTreeMap<_, _> = view.accounts().map(|a| (a.id.number(), a.created.0)).collect();
     assert_eq!(accounts, model.accounts);
-    for name in actions::ANY_ACCESS_KEY {
+    for name in actions::ALL_ACCESS_KEYS {
         let there = view.credential(&name.parse().unwrap()).is_some();
         assert_eq!(there, model.access_keys.contains_key(name), "{name}");
     }
-    assert_eq!(view.uses_known_since().map(|since| since.0), model.uses_known_since);
+    assert_eq!(view.usage_tracked_since().map(|since| since.0), model.usage_tracked_since);
     check_keys(view, model);
     check_aliases(view, model);
     check_deletions(view, model);
@@ -430,13 +435,13 @@ fn check(view: &View, model: &Model) {
 
 fn check_keys(view: &View, model: &Model) {
     assert_eq!(view.key_count(), model.keys.len());
-    for number in 0..KEYS {
+    for number in 0..KEY_COUNT {
         let id = key_id(number);
         assert_eq!(view.key(&id).map(|key| model_key(key)).as_ref(), model.keys.get(&id));
         let last = view.last_use(&id).map(|last| (last.at.0, last.operation.code().into()));
         assert_eq!(last.as_ref(), model.uses.get(&id));
     }
-    for owner in ANY_ACCOUNT {
+    for owner in ALL_ACCOUNTS {
         let of_owner = model.keys.iter().filter(|(_, key)| key.account == owner);
         let expected: Vec<KeyId> = of_owner.map(|(id, _)| *id).collect();
         let listed = |after| -> Vec<KeyId> {
@@ -446,7 +451,7 @@ fn check_keys(view: &View, model: &Model) {
         let counted = model.keys.values().filter(|key| key.account == owner);
         let counted = counted.filter(|key| key.manager == KeyManager::Customer).count();
         assert_eq!(view.key_count_of(account(owner)), counted);
-        for after in (0..KEYS).map(key_id) {
+        for after in (0..KEY_COUNT).map(key_id) {
             let later: Vec<_> = expected.iter().copied().filter(|id| *id > after).collect();
             assert_eq!(listed(Some(after)), later);
         }
@@ -454,7 +459,7 @@ fn check_keys(view: &View, model: &Model) {
 }
 
 fn check_aliases(view: &View, model: &Model) {
-    for owner in ANY_ACCOUNT {
+    for owner in ALL_ACCOUNTS {
         let mut expected: Vec<_> = model
             .aliases
             .iter()
@@ -468,14 +473,14 @@ fn check_aliases(view: &View, model: &Model) {
             aliases.map(|alias| (alias.name.to_string(), model_alias(alias))).collect()
         };
         assert_eq!(listed(None), expected);
-        for name in NAMES {
+        for name in ALIAS_NAMES {
             let later = expected.iter().filter(|(other, _)| other.as_str() > name);
             assert_eq!(listed(Some(name)), later.cloned().collect::<Vec<_>>());
             let one = view.alias(account(owner), &alias_name(name)).map(model_alias);
             assert_eq!(one.as_ref(), model.aliases.get(&(owner, name)));
         }
     }
-    for id in (0..KEYS).map(key_id) {
+    for id in (0..KEY_COUNT).map(key_id) {
         let to_key = model.aliases.iter().filter(|(_, alias)| alias.target == id);
         let expected: BTreeSet<_> = to_key.map(|((_, name), _)| *name).collect();
         let listed: Vec<_> = view.aliases_to(id).map(|name| name.as_str()).collect();

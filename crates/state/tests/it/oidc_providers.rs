@@ -50,7 +50,7 @@ fn provider_settings_are_stored_and_survive_a_reload() {
         assert_eq!(second.id.to_string(), provider_id(1));
         assert_eq!(second.client_ids, ["a", "b"]);
         assert_eq!((second.thumbprints.as_slice(), second.tags.len()), (&["00".to_owned()][..], 1));
-        assert_eq!(view.oidc_provider_at(&first.arn()), Some(first));
+        assert_eq!(view.oidc_provider_by_arn(&first.arn()), Some(first));
         assert!(view.oidc_provider_of(account(ACCOUNTS[1]), &first.issuer).is_none());
         let rows = replica.rows();
         replica.reload();

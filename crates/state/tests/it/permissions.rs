@@ -42,7 +42,7 @@ fn put(policy: &str, check: bool) -> Operation {
     Operation::PutKeyPolicy(proto::PutKeyPolicy { key, policy: policy.into(), lockout_check })
 }
 
-fn named(name: &str) -> Option<proto::GrantPrincipalRecord> {
+fn grant_principal(name: &str) -> Option<proto::GrantPrincipalRecord> {
     Some(proto::GrantPrincipalRecord { name: name.into(), unique_id: String::new() })
 }
 
@@ -53,8 +53,8 @@ fn grant(id: u8, name: &str, grantee: &str) -> proto::GrantRecord {
         key_multi_region: key_id(1).multi_region(),
         issuing_account: OWNER,
         name: name.into(),
-        grantee: named(grantee),
-        retiring: named(ROOT),
+        grantee: grant_principal(grantee),
+        retiring: grant_principal(ROOT),
         operations: vec![GrantOperation::Decrypt.code().into()],
         constraints: None,
         created_ms: 0,
@@ -216,7 +216,7 @@ fn grants_with_unknown_or_malformed_principals_are_rejected() {
     let mut replica = with_key();
     let unknown = "arn:aws:iam::111122223333:user/nobody";
     let retired_by_nobody = proto::GrantRecord {
-        retiring: named("arn:aws:iam::999999999999:root"),
+        retiring: grant_principal("arn:aws:iam::999999999999:root"),
         ..grant(1, "", ROOT)
     };
     for grant in [grant(1, "", unknown), retired_by_nobody] {

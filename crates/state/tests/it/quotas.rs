@@ -6,13 +6,13 @@ use keystead_state::proto::command::Operation;
 use keystead_state::proto::outcome::Result as OutcomeResult;
 use keystead_state::{Command, Quotas};
 
-const MINE: u64 = ACCOUNTS[0];
-const SMALL: Quotas =
+const OWNER: u64 = ACCOUNTS[0];
+const SMALL_QUOTAS: Quotas =
     Quotas { keys_per_account: 2, aliases_per_key: 2, grants_per_key: 2, tags_per_key: 2 };
 
-fn limited(quotas: Quotas, operation: Operation) -> Command {
+fn command_with_quotas(quotas: Quotas, operation: Operation) -> Command {
     let mut command = Command { authorised_at: u64::MAX, ..command(START, operation) };
-    quotas.put_into(&mut command);
+    quotas.add_to_command(&mut command);
     command
 }
 
@@ -26,45 +26,45 @@ fn send(replica: &mut Replica, command: &Command) -> OutcomeResult {
     outcome
 }
 
-fn is_refused(replica: &mut Replica, operation: Operation, reason: Reason) {
-    assert_eq!(send(replica, &limited(SMALL, operation)), rejected(reason));
+fn assert_rejected(replica: &mut Replica, operation: Operation, reason: Reason) {
+    assert_eq!(send(replica, &command_with_quotas(SMALL_QUOTAS, operation)), rejected(reason));
 }
 
-fn is_done(replica: &mut Replica, operation: Operation) {
-    let outcome = send(replica, &limited(SMALL, operation));
+fn assert_accepted(replica: &mut Replica, operation: Operation) {
+    let outcome = send(replica, &command_with_quotas(SMALL_QUOTAS, operation));
     assert!(!matches!(outcome, OutcomeResult::Rejected(_)), "{outcome:?}");
 }
 
 #[test]
 fn key_quota_counts_an_accounts_keys_in_any_state() {
     let mut replica = Replica::initialised();
-    is_done(&mut replica, create_key(1));
-    is_done(&mut replica, create_key(2));
-    is_done(&mut replica, schedule(2, 7));
-    is_refused(&mut replica, create_key(3), Reason::KeyLimit);
+    assert_accepted(&mut replica, create_key(1));
+    assert_accepted(&mut replica, create_key(2));
+    assert_accepted(&mut replica, schedule(2, 7));
+    assert_rejected(&mut replica, create_key(3), Reason::KeyLimit);
     replica.reload();
-    is_refused(&mut replica, create_key(3), Reason::KeyLimit);
+    assert_rejected(&mut replica, create_key(3), Reason::KeyLimit);
     replica.wait(8 * DAY);
-    is_done(&mut replica, delete_due(&[2]));
-    is_done(&mut replica, create_key(3));
-    is_refused(&mut replica, create_key(4), Reason::KeyLimit);
-    assert_eq!(replica.view.key_count_of(account(MINE)), 2);
+    assert_accepted(&mut replica, delete_due(&[2]));
+    assert_accepted(&mut replica, create_key(3));
+    assert_rejected(&mut replica, create_key(4), Reason::KeyLimit);
+    assert_eq!(replica.view.key_count_of(account(OWNER)), 2);
 }
 
 #[test]
 fn alias_and_tag_quotas_apply_per_key() {
     let mut replica = Replica::initialised();
-    is_done(&mut replica, create_key(1));
-    is_done(&mut replica, create_key(2));
-    is_done(&mut replica, create_alias(MINE, "alias/a", 1));
-    is_done(&mut replica, create_alias(MINE, "alias/b", 1));
-    is_refused(&mut replica, create_alias(MINE, "alias/c", 1), Reason::AliasLimit);
-    is_done(&mut replica, create_alias(MINE, "alias/c", 2));
-    is_refused(&mut replica, update_alias(MINE, "alias/c", 1), Reason::AliasLimit);
+    assert_accepted(&mut replica, create_key(1));
+    assert_accepted(&mut replica, create_key(2));
+    assert_accepted(&mut replica, create_alias(OWNER, "alias/a", 1));
+    assert_accepted(&mut replica, create_alias(OWNER, "alias/b", 1));
+    assert_rejected(&mut replica, create_alias(OWNER, "alias/c", 1), Reason::AliasLimit);
+    assert_accepted(&mut replica, create_alias(OWNER, "alias/c", 2));
+    assert_rejected(&mut replica, update_alias(OWNER, "alias/c", 1), Reason::AliasLimit);
 
-    is_done(&mut replica, tag(1, &[("a", "1"), ("b", "1")]));
-    is_refused(&mut replica, tag(1, &[("c", "1")]), Reason::TagLimit);
-    is_done(&mut replica, tag(1, &[("b", "2")]));
+    assert_accepted(&mut replica, tag(1, &[("a", "1"), ("b", "1")]));
+    assert_rejected(&mut replica, tag(1, &[("c", "1")]), Reason::TagLimit);
+    assert_accepted(&mut replica, tag(1, &[("b", "2")]));
 }
 
 #[test]
@@ -72,8 +72,8 @@ fn existing_tags_can_be_updated_after_the_quota_is_lowered() {
     let mut replica = Replica::initialised();
     replica.run(create_key(1));
     replica.run(tag(1, &[("a", "1"), ("b", "1"), ("c", "1")]));
-    is_done(&mut replica, tag(1, &[("c", "2")]));
-    is_refused(&mut replica, tag(1, &[("d", "1")]), Reason::TagLimit);
+    assert_accepted(&mut replica, tag(1, &[("c", "2")]));
+    assert_rejected(&mut replica, tag(1, &[("d", "1")]), Reason::TagLimit);
 }
 
 #[test]
@@ -83,9 +83,9 @@ fn a_command_without_quotas_has_no_key_limit() {
         let outcome = replica.send(&command(START, create_key(number)));
         assert!(matches!(outcome, OutcomeResult::KeyCreated(_)), "{outcome:?}");
     }
-    assert!(limited(SMALL, create_key(9)).quotas.is_some());
+    assert!(command_with_quotas(SMALL_QUOTAS, create_key(9)).quotas.is_some());
     assert_eq!(
-        limited(SMALL, disable(1)),
+        command_with_quotas(SMALL_QUOTAS, disable(1)),
         Command { authorised_at: u64::MAX, ..command(START, disable(1)) }
     );
 }

@@ -97,7 +97,7 @@ fn random() -> Vec<u8> {
 }
 
 /// Compares the peer's stream positions with the Region's own, and resynchronises if needed.
-fn compare(region: &mut Replica, peer: &Replica) {
+fn resync_if_needed(region: &mut Replica, peer: &Replica) {
     let cursors = peer.view.stream_cursors(&name(region)).unwrap();
     if region.view.needs_resync(&name(peer), &cursors) {
         let operation = proto::Resynchronise {
@@ -143,12 +143,12 @@ impl Regions {
     pub(crate) fn replicated() -> Self {
         let mut regions = Self::connected();
         assert_eq!(regions.here.run(replicate(THERE)), done());
-        regions.settle();
+        regions.deliver_all();
         regions
     }
 
     /// Delivers messages in both directions until both outboxes are empty.
-    pub(crate) fn settle(&mut self) {
+    pub(crate) fn deliver_all(&mut self) {
         for _ in 0..20 {
             let to = deliver(&mut self.here, &mut self.there);
             let fro = deliver(&mut self.there, &mut self.here);
@@ -162,10 +162,10 @@ impl Regions {
     /// Lets a rolled-back Region request a full sync, then delivers all messages.
     fn reconcile(&mut self) {
         for _ in 0..2 {
-            compare(&mut self.here, &self.there);
-            compare(&mut self.there, &self.here);
+            resync_if_needed(&mut self.here, &self.there);
+            resync_if_needed(&mut self.there, &self.here);
         }
-        self.settle();
+        self.deliver_all();
         for replica in [&self.here, &self.there] {
             let peer = replica.view.region_peers().next().unwrap().region.clone();
             assert_eq!(replica.view.region_stream(&peer).unwrap().wanted, None);
@@ -181,7 +181,7 @@ impl Regions {
     }
 }
 
-fn numbers(key: &Key) -> Vec<(u8, MaterialState)> {
+fn material_states(key: &Key) -> Vec<(u8, MaterialState)> {
     key.materials.iter().map(|one| (one.id.bytes()[0], one.state)).collect()
 }
 
@@ -195,7 +195,7 @@ fn a_replica_is_creating_until_the_shared_properties_arrive() {
     assert_eq!(regions.replica().state, KeyState::Creating);
     assert!(regions.replica().materials.is_empty(), "no material before the replica is taken");
 
-    regions.settle();
+    regions.deliver_all();
     let (replica, primary) = (regions.replica(), regions.primary());
     assert_eq!(replica.state, KeyState::Enabled);
     assert_eq!(replica.materials, primary.materials);
@@ -227,13 +227,13 @@ fn new_material_becomes_current_once_every_replica_has_it() {
     assert_eq!(regions.there.run(rotate(KEY, 20)), rejected(Reason::KeyNotPrimary));
     assert_eq!(regions.here.run(rotate(KEY, 10)).clone(), done());
     use MaterialState::{Current, NonCurrent, Spreading};
-    assert_eq!(numbers(regions.primary()), [(KEY, Current), (10, Spreading)]);
+    assert_eq!(material_states(regions.primary()), [(KEY, Current), (10, Spreading)]);
     assert_eq!(regions.here.run(rotate(KEY, 11)), rejected(Reason::MaterialSpreading));
     deliver(&mut regions.here, &mut regions.there);
-    assert_eq!(numbers(regions.replica()), [(KEY, Current), (10, Spreading)]);
-    assert_eq!(numbers(regions.primary()), [(KEY, NonCurrent), (10, Current)]);
-    regions.settle();
-    assert_eq!(numbers(regions.replica()), [(KEY, NonCurrent), (10, Current)]);
+    assert_eq!(material_states(regions.replica()), [(KEY, Current), (10, Spreading)]);
+    assert_eq!(material_states(regions.primary()), [(KEY, NonCurrent), (10, Current)]);
+    regions.deliver_all();
+    assert_eq!(material_states(regions.replica()), [(KEY, NonCurrent), (10, Current)]);
     assert_eq!(regions.replica().current().unwrap().id.bytes()[0], 10);
 }
 
@@ -241,7 +241,7 @@ fn new_material_becomes_current_once_every_replica_has_it() {
 fn only_the_primary_rotates_automatically() {
     let mut regions = Regions::replicated();
     assert_eq!(regions.here.run(enable_rotation(KEY, 90)), done());
-    regions.settle();
+    regions.deliver_all();
     assert_eq!(regions.replica().rotation, regions.primary().rotation);
     regions.there.wait(100 * DAY);
     regions.here.wait(100 * DAY);
@@ -249,7 +249,7 @@ fn only_the_primary_rotates_automatically() {
     assert_eq!(regions.there.run(rotate_due(&[(KEY, 30)])), rotated(&[]));
     assert_eq!(regions.there.run(disable_rotation(KEY)), rejected(Reason::KeyNotPrimary));
     assert_eq!(regions.here.run(rotate_due(&[(KEY, 30)])), rotated(&[KEY]));
-    regions.settle();
+    regions.deliver_all();
     assert_eq!(regions.replica().current().unwrap().id.bytes()[0], 30);
 }
 
@@ -260,7 +260,7 @@ fn description_tags_and_key_state_are_not_replicated() {
         assert_eq!(regions.here.run(operation), done());
     }
     assert_eq!(regions.here.view.outbox(&region(THERE)).count(), 0);
-    regions.settle();
+    regions.deliver_all();
     assert_eq!(regions.replica().state, KeyState::Enabled);
     assert_eq!(&*regions.replica().description, "over there");
 }
@@ -280,7 +280,7 @@ fn primarys_deletion_window_starts_when_its_last_replica_is_deleted() {
     regions.here.wait(7 * DAY);
     regions.there.run(delete_due(&[KEY]));
     assert!(regions.there.view.key(&key_id(KEY)).is_none());
-    regions.settle();
+    regions.deliver_all();
     assert_eq!(regions.primary().state, KeyState::PendingDeletion);
     let window = regions.here.view.clock().plus(8 * DAY);
     assert_eq!(regions.primary().deletion, Some(window));
@@ -426,7 +426,7 @@ fn the_primary_can_move_to_another_region_and_back() {
     deliver(&mut regions.here, &mut regions.there);
     assert_eq!(regions.replica().state, KeyState::Updating);
     assert!(regions.replica().as_primary().is_some());
-    regions.settle();
+    regions.deliver_all();
     for (key, primary) in [(regions.replica(), true), (regions.primary(), false)] {
         assert_eq!(key.state, KeyState::Enabled);
         assert_eq!(key.as_primary().is_some(), primary);
@@ -435,11 +435,11 @@ fn the_primary_can_move_to_another_region_and_back() {
         assert_eq!(relatives.replicas[0].region, region(HERE));
     }
     assert_eq!(regions.there.run(rotate(KEY, 10)), done());
-    regions.settle();
+    regions.deliver_all();
     assert_eq!(regions.primary().current().unwrap().id.bytes()[0], 10);
 
     assert_eq!(regions.there.run(move_primary(HERE)), done());
-    regions.settle();
+    regions.deliver_all();
     assert_eq!(regions.primary().as_primary().unwrap().revision.epoch, 3);
     assert_eq!(regions.replica().as_replica().unwrap().primary, region(HERE));
 }
@@ -450,7 +450,7 @@ fn a_primary_cannot_be_deleted_or_disabled_during_a_takeover() {
     assert_eq!(regions.here.run(move_primary(THERE)), done());
     assert_eq!(regions.here.run(schedule(KEY, 7)), rejected(Reason::KeyUpdating));
     assert_eq!(regions.here.run(disable(KEY)), rejected(Reason::KeyUpdating));
-    regions.settle();
+    regions.deliver_all();
     assert!(regions.replica().as_primary().is_some());
 }
 
@@ -459,7 +459,7 @@ fn a_disabled_replica_refuses_the_takeover() {
     let mut regions = Regions::replicated();
     regions.there.run(disable(KEY));
     assert_eq!(regions.here.run(move_primary(THERE)), done());
-    regions.settle();
+    regions.deliver_all();
     assert_eq!(regions.primary().state, KeyState::Enabled);
     assert_eq!(regions.primary().as_primary().unwrap().revision.epoch, 3);
     assert_eq!(regions.replica().as_replica().unwrap().revision.epoch, 3);
@@ -471,14 +471,14 @@ fn a_rolled_back_primary_recovers_shared_properties_from_its_replica() {
     let earlier = regions.here.view.clone();
     regions.here.run(rotate(KEY, 10));
     regions.here.run(enable_rotation(KEY, 100));
-    regions.settle();
+    regions.deliver_all();
     regions.here = rolled_back(&earlier);
     // The rolled-back primary rotates before it hears from its peer.
     assert_eq!(regions.here.run(rotate(KEY, 11)), done());
     regions.reconcile();
     for key in [regions.primary(), regions.replica()] {
         assert_eq!(key.current().unwrap().id.bytes()[0], 10);
-        let mut ids: Vec<_> = numbers(key).into_iter().map(|(id, _)| id).collect();
+        let mut ids: Vec<_> = material_states(key).into_iter().map(|(id, _)| id).collect();
         ids.sort_unstable();
         assert_eq!(ids, [KEY, 10, 11], "what may have been used stays");
         assert_eq!(key.rotation.as_ref().unwrap().period_days, 100);
@@ -491,12 +491,12 @@ fn a_primary_rolled_back_to_before_replication_rediscovers_its_replica() {
     let mut regions = Regions::connected();
     let earlier = regions.here.view.clone();
     regions.here.run(replicate(THERE));
-    regions.settle();
+    regions.deliver_all();
     regions.here = rolled_back(&earlier);
     regions.reconcile();
     assert_eq!(regions.primary().as_primary().unwrap().replicas[0].region, region(THERE));
     regions.here.run(rotate(KEY, 10));
-    regions.settle();
+    regions.deliver_all();
     assert_eq!(regions.replica().current().unwrap().id.bytes()[0], 10);
 }
 
@@ -505,10 +505,10 @@ fn a_rolled_back_replica_catches_up_or_is_dropped_if_missing() {
     let mut regions = Regions::connected();
     let before_it = regions.there.view.clone();
     regions.here.run(replicate(THERE));
-    regions.settle();
+    regions.deliver_all();
     let with_it = regions.there.view.clone();
     regions.here.run(rotate(KEY, 10));
-    regions.settle();
+    regions.deliver_all();
     regions.there = rolled_back(&with_it);
     regions.reconcile();
     assert_eq!(regions.replica().current().unwrap().id.bytes()[0], 10);
@@ -525,9 +525,9 @@ fn a_former_primary_becomes_a_replica_again_after_a_rollback() {
     let earlier = regions.here.view.clone();
     regions.here.run(move_primary(THERE));
     let asked = regions.here.view.clone();
-    regions.settle();
+    regions.deliver_all();
     regions.there.run(rotate(KEY, 10));
-    regions.settle();
+    regions.deliver_all();
     for moment in [earlier, asked] {
         regions.here = rolled_back(&moment);
         assert!(regions.primary().as_primary().is_some());
@@ -544,13 +544,13 @@ fn a_rolled_back_primary_discovers_unknown_related_keys() {
     let mut regions = Regions::connected();
     let alone = regions.here.view.clone();
     regions.here.run(replicate(THERE));
-    regions.settle();
+    regions.deliver_all();
     regions.here.run(move_primary(THERE));
-    regions.settle();
+    regions.deliver_all();
     regions.here.run(schedule(KEY, 7));
     regions.here.wait(7 * DAY);
     regions.here.run(delete_due(&[KEY]));
-    regions.settle();
+    regions.deliver_all();
     assert!(regions.replica().as_primary().unwrap().replicas.is_empty());
 
     regions.here = rolled_back(&alone);
@@ -607,7 +607,7 @@ fn disconnecting_another_peer_does_not_end_a_pending_takeover() {
     let (stream, through) = (stream.outgoing.to_vec(), stream.sent);
     let confirm = proto::ConfirmMessages { region: "us-east-1".into(), stream, through };
     assert_eq!(regions.here.run(Operation::ConfirmMessages(confirm)), done());
-    regions.settle();
+    regions.deliver_all();
     assert_eq!(regions.here.run(move_primary(THERE)), done());
     assert_eq!(regions.here.run(disconnect("us-east-1")), done());
     assert_eq!(regions.primary().state, KeyState::Updating);
@@ -622,9 +622,9 @@ fn an_inquiry_replayed_by_another_region_is_not_answered() {
     let earlier = regions.here.view.clone();
     let Operation::ReplicateKey(offer) = replicate(THERE) else { unreachable!() };
     regions.here.run(Operation::ReplicateKey(proto::ReplicateKey { key: key_ref(8), ..offer }));
-    regions.settle();
+    regions.deliver_all();
     regions.here = rolled_back(&earlier);
-    compare(&mut regions.here, &regions.there);
+    resync_if_needed(&mut regions.here, &regions.there);
     let own = key_id(KEY);
     let is_own = |message: &RegionMessage| message.key_id == own.bytes();
     let (_, asked) = messages(&regions.here.view, THERE);

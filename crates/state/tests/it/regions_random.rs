@@ -20,13 +20,13 @@ const REGIONS: [&str; 3] = ["eu-central-1", "eu-west-1", "us-east-1"];
 const KEYS: [u8; 2] = [2, 8];
 const STEPS: usize = 100;
 
-struct World {
+struct Simulation {
     rng: Rng,
     regions: Vec<Replica>,
     /// The earlier Views of each Region, to roll back to.
-    earlier: Vec<Vec<View>>,
+    snapshots: Vec<Vec<View>>,
     /// The peers that each Region has contacted since its last rollback. See `may_change`.
-    heard: Vec<BTreeSet<usize>>,
+    contacted_peers: Vec<BTreeSet<usize>>,
     history: Vec<String>,
 }
 
@@ -35,7 +35,7 @@ fn name(region: usize) -> Region {
 }
 
 /// Simulates receiving a message: drops its key material if the receiver does not have the key.
-fn wrapped(at: &View, mut message: RegionMessage) -> RegionMessage {
+fn as_received(at: &View, mut message: RegionMessage) -> RegionMessage {
     let id = message.key_id.as_slice().try_into().ok();
     let is_here = id.is_some_and(|id| at.key(&keystead_types::KeyId::new(id, true)).is_some());
     let shared: Option<&mut SharedKeyRecord> = match message.kind.as_mut() {
@@ -49,13 +49,13 @@ fn wrapped(at: &View, mut message: RegionMessage) -> RegionMessage {
     message
 }
 
-impl World {
+impl Simulation {
     fn new(seed: u64) -> Self {
         let mut world = Self {
             rng: Rng::with_seed(seed),
             regions: Vec::new(),
-            earlier: vec![Vec::new(); REGIONS.len()],
-            heard: vec![(0..REGIONS.len()).collect(); REGIONS.len()],
+            snapshots: vec![Vec::new(); REGIONS.len()],
+            contacted_peers: vec![(0..REGIONS.len()).collect(); REGIONS.len()],
             history: Vec::new(),
         };
         for (region, name) in REGIONS.into_iter().enumerate() {
@@ -77,7 +77,7 @@ impl World {
             let key = proto::CreateKey { family: world.random(), ..symmetric_key(key) };
             world.run(0, Operation::CreateKey(key));
         }
-        (0..REGIONS.len()).for_each(|region| world.remember(region));
+        (0..REGIONS.len()).for_each(|region| world.take_snapshot(region));
         world
     }
 
@@ -109,19 +109,19 @@ impl World {
     }
 
     /// Returns whether the cluster version supports failover.
-    fn fails_over(&self) -> bool {
+    fn supports_failover(&self) -> bool {
         self.regions[0].view.cluster_version() == 9
     }
 
-    fn remember(&mut self, region: usize) {
+    fn take_snapshot(&mut self, region: usize) {
         let view = self.regions[region].view.clone();
-        self.earlier[region].push(view);
+        self.snapshots[region].push(view);
     }
 
     /// Runs one exchange of a Region's leader with a peer. Returns whether it did anything.
     fn exchange(&mut self, from: usize, to: usize, whole: bool) -> bool {
         let cursors = self.regions[to].view.stream_cursors(&name(from)).unwrap();
-        self.heard[from].insert(to);
+        self.contacted_peers[from].insert(to);
         if self.regions[from].view.needs_resync(&name(to), &cursors) {
             let operation = proto::Resynchronise {
                 region: REGIONS[to].into(),
@@ -140,7 +140,7 @@ impl World {
         let receiver = &self.regions[to].view;
         let messages = waiting[..count].iter();
         let messages =
-            messages.map(|(_, message)| wrapped(receiver, view.message_to_send(message)));
+            messages.map(|(_, message)| as_received(receiver, view.message_to_send(message)));
         let receive = proto::ReceiveMessages {
             region: REGIONS[from].into(),
             stream: stream.clone(),
@@ -171,7 +171,8 @@ impl World {
             let replica = relatives.replica(region);
             relatives.primary == *region || replica.is_some_and(|replica| replica.holds.is_some())
         };
-        (0..REGIONS.len()).all(|peer| self.heard[at].contains(&peer) || !is_awaited(&name(peer)))
+        (0..REGIONS.len())
+            .all(|peer| self.contacted_peers[at].contains(&peer) || !is_awaited(&name(peer)))
     }
 
     fn step(&mut self) {
@@ -197,11 +198,11 @@ impl World {
                 return;
             }
             50..52 => {
-                let moment = self.rng.usize(..self.earlier[at].len());
+                let moment = self.rng.usize(..self.snapshots[at].len());
                 self.history.push(format!("{at} is set back to its moment {moment}"));
-                self.regions[at].view = self.earlier[at][moment].clone();
-                self.earlier[at].truncate(moment + 1);
-                self.heard[at] = [at].into();
+                self.regions[at].view = self.snapshots[at][moment].clone();
+                self.snapshots[at].truncate(moment + 1);
+                self.contacted_peers[at] = [at].into();
                 return;
             }
             52..62 if may_change => Operation::ReplicateKey(proto::ReplicateKey {
@@ -222,17 +223,19 @@ impl World {
             84..88 if may_change => enable_rotation(key, self.rng.u32(90..2000)),
             88..89 => disable(key),
             89..93 => enable(key),
-            93..96 if at != other && self.fails_over() => Operation::FailOver(proto::FailOver {
-                region: REGIONS[other].into(),
-                keys: self.rng.bool().then(|| key_ref(key).unwrap()).into_iter().collect(),
-            }),
-            96..98 if at != other && self.fails_over() => {
+            93..96 if at != other && self.supports_failover() => {
+                Operation::FailOver(proto::FailOver {
+                    region: REGIONS[other].into(),
+                    keys: self.rng.bool().then(|| key_ref(key).unwrap()).into_iter().collect(),
+                })
+            }
+            96..98 if at != other && self.supports_failover() => {
                 self.history.push(format!("{at} disconnects {other} and connects it again"));
                 let region = REGIONS[other].into();
                 let remove = Operation::RemoveRegionPeer(proto::RemoveRegionPeer { region });
                 assert_eq!(self.run(at, remove), done());
                 self.connect(at, other);
-                self.remember(at);
+                self.take_snapshot(at);
                 return;
             }
             93..98 => enable(key),
@@ -247,11 +250,11 @@ impl World {
         if outcome == done() || !matches!(outcome, OutcomeResult::Rejected(_)) {
             self.history.push(format!("{at}: {summary}"));
         }
-        self.remember(at);
+        self.take_snapshot(at);
     }
 
     /// Runs exchanges between all Regions until none has anything to send.
-    fn settle(&mut self) {
+    fn deliver_all(&mut self) {
         for _ in 0..200 {
             let mut silent = true;
             for from in 0..REGIONS.len() {
@@ -335,17 +338,17 @@ fn summary(operation: &Operation) -> String {
     format!("{name} {key} {}", region.unwrap_or_default())
 }
 
-fn number(variable: &str, default: u64) -> u64 {
+fn env_number(variable: &str, default: u64) -> u64 {
     std::env::var(variable).map_or(default, |text| text.parse().unwrap())
 }
 
 #[test]
 fn regions_converge_after_random_operations_and_faults() {
-    let (worlds, first) = (number("KEYSTEAD_WORLDS", 75), number("KEYSTEAD_SEED", 1));
+    let (worlds, first) = (env_number("KEYSTEAD_WORLDS", 75), env_number("KEYSTEAD_SEED", 1));
     // Count the events, to show whether the histories are varied enough.
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     for seed in first..first + worlds {
-        let mut world = World::new(seed);
+        let mut world = Simulation::new(seed);
         world.history.push(format!("KEYSTEAD_SEED={seed} KEYSTEAD_WORLDS=1"));
         (0..STEPS).for_each(|_| world.step());
         for summary in &world.history {
@@ -354,9 +357,9 @@ fn regions_converge_after_random_operations_and_faults() {
         }
         world.history.push("all speak".into());
         let before = KEYS.map(|key| world.materials(key));
-        world.settle();
+        world.deliver_all();
         for region in &world.regions {
-            assert!(!region.view.may_have_lost_relatives());
+            assert!(!region.view.awaits_full_sync());
         }
         KEYS.iter().zip(&before).for_each(|(key, before)| world.check(*key, before));
     }

@@ -9,7 +9,7 @@ use keystead_state::{Command, View};
 use prost::Message;
 
 /// Applies an operation with a request id, authorised on the newest View.
-fn ask(replica: &mut Replica, id: u32, operation: Operation) -> OutcomeResult {
+fn send_request(replica: &mut Replica, id: u32, operation: Operation) -> OutcomeResult {
     let authorised_at = replica.view.applied();
     replica.send(&Command { request_id: request_id(id), authorised_at, ..command(0, operation) })
 }
@@ -23,18 +23,18 @@ fn with_key() -> Replica {
 #[test]
 fn a_retry_returns_the_first_outcome_and_changes_nothing() {
     let mut replica = Replica::initialised();
-    let created = ask(&mut replica, 1, create_key(1));
+    let created = send_request(&mut replica, 1, create_key(1));
     assert!(matches!(created, OutcomeResult::KeyCreated(_)), "{created:?}");
-    let scheduled = ask(&mut replica, 2, schedule(1, 7));
-    let refused = ask(&mut replica, 3, describe(1, "new"));
+    let scheduled = send_request(&mut replica, 2, schedule(1, 7));
+    let refused = send_request(&mut replica, 3, describe(1, "new"));
     assert_eq!(refused, rejected(Reason::KeyPendingDeletion));
     replica.run(cancel(1));
 
     let rows = replica.rows();
-    assert_eq!(ask(&mut replica, 1, create_key(1)), created);
-    assert_eq!(ask(&mut replica, 2, schedule(1, 7)), scheduled);
+    assert_eq!(send_request(&mut replica, 1, create_key(1)), created);
+    assert_eq!(send_request(&mut replica, 2, schedule(1, 7)), scheduled);
     // The request would succeed now, but its first result is returned.
-    assert_eq!(ask(&mut replica, 3, describe(1, "new")), refused);
+    assert_eq!(send_request(&mut replica, 3, describe(1, "new")), refused);
     assert_eq!(replica.changes, []);
     assert_eq!(replica.rows(), rows);
 }
@@ -42,17 +42,17 @@ fn a_retry_returns_the_first_outcome_and_changes_nothing() {
 #[test]
 fn a_retry_is_deduplicated_after_a_restart() {
     let mut replica = with_key();
-    let first = ask(&mut replica, 1, schedule(1, 7));
+    let first = send_request(&mut replica, 1, schedule(1, 7));
     replica.run(cancel(1));
     replica.reload();
-    assert_eq!(ask(&mut replica, 1, schedule(1, 7)), first);
+    assert_eq!(send_request(&mut replica, 1, schedule(1, 7)), first);
     assert_eq!(replica.key_state(1), Some(keystead_types::KeyState::Disabled));
 }
 
 #[test]
 fn a_retry_still_advances_the_clock() {
     let mut replica = with_key();
-    ask(&mut replica, 1, disable(1));
+    send_request(&mut replica, 1, disable(1));
     let time = replica.view.clock().plus(5).0;
     let repeat = Command { request_id: request_id(1), ..command(time, disable(1)) };
     assert_eq!(replica.send(&repeat), done());
@@ -72,7 +72,7 @@ fn a_stale_outcome_is_not_stored() {
     assert_eq!(replica.send(&late), stale());
     assert_eq!(replica.changes, []);
     // After a new authorisation, the same request is executed.
-    assert_eq!(ask(&mut replica, 1, describe(1, "late")), done());
+    assert_eq!(send_request(&mut replica, 1, describe(1, "late")), done());
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "late");
 }
 
@@ -80,7 +80,7 @@ fn a_stale_outcome_is_not_stored() {
 fn requests_with_different_or_invalid_ids_are_not_deduplicated() {
     let mut replica = with_key();
     for (id, refusal) in [(1, false), (2, true)] {
-        let outcome = ask(&mut replica, id, create_alias(ACCOUNTS[0], "alias/a", 1));
+        let outcome = send_request(&mut replica, id, create_alias(ACCOUNTS[0], "alias/a", 1));
         assert_eq!(outcome == rejected(Reason::AliasExists), refusal);
     }
     let rows = replica.rows().len();
@@ -98,38 +98,38 @@ fn a_request_result_expires_after_ten_minutes_of_the_replicated_clock() {
     assert_eq!(REQUEST_RETENTION_MS, 10 * MINUTE);
     let mut replica = Replica::initialised();
     let rows = replica.rows().len();
-    let refused = ask(&mut replica, 1, describe(1, ""));
+    let refused = send_request(&mut replica, 1, describe(1, ""));
     assert_eq!(refused, rejected(Reason::KeyNotFound));
     assert_eq!(replica.rows().len(), rows + 1);
     replica.wait(10 * MINUTE);
-    assert_eq!(ask(&mut replica, 1, create_key(1)), refused);
+    assert_eq!(send_request(&mut replica, 1, create_key(1)), refused);
     replica.wait(1);
     assert_eq!(replica.rows().len(), rows, "its row is gone");
-    assert!(matches!(ask(&mut replica, 1, create_key(1)), OutcomeResult::KeyCreated(_)));
+    assert!(matches!(send_request(&mut replica, 1, create_key(1)), OutcomeResult::KeyCreated(_)));
 }
 
 #[test]
 fn a_retry_after_expiry_is_executed_and_stored_again() {
     let mut replica = with_key();
-    ask(&mut replica, 1, describe(1, "first"));
+    send_request(&mut replica, 1, describe(1, "first"));
     replica.wait(9 * MINUTE);
     // This request shares a row with the first, and keeps the row for another nine minutes.
-    ask(&mut replica, 2, describe(1, "second"));
+    send_request(&mut replica, 2, describe(1, "second"));
     replica.wait(MINUTE + 1);
     for _ in 0..64 {
         replica.run(tick());
     }
-    ask(&mut replica, 1, describe(1, "first again"));
+    send_request(&mut replica, 1, describe(1, "first again"));
     let count = |replica: &Replica, id| {
         let id = request_id(id);
-        replica.remembered().iter().filter(|request| request.request_id == id).count()
+        replica.stored_requests().iter().filter(|request| request.request_id == id).count()
     };
     assert_eq!((count(&replica, 1), count(&replica, 2)), (2, 1));
     replica.reload();
 
     replica.wait(9 * MINUTE);
     assert_eq!((count(&replica, 1), count(&replica, 2)), (1, 0), "the first row is gone");
-    ask(&mut replica, 1, describe(1, "not carried out"));
+    send_request(&mut replica, 1, describe(1, "not carried out"));
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "first again");
 }
 
@@ -138,7 +138,7 @@ fn requests_of_64_log_entries_share_a_row() {
     let mut replica = with_key();
     let mut written = Vec::new();
     for id in 0..200 {
-        ask(&mut replica, id, describe(1, "x"));
+        send_request(&mut replica, id, describe(1, "x"));
         let changed = replica.changes.iter().map(|change| &change.key);
         let rows: Vec<_> = changed.filter(|key| key[0] == REQUEST_CHUNK).cloned().collect();
         assert_eq!(rows.len(), 1);
@@ -150,7 +150,8 @@ fn requests_of_64_log_entries_share_a_row() {
     let numbers = written.iter().map(|key| requests_in(&rows[key]).len()).collect::<Vec<_>>();
     // Initialisation, the two accounts and the key used log entries 1 to 4.
     assert_eq!(numbers, [64 - 5, 64, 64, 13]);
-    let ids: Vec<_> = replica.remembered().into_iter().map(|request| request.request_id).collect();
+    let ids: Vec<_> =
+        replica.stored_requests().into_iter().map(|request| request.request_id).collect();
     assert!(ids.into_iter().eq((0..200).map(request_id)));
 }
 
@@ -159,9 +160,9 @@ fn expired_results_are_pruned_one_chunk_per_command() {
     let mut replica = Replica::initialised();
     let rows = replica.rows().len();
     for id in 0..200 {
-        ask(&mut replica, id, tick());
+        send_request(&mut replica, id, tick());
     }
-    assert_eq!(replica.remembered().len(), 200);
+    assert_eq!(replica.stored_requests().len(), 200);
     replica.wait(11 * MINUTE);
     let mut commands = 1;
     while replica.rows().len() > rows {
@@ -175,7 +176,7 @@ fn expired_results_are_pruned_one_chunk_per_command() {
 #[test]
 fn the_number_of_stored_request_results_is_bounded() {
     let mut replica = with_key();
-    let first = ask(&mut replica, 0, describe(1, "0"));
+    let first = send_request(&mut replica, 0, describe(1, "0"));
     let template = replica.changes.pop().expect("the row of the requests comes last");
     let outcome = proto::Outcome { result: Some(first) }.encode_to_vec();
 
@@ -196,18 +197,18 @@ fn the_number_of_stored_request_results_is_bounded() {
     let rows = replica.view.rows().chain(others);
     let applied = u64::from(full) + 63;
     replica.view = View::from_rows(rows, applied).unwrap();
-    assert_eq!(replica.remembered().len(), MAX_REQUEST_RESULTS);
+    assert_eq!(replica.stored_requests().len(), MAX_REQUEST_RESULTS);
 
     // One more request evicts the oldest result; the second oldest is still stored.
-    ask(&mut replica, full, describe(1, "one more"));
-    assert_eq!(replica.remembered().len(), MAX_REQUEST_RESULTS);
+    send_request(&mut replica, full, describe(1, "one more"));
+    assert_eq!(replica.stored_requests().len(), MAX_REQUEST_RESULTS);
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "one more");
     // The results of one chunk are evicted together.
-    ask(&mut replica, 0, describe(1, "carried out again"));
+    send_request(&mut replica, 0, describe(1, "carried out again"));
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "carried out again");
-    assert_eq!(replica.remembered().len(), MAX_REQUEST_RESULTS - 64 + 1);
-    ask(&mut replica, 65, describe(1, "still known"));
+    assert_eq!(replica.stored_requests().len(), MAX_REQUEST_RESULTS - 64 + 1);
+    send_request(&mut replica, 65, describe(1, "still known"));
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "carried out again");
-    ask(&mut replica, 64, describe(1, "forgotten"));
+    send_request(&mut replica, 64, describe(1, "forgotten"));
     assert_eq!(&*replica.view.key(&key_id(1)).unwrap().description, "forgotten");
 }

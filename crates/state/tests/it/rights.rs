@@ -21,7 +21,7 @@ fn with_keys() -> Replica {
 }
 
 /// Every operation that touches key 1.
-fn touching_key_1() -> Vec<Operation> {
+fn operations_on_key_1() -> Vec<Operation> {
     vec![
         enable(1),
         disable(1),
@@ -53,7 +53,7 @@ fn commands_on_a_key_are_stale_after_a_permission_is_removed() {
         ("an alias moved away", || update_alias(OWNER, "alias/z", 2)),
     ];
     for (what, loss) in losses {
-        for operation in touching_key_1() {
+        for operation in operations_on_key_1() {
             let mut replica = with_keys();
             replica.run(create_alias(OWNER, "alias/z", 1));
             let before = replica.view.applied();

@@ -81,7 +81,7 @@ fn session_commands_are_stale_after_the_role_changes() {
 #[test]
 fn a_recreated_role_inherits_no_sessions_or_policy_bindings() {
     let mut replica = two_roles();
-    let policy = NAMES_ROLE.replace("WHO", ARN);
+    let policy = KEY_POLICY_TEMPLATE.replace("WHO", ARN);
     let put = proto::PutKeyPolicy { key: key_ref(1), policy, lockout_check: None };
     assert_eq!(replica.run(Operation::PutKeyPolicy(put)), done());
     assert_eq!(replica.run(put_trust("deploy", &trust(ARN))), done());
@@ -99,9 +99,9 @@ fn a_recreated_role_inherits_no_sessions_or_policy_bindings() {
     assert_eq!(outcome_for(&replica, &APP, replica.view.applied()), stale());
     let third = Author::Session(OWNER, 3, ISSUED);
     assert_eq!(outcome_for(&replica, &third, replica.view.applied()), done());
-    let (old, new) = (session_of(&role_id(0)), session_of(&role_id(3)));
-    assert!(assumes(&replica.view, "deploy", &old), "by its unique id");
-    assert!(!assumes(&replica.view, "deploy", &new));
+    let (old, new) = (session_caller(&role_id(0)), session_caller(&role_id(3)));
+    assert!(can_assume_role(&replica.view, "deploy", &old), "by its unique id");
+    assert!(!can_assume_role(&replica.view, "deploy", &new));
     let after = &replica.view.key(&key_id(1)).unwrap().policy;
     assert_eq!((after.id, &after.principals[ARN]), (before.id, &role_id(0)));
     // The old role's id can no longer be used, and the name refers to the new role.
@@ -110,18 +110,18 @@ fn a_recreated_role_inherits_no_sessions_or_policy_bindings() {
         rejected(Reason::PolicyPrincipal)
     );
     assert_eq!(replica.run(put_trust("deploy", &trust(ARN))), done());
-    assert!(assumes(&replica.view, "deploy", &new));
-    assert!(!assumes(&replica.view, "deploy", &old));
+    assert!(can_assume_role(&replica.view, "deploy", &new));
+    assert!(!can_assume_role(&replica.view, "deploy", &old));
 }
 
-const NAMES_ROLE: &str = r#"{"Statement":[{"Effect":"Allow","Principal":{"AWS":["111122223333","WHO"]},"Action":"kms:*","Resource":"*"}]}"#;
+const KEY_POLICY_TEMPLATE: &str = r#"{"Statement":[{"Effect":"Allow","Principal":{"AWS":["111122223333","WHO"]},"Action":"kms:*","Resource":"*"}]}"#;
 
-fn session_of(id: &str) -> Caller {
+fn session_caller(id: &str) -> Caller {
     Caller::session(account(OWNER), "app", "s").with_unique_id(id)
 }
 
 /// Returns whether a caller without identity policies may assume a role.
-fn assumes(view: &View, name: &str, caller: &Caller) -> bool {
+fn can_assume_role(view: &View, name: &str, caller: &Caller) -> bool {
     let name: RoleName = name.parse().unwrap();
     let role = view.role_named(account(OWNER), &name).unwrap();
     let query = Query {
@@ -146,7 +146,7 @@ fn malformed_trust_policies_and_unknown_principals_are_rejected() {
         assert_eq!(outcome, rejected(Reason::PolicyPrincipal), "{nobody}");
     }
     let identity = r#"{"Statement":{"Effect":"Allow","Action":"sts:AssumeRole","Resource":"*"}}"#;
-    let key = NAMES_ROLE.replace("WHO", "111122223333");
+    let key = KEY_POLICY_TEMPLATE.replace("WHO", "111122223333");
     for text in ["", "{}", identity, &key] {
         let outcome = replica.run(put_trust("app", text));
         assert_eq!(outcome, rejected(Reason::PolicyMalformed), "{text}");
@@ -160,7 +160,7 @@ fn malformed_trust_policies_and_unknown_principals_are_rejected() {
     let role = replica.view.role_named(account(OWNER), &"app".parse().unwrap()).unwrap();
     assert_eq!((&key.text, &role.trust_policy.text), (&text, &text));
     assert_ne!(key.id, role.trust_policy.id);
-    assert!(assumes(&replica.view, "app", &Caller::user(account(OWNER), "alice")));
+    assert!(can_assume_role(&replica.view, "app", &Caller::user(account(OWNER), "alice")));
 }
 
 #[test]
@@ -216,14 +216,14 @@ fn account_suspension_or_access_key_deactivation_ends_a_session() {
 }
 
 /// Builds a `PutKeyPolicy` with the lockout check, for a session with this session policy.
-fn put_checked(policy: &str, session_policy: &str) -> Operation {
+fn put_with_lockout_check(policy: &str, session_policy: &str) -> Operation {
     let (policy, session_policy) = (policy.to_owned(), session_policy.to_owned());
     let lockout_check = Some(proto::LockoutCheck { context: Vec::new(), session_policy });
     Operation::PutKeyPolicy(proto::PutKeyPolicy { key: key_ref(1), policy, lockout_check })
 }
 
 /// Adds managed session policies to a command.
-fn narrowed(command: Command, numbers: &[u8]) -> Command {
+fn with_session_policies(command: Command, numbers: &[u8]) -> Command {
     let session_policy_ids = numbers.iter().map(|number| policy_id(*number)).collect();
     Command { session_policy_ids, ..command }
 }
@@ -235,7 +235,7 @@ fn session_commands_are_stale_after_a_session_policy_changes() {
         assert!(!matches!(replica.run(operation), OutcomeResult::Rejected(_)));
     }
     let asks = |replica: &Replica, at: u64, numbers: &[u8]| {
-        sends(&replica.view, &narrowed(DEPLOY.sends(at, describe(1, "x")), numbers))
+        sends(&replica.view, &with_session_policies(DEPLOY.sends(at, describe(1, "x")), numbers))
     };
     for change in [set_default("all", 2), create_version("all", "[3]", true)] {
         let before = replica.view.applied();
@@ -267,12 +267,13 @@ fn lockout_check_considers_session_policies() {
     {
         assert_eq!(replica.run(operation), done());
     }
-    let to = |who: &str| NAMES_ROLE.replace(r#""111122223333","WHO""#, &format!("{who:?}"));
+    let to =
+        |who: &str| KEY_POLICY_TEMPLATE.replace(r#""111122223333","WHO""#, &format!("{who:?}"));
     let bare = "arn:aws:iam::111122223333:role/bare";
     let mut by = |policy: &str, inline: &str, managed: &[u8]| {
         let author = Author::Session(OWNER, 2, ISSUED);
-        let command = author.sends(replica.view.applied(), put_checked(policy, inline));
-        replica.send(&narrowed(command, managed))
+        let command = author.sends(replica.view.applied(), put_with_lockout_check(policy, inline));
+        replica.send(&with_session_policies(command, managed))
     };
     for (inline, managed) in [("", &[][..]), (puts, &[]), ("", &[3]), (lists, &[3, 4])] {
         assert_eq!(by(&to(bare), inline, managed), done(), "{inline} {managed:?}");
@@ -299,10 +300,11 @@ fn lockout_check_evaluates_a_session_as_its_role() {
         assert_eq!(replica.run(operation), done());
     }
     let arn = |name: &str| format!("arn:aws:iam::111122223333:role/{name}");
-    let names = |name| NAMES_ROLE.replace(r#""111122223333","WHO""#, &format!("{:?}", arn(name)));
+    let names =
+        |name| KEY_POLICY_TEMPLATE.replace(r#""111122223333","WHO""#, &format!("{:?}", arn(name)));
     let mut by = |number, policy: &str| {
         let author = Author::Session(OWNER, number, ISSUED);
-        replica.send(&author.sends(replica.view.applied(), put_checked(policy, "")))
+        replica.send(&author.sends(replica.view.applied(), put_with_lockout_check(policy, "")))
     };
     assert_eq!(by(2, &names("bound")), rejected(Reason::PolicyLockout), "it names another");
     assert_eq!(by(2, &names("bare")), done());

@@ -9,10 +9,10 @@ use keystead_types::{KeySpec, KeyState, KeyUsage, Origin};
 use prost::Message;
 
 /// The row tag of keys.
-const KEY: u8 = 0x15;
+const KEY_ROW_TAG: u8 = 0x15;
 
 /// Returns a state in which key 1 rotates automatically every 90 days.
-fn rotating() -> Replica {
+fn with_rotating_key() -> Replica {
     let mut replica = Replica::initialised();
     replica.run(create_key(1));
     assert_eq!(replica.run(enable_rotation(1, 90)), done());
@@ -28,25 +28,25 @@ fn materials(replica: &Replica, number: u8) -> Vec<u8> {
     key(replica, number).materials.iter().map(|material| material.id.bytes()[0]).collect()
 }
 
-fn due(replica: &Replica) -> Vec<keystead_types::KeyId> {
+fn due_keys(replica: &Replica) -> Vec<keystead_types::KeyId> {
     replica.view.rotations_due(replica.view.clock()).map(|key| key.id).collect()
 }
 
 #[test]
 fn a_key_rotates_when_its_period_is_over_and_not_before() {
-    let mut replica = rotating();
+    let mut replica = with_rotating_key();
     replica.wait(90 * DAY - 1);
-    assert_eq!(due(&replica), []);
+    assert_eq!(due_keys(&replica), []);
     assert_eq!(replica.run(rotate_due(&[(1, 10)])), rotated(&[]));
     assert_eq!(materials(&replica, 1), [1]);
 
     replica.wait(1);
-    assert_eq!(due(&replica), [key_id(1)]);
+    assert_eq!(due_keys(&replica), [key_id(1)]);
     assert_eq!(replica.run(rotate_due(&[(1, 10)])), rotated(&[1]));
     assert_eq!(materials(&replica, 1), [1, 10]);
     // Another leader may also have found the key due; its command does nothing.
     assert_eq!(replica.run(rotate_due(&[(1, 11)])), rotated(&[]));
-    assert_eq!(due(&replica), []);
+    assert_eq!(due_keys(&replica), []);
 
     let rotated_key = key(&replica, 1);
     let states: Vec<_> = rotated_key.materials.iter().map(|material| material.state).collect();
@@ -61,7 +61,7 @@ fn a_key_rotates_when_its_period_is_over_and_not_before() {
 
 #[test]
 fn a_key_listed_twice_in_a_batch_rotates_once() {
-    let mut replica = rotating();
+    let mut replica = with_rotating_key();
     replica.run(create_key(2));
     replica.run(enable_rotation(2, 90));
     replica.wait(90 * DAY);
@@ -72,7 +72,7 @@ fn a_key_listed_twice_in_a_batch_rotates_once() {
 
 #[test]
 fn a_refused_batch_rotates_nothing() {
-    let mut replica = rotating();
+    let mut replica = with_rotating_key();
     replica.run(create_key(2));
     replica.run(enable_rotation(2, 90));
     replica.wait(90 * DAY);
@@ -86,40 +86,40 @@ fn a_refused_batch_rotates_nothing() {
 
 #[test]
 fn a_disabled_key_rotates_as_soon_as_it_is_enabled_again() {
-    let mut replica = rotating();
+    let mut replica = with_rotating_key();
     replica.run(disable(1));
     replica.wait(200 * DAY);
-    assert_eq!(due(&replica), []);
+    assert_eq!(due_keys(&replica), []);
     assert_eq!(replica.run(rotate_due(&[(1, 10)])), rotated(&[]));
     replica.run(enable(1));
-    assert_eq!(due(&replica), [key_id(1)]);
+    assert_eq!(due_keys(&replica), [key_id(1)]);
     assert_eq!(replica.run(rotate_due(&[(1, 10)])), rotated(&[1]));
-    assert_eq!(due(&replica), [], "one rotation makes up for all that were missed");
+    assert_eq!(due_keys(&replica), [], "one rotation makes up for all that were missed");
 
     replica.wait(10 * DAY);
     replica.run(disable(1));
     replica.wait(10 * DAY);
     replica.run(enable(1));
-    assert_eq!(due(&replica), [], "what was not missed takes place at its time");
+    assert_eq!(due_keys(&replica), [], "what was not missed takes place at its time");
     replica.wait(70 * DAY);
-    assert_eq!(due(&replica), [key_id(1)]);
+    assert_eq!(due_keys(&replica), [key_id(1)]);
 }
 
 #[test]
 fn a_key_pending_deletion_keeps_its_schedule_and_does_not_rotate() {
-    let mut replica = rotating();
+    let mut replica = with_rotating_key();
     replica.wait(80 * DAY);
     replica.run(schedule(1, 30));
     replica.wait(20 * DAY);
-    assert_eq!(due(&replica), []);
+    assert_eq!(due_keys(&replica), []);
     assert_eq!(replica.run(rotate_due(&[(1, 10)])), rotated(&[]));
     for operation in [enable_rotation(1, 90), disable_rotation(1), rotate(1, 10)] {
         assert_eq!(replica.run(operation), rejected(Reason::KeyPendingDeletion));
     }
     replica.run(cancel(1));
-    assert_eq!(due(&replica), [], "cancelling leaves it disabled");
+    assert_eq!(due_keys(&replica), [], "cancelling leaves it disabled");
     replica.run(enable(1));
-    assert_eq!(due(&replica), [key_id(1)]);
+    assert_eq!(due_keys(&replica), [key_id(1)]);
     replica.run(schedule(1, 7));
     replica.wait(7 * DAY);
     replica.run(delete_due(&[1]));
@@ -128,7 +128,7 @@ fn a_key_pending_deletion_keeps_its_schedule_and_does_not_rotate() {
 
 #[test]
 fn enabling_rotation_restarts_the_schedule_and_disabling_clears_it() {
-    let mut replica = rotating();
+    let mut replica = with_rotating_key();
     replica.wait(60 * DAY);
     assert_eq!(replica.run(enable_rotation(1, 365)), done());
     let rotation = key(&replica, 1).rotation.unwrap();
@@ -137,7 +137,7 @@ fn enabling_rotation_restarts_the_schedule_and_disabling_clears_it() {
     assert_eq!(replica.run(disable_rotation(1)), done());
     assert_eq!(key(&replica, 1).rotation, None);
     replica.wait(9999 * DAY);
-    assert_eq!(due(&replica), []);
+    assert_eq!(due_keys(&replica), []);
     for days in [0, 89, 2561, u32::MAX] {
         assert_eq!(replica.run(enable_rotation(1, days)), rejected(Reason::Malformed));
     }
@@ -148,7 +148,7 @@ fn enabling_rotation_restarts_the_schedule_and_disabling_clears_it() {
 
 #[test]
 fn on_demand_rotations_are_limited_and_keep_the_schedule() {
-    let mut replica = rotating();
+    let mut replica = with_rotating_key();
     let before = key(&replica, 1).rotation;
     for number in 0..u8::try_from(ON_DEMAND_ROTATIONS).unwrap() {
         assert_eq!(replica.run(rotate(1, 100 + number)), done());
@@ -165,12 +165,12 @@ fn on_demand_rotations_are_limited_and_keep_the_schedule() {
     replica.reload();
     assert_eq!(key(&replica, 1), before);
     replica.wait(90 * DAY);
-    assert_eq!(due(&replica), [key_id(1)], "after a restart the dates are found, too");
+    assert_eq!(due_keys(&replica), [key_id(1)], "after a restart the dates are found, too");
 }
 
 #[test]
 fn on_demand_rotation_is_rejected_just_before_an_automatic_one() {
-    let mut replica = rotating();
+    let mut replica = with_rotating_key();
     replica.wait(90 * DAY - 20 * MINUTE - 1);
     assert_eq!(replica.run(rotate(1, 10)), done());
     replica.wait(1);
@@ -219,7 +219,7 @@ fn only_enabled_symmetric_keys_rotate() {
 }
 
 /// Creates key 1 with imported key material, plus `others` as (number, state, present).
-fn imported(others: &[(u8, proto::MaterialState, bool)]) -> Replica {
+fn with_imported_key(others: &[(u8, proto::MaterialState, bool)]) -> Replica {
     let mut replica = Replica::initialised();
     let origin = u32::from(Origin::External.code());
     let first = proto::MaterialRecord { origin, ..material(1) };
@@ -229,7 +229,7 @@ fn imported(others: &[(u8, proto::MaterialState, bool)]) -> Replica {
         ..symmetric_key(1)
     }));
     let mut rows = replica.rows();
-    let row = rows.iter_mut().find(|(key, _)| key[0] == KEY).unwrap().1;
+    let row = rows.iter_mut().find(|(key, _)| key[0] == KEY_ROW_TAG).unwrap().1;
     let mut record = proto::KeyRecord::decode(row.as_slice()).unwrap();
     record.materials.extend(others.iter().map(|&(number, state, whole)| proto::MaterialRecord {
         origin,
@@ -245,7 +245,7 @@ fn imported(others: &[(u8, proto::MaterialState, bool)]) -> Replica {
 #[test]
 fn rotation_makes_pending_imported_material_current() {
     use proto::MaterialState::{NonCurrent, PendingRotation};
-    let mut replica = imported(&[(7, NonCurrent, true), (8, PendingRotation, true)]);
+    let mut replica = with_imported_key(&[(7, NonCurrent, true), (8, PendingRotation, true)]);
     // A key with imported key material ignores the key material in the command.
     assert_eq!(replica.run(rotate(1, 10)), done());
     let rotated = key(&replica, 1);
@@ -264,7 +264,7 @@ fn rotation_makes_pending_imported_material_current() {
 fn rotation_is_rejected_without_pending_imported_material() {
     use proto::MaterialState::PendingRotation;
     for others in [&[][..], &[(8, PendingRotation, false)]] {
-        let mut replica = imported(others);
+        let mut replica = with_imported_key(others);
         assert_eq!(replica.run(rotate(1, 10)), rejected(Reason::NoPendingMaterial));
         assert_eq!(key(&replica, 1).current().unwrap().id.bytes()[0], 1);
     }

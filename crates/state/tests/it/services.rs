@@ -9,9 +9,9 @@ use keystead_state::{Command, Quotas, View, apply, limits};
 use keystead_types::Principal;
 
 const SERVICE: u64 = 777_777_777_777;
-const KEY: &str = "AKIAIOSFODNN7SERVICE";
+const SERVICE_ACCESS_KEY: &str = "AKIAIOSFODNN7SERVICE";
 
-fn add(account: u64, access_key: &str, service: &str) -> Operation {
+fn create_service_account(account: u64, access_key: &str, service: &str) -> Operation {
     Operation::CreateAccount(proto::CreateAccount {
         account,
         access_key_id: access_key.into(),
@@ -20,27 +20,30 @@ fn add(account: u64, access_key: &str, service: &str) -> Operation {
     })
 }
 
-fn region() -> Replica {
+fn with_service() -> Replica {
     let mut replica = Replica::initialised();
     replica.run(create_key(1));
-    assert_eq!(replica.run(add(SERVICE, KEY, "s3.amazonaws.com")), done());
+    assert_eq!(
+        replica.run(create_service_account(SERVICE, SERVICE_ACCESS_KEY, "s3.amazonaws.com")),
+        done()
+    );
     replica
 }
 
 /// Returns the outcome of a command that the service forwarded for another account's root.
-fn forwarded(replica: &mut Replica, authorised_at: u64, issued: u64) -> OutcomeResult {
+fn send_forwarded(replica: &mut Replica, authorised_at: u64, issued: u64) -> OutcomeResult {
     let plain = command(0, describe(1, "x"));
     replica.send(&Command {
         authorised_at,
         session_issued_ms: issued,
-        via_access_key_id: KEY.into(),
+        via_access_key_id: SERVICE_ACCESS_KEY.into(),
         ..plain
     })
 }
 
 #[test]
 fn a_service_has_its_own_account() {
-    let mut replica = region();
+    let mut replica = with_service();
     let name = "s3.amazonaws.com".parse().unwrap();
     for _ in 0..2 {
         let account = replica.view.service(&name).unwrap();
@@ -56,12 +59,15 @@ fn a_service_has_its_own_account() {
 
 #[test]
 fn service_names_account_ids_and_access_keys_must_be_unique() {
-    let mut replica = region();
+    let mut replica = with_service();
     for (operation, reason) in [
-        (add(SERVICE, "OTHER", "sqs.amazonaws.com"), Reason::AccountExists),
-        (add(SERVICE + 1, "OTHER", "s3.amazonaws.com"), Reason::ServiceExists),
-        (add(SERVICE + 1, KEY, "sqs.amazonaws.com"), Reason::AccessKeyExists),
-        (add(SERVICE + 1, "OTHER", "S3"), Reason::Malformed),
+        (create_service_account(SERVICE, "OTHER", "sqs.amazonaws.com"), Reason::AccountExists),
+        (create_service_account(SERVICE + 1, "OTHER", "s3.amazonaws.com"), Reason::ServiceExists),
+        (
+            create_service_account(SERVICE + 1, SERVICE_ACCESS_KEY, "sqs.amazonaws.com"),
+            Reason::AccessKeyExists,
+        ),
+        (create_service_account(SERVICE + 1, "OTHER", "S3"), Reason::Malformed),
         (create_account(SERVICE, "OTHER"), Reason::AccountExists),
     ] {
         let before = replica.rows();
@@ -72,48 +78,51 @@ fn service_names_account_ids_and_access_keys_must_be_unique() {
 
 #[test]
 fn service_accounts_have_no_key_quota() {
-    let mut replica = region();
+    let mut replica = with_service();
     let one = Quotas { keys_per_account: 1, ..Quotas::default() };
     for number in 2..5 {
         let Operation::CreateKey(key) = create_key(number) else { unreachable!() };
         let key = proto::CreateKey { account: SERVICE, ..key };
         let mut command = command(START, Operation::CreateKey(key));
-        one.put_into(&mut command);
+        one.add_to_command(&mut command);
         assert!(matches!(replica.send(&command), OutcomeResult::KeyCreated(_)));
     }
 }
 
 #[test]
 fn forwarded_commands_are_stale_after_the_service_loses_access() {
-    let mut replica = region();
+    let mut replica = with_service();
     let (at, issued) = (replica.view.applied(), replica.view.clock().0);
-    assert_eq!(forwarded(&mut replica, at, issued), done());
+    assert_eq!(send_forwarded(&mut replica, at, issued), done());
 
     assert_eq!(replica.run(suspend(SERVICE, true)), done());
-    assert_eq!(forwarded(&mut replica, at, issued), stale());
+    assert_eq!(send_forwarded(&mut replica, at, issued), stale());
     let suspended = replica.view.applied();
-    assert_eq!(forwarded(&mut replica, suspended, issued), stale());
+    assert_eq!(send_forwarded(&mut replica, suspended, issued), stale());
     assert_eq!(replica.run(suspend(SERVICE, false)), done());
-    assert_eq!(forwarded(&mut replica, at, issued), stale(), "authorised before");
+    assert_eq!(send_forwarded(&mut replica, at, issued), stale(), "authorised before");
     let at = replica.view.applied();
-    assert_eq!(forwarded(&mut replica, at, issued), done());
+    assert_eq!(send_forwarded(&mut replica, at, issued), done());
 
     let Operation::RevokeSessions(mut op) = revoke("", "") else { unreachable!() };
     op.account = SERVICE;
     assert_eq!(replica.run(Operation::RevokeSessions(op)), done());
     let (at, later) = (replica.view.applied(), replica.view.clock().0 + 1);
-    assert_eq!(forwarded(&mut replica, at, issued), stale());
-    assert_eq!(forwarded(&mut replica, at, later), done());
+    assert_eq!(send_forwarded(&mut replica, at, issued), stale());
+    assert_eq!(send_forwarded(&mut replica, at, later), done());
 
-    let delete =
-        proto::DeleteAccessKey { account: SERVICE, user: String::new(), access_key_id: KEY.into() };
+    let delete = proto::DeleteAccessKey {
+        account: SERVICE,
+        user: String::new(),
+        access_key_id: SERVICE_ACCESS_KEY.into(),
+    };
     assert_eq!(replica.run(Operation::DeleteAccessKey(delete)), done());
     let at = replica.view.applied();
-    assert_eq!(forwarded(&mut replica, at, later), stale());
+    assert_eq!(send_forwarded(&mut replica, at, later), stale());
 }
 
 /// Builds the command that records call `number`, which a service signed at `signed_ms`.
-fn record(number: u32, signed_ms: u64) -> Operation {
+fn record_forwarded(number: u32, signed_ms: u64) -> Operation {
     let mut digest = vec![7; 32];
     digest[..4].copy_from_slice(&number.to_be_bytes());
     Operation::RecordForwarded(proto::RecordForwarded { digest, signed_ms })
@@ -121,45 +130,54 @@ fn record(number: u32, signed_ms: u64) -> Operation {
 
 #[test]
 fn a_replayed_forwarded_call_is_rejected() {
-    let mut replica = region();
+    let mut replica = with_service();
     let signed = replica.view.clock().0;
     let before = || rejected(Reason::AlreadyForwarded);
-    assert_eq!(replica.run(record(1, signed)), done());
+    assert_eq!(replica.run(record_forwarded(1, signed)), done());
     for _ in 0..2 {
-        assert_eq!(replica.run(record(1, signed)), before());
+        assert_eq!(replica.run(record_forwarded(1, signed)), before());
         replica.reload();
     }
-    assert_eq!(replica.run(record(2, signed)), done(), "another one, signed at the same time");
+    assert_eq!(
+        replica.run(record_forwarded(2, signed)),
+        done(),
+        "another one, signed at the same time"
+    );
     replica.wait(limits::FORWARDED_RETENTION_MS - 1 - (replica.view.clock().0 - signed));
-    assert_eq!(replica.run(record(1, signed)), before());
+    assert_eq!(replica.run(record_forwarded(1, signed)), before());
 }
 
 #[test]
 fn expired_forwarded_calls_are_rejected_and_pruned() {
-    let mut replica = region();
+    let mut replica = with_service();
     let signed = replica.view.clock().0;
     let rows = |replica: &Replica| replica.view.rows().filter(|(key, _)| key[0] == 0x2D).count();
     for number in 0..20 {
-        assert_eq!(replica.run(record(number, signed)), done());
+        assert_eq!(replica.run(record_forwarded(number, signed)), done());
     }
     assert_eq!(rows(&replica), 20);
     replica.wait(limits::FORWARDED_RETENTION_MS);
-    assert_eq!(replica.run(record(1, signed)), rejected(Reason::AlreadyForwarded));
-    assert_eq!(replica.run(record(99, signed)), rejected(Reason::AlreadyForwarded), "as old");
+    assert_eq!(replica.run(record_forwarded(1, signed)), rejected(Reason::AlreadyForwarded));
+    assert_eq!(
+        replica.run(record_forwarded(99, signed)),
+        rejected(Reason::AlreadyForwarded),
+        "as old"
+    );
     let later = replica.view.clock().0;
     for number in 0..5 {
-        assert_eq!(replica.run(record(number, later)), done());
+        assert_eq!(replica.run(record_forwarded(number, later)), done());
     }
     assert_eq!(rows(&replica), 5, "each makes room");
 }
 
 #[test]
 fn the_number_of_stored_forwarded_calls_is_bounded() {
-    let mut replica = region();
+    let mut replica = with_service();
     let signed = replica.view.clock().0;
     let apply = |view: &mut View, number: u32| {
         let index = view.applied() + 1;
-        let outcome = apply(view, index, &command(0, record(number, signed))).unwrap().outcome;
+        let outcome =
+            apply(view, index, &command(0, record_forwarded(number, signed))).unwrap().outcome;
         outcome.result.unwrap()
     };
     let most = u32::try_from(limits::MAX_FORWARDED_CALLS).unwrap();
@@ -172,11 +190,11 @@ fn the_number_of_stored_forwarded_calls_is_bounded() {
 
 #[test]
 fn a_forwarded_call_with_a_malformed_digest_is_rejected() {
-    let mut replica = region();
+    let mut replica = with_service();
     for digest in [vec![], vec![1; 31], vec![1; 33]] {
         let odd =
             Operation::RecordForwarded(proto::RecordForwarded { digest, signed_ms: u64::MAX });
         assert_eq!(replica.run(odd), rejected(Reason::Malformed));
     }
-    assert_eq!(replica.run(record(1, u64::MAX)), done());
+    assert_eq!(replica.run(record_forwarded(1, u64::MAX)), done());
 }

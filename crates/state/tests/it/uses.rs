@@ -18,19 +18,19 @@ fn with_key() -> Replica {
     replica
 }
 
-fn last(replica: &Replica) -> Option<(u64, CryptographicOperation)> {
+fn last_use(replica: &Replica) -> Option<(u64, CryptographicOperation)> {
     replica.view.last_use(&key_id(1)).map(|last| (last.at.0, last.operation))
 }
 
 #[test]
 fn the_latest_use_is_kept_regardless_of_report_order() {
     let mut replica = with_key();
-    assert_eq!(last(&replica), None);
+    assert_eq!(last_use(&replica), None);
     let expected = Some((START + 2000, CryptographicOperation::Decrypt));
     for at in [2000, 1000, 2000, 0] {
         let operation = if at == 2000 { DECRYPT } else { ENCRYPT };
-        replica.run(record_uses(vec![use_of(1, START + at, operation)]));
-        assert_eq!(last(&replica), expected);
+        replica.run(record_uses(vec![key_use_record(1, START + at, operation)]));
+        assert_eq!(last_use(&replica), expected);
     }
     let (seen, replica_rows) = (replica.view.last_use(&key_id(1)).copied(), replica.rows());
     assert_eq!(seen.unwrap().request_id.bytes(), &[1; 16]);
@@ -44,11 +44,11 @@ fn the_latest_use_is_kept_regardless_of_report_order() {
 fn use_time_is_capped_at_the_replicated_clock() {
     let mut replica = with_key();
     let now = replica.view.clock();
-    replica.run(record_uses(vec![use_of(1, u64::MAX, ENCRYPT)]));
-    assert_eq!(last(&replica).unwrap().0, now.0);
+    replica.run(record_uses(vec![key_use_record(1, u64::MAX, ENCRYPT)]));
+    assert_eq!(last_use(&replica).unwrap().0, now.0);
     replica.wait(1);
-    replica.run(record_uses(vec![use_of(1, now.0 + 1, DECRYPT)]));
-    assert_eq!(last(&replica), Some((now.0 + 1, CryptographicOperation::Decrypt)));
+    replica.run(record_uses(vec![key_use_record(1, now.0 + 1, DECRYPT)]));
+    assert_eq!(last_use(&replica), Some((now.0 + 1, CryptographicOperation::Decrypt)));
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn use_time_may_exceed_the_clock_by_ahead_ms() {
     let mut replica = with_key();
     let now = replica.view.clock().0;
     let report = |at| {
-        let uses = vec![use_of(1, at, ENCRYPT)];
+        let uses = vec![key_use_record(1, at, ENCRYPT)];
         Operation::RecordKeyUses(proto::RecordKeyUses {
             uses,
             ahead_ms: 1000,
@@ -64,42 +64,42 @@ fn use_time_may_exceed_the_clock_by_ahead_ms() {
         })
     };
     replica.run(report(now + 1000));
-    assert_eq!(last(&replica).unwrap().0, now + 1000);
+    assert_eq!(last_use(&replica).unwrap().0, now + 1000);
     replica.run(report(u64::MAX));
-    assert_eq!(last(&replica).unwrap().0, replica.view.clock().0 + 1000);
+    assert_eq!(last_use(&replica).unwrap().0, replica.view.clock().0 + 1000);
 }
 
 #[test]
 fn a_usage_report_changes_no_key_and_makes_no_command_stale() {
     let mut replica = with_key();
     let before = replica.view.applied();
-    replica.run(record_uses(vec![use_of(1, START, ENCRYPT)]));
+    replica.run(record_uses(vec![key_use_record(1, START, ENCRYPT)]));
     let tags: Vec<_> = replica.changes.iter().map(|change| change.key[0]).collect();
     assert!(tags.contains(&KEY_USE) && !tags.contains(&0x15), "{tags:x?}");
     // A command that was authorised before the report is not stale.
     assert_eq!(replica.run_authorised_at(before, describe(1, "x")), done());
     // A report without a newer use writes no row.
-    replica.run(record_uses(vec![use_of(1, START, ENCRYPT)]));
+    replica.run(record_uses(vec![key_use_record(1, START, ENCRYPT)]));
     assert_eq!(replica.changes, []);
 }
 
 #[test]
 fn uses_of_a_deleted_key_are_removed_and_ignored() {
     let mut replica = with_key();
-    replica.run(record_uses(vec![use_of(1, START, ENCRYPT)]));
+    replica.run(record_uses(vec![key_use_record(1, START, ENCRYPT)]));
     replica.run(schedule(1, 7));
     replica.wait(8 * DAY);
     replica.run(delete_due(&[1]));
     assert!(replica.rows().keys().all(|key| key[0] != KEY_USE));
-    assert_eq!(replica.run(record_uses(vec![use_of(1, START + 1, ENCRYPT)])), done());
+    assert_eq!(replica.run(record_uses(vec![key_use_record(1, START + 1, ENCRYPT)])), done());
     assert!(replica.rows().keys().all(|key| key[0] != KEY_USE));
-    assert_eq!(last(&replica), None);
+    assert_eq!(last_use(&replica), None);
 }
 
 #[test]
 fn a_use_row_without_its_key_fails_to_load() {
     let mut replica = with_key();
-    replica.run(record_uses(vec![use_of(1, START, ENCRYPT)]));
+    replica.run(record_uses(vec![key_use_record(1, START, ENCRYPT)]));
     let rows = replica.view.rows().filter(|(key, _)| key[0] != 0x15);
     assert!(View::from_rows(rows, replica.view.applied()).is_err());
 }
@@ -107,21 +107,21 @@ fn a_use_row_without_its_key_fails_to_load() {
 #[test]
 fn usage_tracking_starts_with_the_first_report() {
     let mut replica = with_key();
-    assert_eq!(replica.view.uses_known_since(), None);
+    assert_eq!(replica.view.usage_tracked_since(), None);
     let since = replica.view.clock();
     replica.run(record_uses(Vec::new()));
     replica.wait(DAY);
     replica.run(record_uses(Vec::new()));
     replica.reload();
-    assert_eq!(replica.view.uses_known_since(), Some(UnixMillis(since.0)));
+    assert_eq!(replica.view.usage_tracked_since(), Some(UnixMillis(since.0)));
 }
 
 #[test]
 fn the_number_of_uses_per_command_is_limited() {
     let mut replica = with_key();
-    let uses = |count| record_uses(vec![use_of(1, START, ENCRYPT); count]);
+    let uses = |count| record_uses(vec![key_use_record(1, START, ENCRYPT); count]);
     assert_eq!(replica.run(uses(KEY_USES_PER_COMMAND + 1)), rejected(Reason::Malformed));
-    assert_eq!(last(&replica), None);
+    assert_eq!(last_use(&replica), None);
     assert_eq!(replica.run(uses(KEY_USES_PER_COMMAND)), done());
-    assert!(last(&replica).is_some());
+    assert!(last_use(&replica).is_some());
 }

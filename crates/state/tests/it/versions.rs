@@ -19,10 +19,10 @@ const MORE_ROWS: &str = include_str!("../data/more-rows.hex");
 const IAM_ROWS: &str = include_str!("../data/iam-rows.hex");
 const ROTATION_ROWS: &str = include_str!("../data/rotation-rows.hex");
 /// How many kinds of commands the first release had.
-const OPERATIONS: usize = 77;
+const FIRST_RELEASE_OPERATION_COUNT: usize = 77;
 
 /// Parses a fixture into row keys and records. Lines that start with # are comments.
-fn columns(fixture: &str) -> Vec<(Vec<u8>, Vec<u8>)> {
+fn parse_rows(fixture: &str) -> Vec<(Vec<u8>, Vec<u8>)> {
     let lines = fixture.lines().filter(|line| !line.starts_with('#'));
     lines.map(|line| line.split_once(' ').unwrap()).map(|(a, b)| (bytes(a), bytes(b))).collect()
 }
@@ -90,7 +90,7 @@ fn first_release_commands_give_the_recorded_outcomes_and_rows() {
             operations.insert(mem::discriminant(&command.operation.unwrap()));
         }
     }
-    assert_eq!(operations.len(), OPERATIONS);
+    assert_eq!(operations.len(), FIRST_RELEASE_OPERATION_COUNT);
 }
 
 fn digest(changes: &[RowChange]) -> [u8; 32] {
@@ -110,7 +110,7 @@ fn digest(changes: &[RowChange]) -> [u8; 32] {
 #[test]
 fn first_release_rows_round_trip_unchanged() {
     for fixture in [ROWS, MORE_ROWS, IAM_ROWS, ROTATION_ROWS] {
-        let rows = columns(fixture);
+        let rows = parse_rows(fixture);
         let view = View::from_rows(rows.clone(), 100).unwrap();
         assert!(view.rows().eq(rows), "written as they were read");
     }
@@ -125,13 +125,16 @@ fn digests_of_rows_never_change() {
         (IAM_ROWS, "14cf2b2da4f32adfdfc18c4bc99f584c"),
         (ROTATION_ROWS, "d4d401728f685620a5e1ab1c55309bff"),
     ] {
-        assert_eq!(View::from_rows(columns(fixture), 100).unwrap().digest().to_string(), expected);
+        assert_eq!(
+            View::from_rows(parse_rows(fixture), 100).unwrap().digest().to_string(),
+            expected
+        );
     }
 }
 
 #[test]
 fn first_release_rows_decode_to_the_expected_state() {
-    let view = View::from_rows(columns(ROWS), 100).unwrap();
+    let view = View::from_rows(parse_rows(ROWS), 100).unwrap();
     assert_eq!(view.cluster_version(), 8);
     assert_eq!(view.region().unwrap().as_str(), "eu-central-1");
     assert_eq!(view.sealed_roots().len(), 1);
@@ -148,7 +151,7 @@ fn first_release_rows_decode_to_the_expected_state() {
     assert_eq!(view.key(&key_id(3)).unwrap().state, KeyState::PendingImport);
     assert_eq!(view.next_deletion(), view.key(&key_id(4)).unwrap().deletion);
 
-    let view = View::from_rows(columns(MORE_ROWS), 100).unwrap();
+    let view = View::from_rows(parse_rows(MORE_ROWS), 100).unwrap();
     let credential = view.credential(&"ACCESS9".parse().unwrap()).unwrap();
     assert!(!credential.active);
     assert_eq!((credential.rights_removed_at, credential.version), (90, 80));
@@ -163,7 +166,7 @@ fn first_release_rows_decode_to_the_expected_state() {
 
 #[test]
 fn first_release_rotation_rows_decode_to_the_expected_state() {
-    let view = View::from_rows(columns(ROTATION_ROWS), 100).unwrap();
+    let view = View::from_rows(parse_rows(ROTATION_ROWS), 100).unwrap();
     let day = |days| UnixMillis(START + days * DAY);
     let materials = |number| -> Vec<_> {
         let materials = view.key(&key_id(number)).unwrap().materials.iter();
@@ -185,7 +188,7 @@ fn first_release_rotation_rows_decode_to_the_expected_state() {
 
 #[test]
 fn first_release_iam_rows_decode_to_the_expected_state() {
-    let view = View::from_rows(columns(IAM_ROWS), 100).unwrap();
+    let view = View::from_rows(parse_rows(IAM_ROWS), 100).unwrap();
     let owner = account(iam::OWNER);
     let alicia = view.user_named(owner, &"ALICIA".parse().unwrap()).unwrap();
     assert_eq!(alicia.arn().to_string(), "arn:aws:iam::111122223333:user/staff/Alicia");
@@ -218,7 +221,7 @@ fn first_release_iam_rows_decode_to_the_expected_state() {
 fn rows_with_dangling_references_fail_to_load() {
     let referred_to = [0x14, 0x20, 0x21, 0x22];
     for tag in referred_to {
-        let rows = columns(IAM_ROWS).into_iter().filter(|(key, _)| key[0] != tag);
+        let rows = parse_rows(IAM_ROWS).into_iter().filter(|(key, _)| key[0] != tag);
         assert!(View::from_rows(rows, 100).is_err(), "{tag:x}");
     }
 }

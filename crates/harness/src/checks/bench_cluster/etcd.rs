@@ -12,7 +12,7 @@ use fastrand::Rng;
 use prost::Message;
 
 use super::load::LoadClient;
-use super::{Cluster, Fixture, NODES, POLL, START_TIMEOUT, value, write};
+use super::{Cluster, Fixture, NODES, POLL, START_TIMEOUT, random_value, write};
 use crate::client::Target;
 use crate::grpc::{self, Client};
 use crate::mutate::proto;
@@ -25,7 +25,7 @@ const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 /// The largest quota that etcd recommends. etcd keeps old values and rejects writes when full.
 const QUOTA: &str = "8589934592";
 /// The number of key names per writer, equal to the number of tags per Keystead writer.
-const NAMES: usize = 8;
+const KEYS_PER_WRITER: usize = 8;
 
 /// The fields of `etcdserverpb.PutRequest` that the benchmark uses.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -83,7 +83,7 @@ impl Etcd {
             let mut argv =
                 vec![program.into(), "--initial-cluster".into(), members.join(",").into()];
             argv.extend(settings(node, clients[node], peers[node]));
-            argv.extend(files(fixture, &folder));
+            argv.extend(tls_arguments(fixture, &folder));
             let home = folder.join(name(node));
             fs::create_dir(&home)?;
             let mut process = Process::new(argv, &home);
@@ -150,11 +150,11 @@ impl Cluster for Etcd {
     }
 
     fn writer(&self, number: usize, node: usize, mut rng: Rng) -> LoadClient {
-        let mut names = (0..NAMES).cycle();
+        let mut names = (0..KEYS_PER_WRITER).cycle();
         let message = move || {
             // The name is as long as a KMS key id plus a tag name.
             let key = format!("{number:036}/tag-{}", names.next().unwrap_or_default());
-            PutRequest { key: key.into_bytes(), value: value(&mut rng).into_bytes() }
+            PutRequest { key: key.into_bytes(), value: random_value(&mut rng).into_bytes() }
         };
         LoadClient::new((node, &self.targets[node]), PUT.into(), message)
     }
@@ -181,7 +181,7 @@ fn settings(node: usize, client: u16, peer: u16) -> Vec<OsString> {
     settings.as_flattened().iter().chain(&switches).map(OsString::from).collect()
 }
 
-fn files(fixture: &Fixture, folder: &Path) -> impl Iterator<Item = OsString> {
+fn tls_arguments(fixture: &Fixture, folder: &Path) -> impl Iterator<Item = OsString> {
     let files = [
         ("--cert-file", fixture.file("tls.crt")),
         ("--key-file", fixture.file("tls.key")),

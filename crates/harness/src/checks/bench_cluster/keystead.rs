@@ -13,7 +13,7 @@ use keystead_api::{Wire, kms};
 use serde_json::Value;
 
 use super::load::{LoadClient, LoadRun};
-use super::{Cluster, Fixture, NODES, POLL, START_TIMEOUT, value};
+use super::{Cluster, Fixture, NODES, POLL, START_TIMEOUT, random_value};
 use crate::client::Target;
 use crate::grpc::SERVICE;
 use crate::kms::KmsClient;
@@ -86,7 +86,7 @@ impl Keystead {
 
     /// Returns the median read barrier latency of the leader (one round trip) and of a follower, in
     /// milliseconds. The only load is sequential requests to that follower.
-    pub(super) async fn barrier(&self, time: Duration) -> Result<(f64, f64)> {
+    pub(super) async fn read_barrier_latency(&self, time: Duration) -> Result<(f64, f64)> {
         let leader = self.leader().await?;
         let follower = (leader + 1) % NODES;
         LoadRun::run(vec![self.encrypter(0, follower)], time).await?;
@@ -168,7 +168,7 @@ impl Cluster for Keystead {
         let mut tags = (0..TAGS).cycle();
         let message = move || {
             let name = format!("tag-{}", tags.next().unwrap_or_default());
-            let tag = kms::Tag { tag_key: Some(name), tag_value: Some(value(&mut rng)) };
+            let tag = kms::Tag { tag_key: Some(name), tag_value: Some(random_value(&mut rng)) };
             kms::TagResourceRequest { key_id: Some(key.clone()), tags: vec![tag] }
         };
         LoadClient::new((node, &self.targets[node]), format!("{SERVICE}TagResource"), message)

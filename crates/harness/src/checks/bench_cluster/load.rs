@@ -29,7 +29,7 @@ pub(super) struct LoadClient {
 #[derive(Debug, Default)]
 pub(super) struct LoadRun {
     /// The node and the latency, in microseconds, of each call that succeeded before the run ended.
-    replies: Vec<(usize, u32)>,
+    latencies: Vec<(usize, u32)>,
     seconds: f64,
     /// How many calls failed.
     pub(super) failed: usize,
@@ -75,7 +75,7 @@ impl LoadClient {
                 Ok(answer) if is_ok(&answer) => {
                     if Instant::now() < end {
                         let took = u32::try_from(start.elapsed().as_micros())?;
-                        load.replies.push((self.node, took));
+                        load.latencies.push((self.node, took));
                     }
                     continue;
                 }
@@ -117,7 +117,7 @@ impl LoadRun {
         let mut all = Self { seconds: time.as_secs_f64(), ..Self::default() };
         for task in tasks {
             let one = task.await??;
-            all.replies.extend(one.replies);
+            all.latencies.extend(one.latencies);
             all.failed += one.failed;
             all.failure = all.failure.or(one.failure);
         }
@@ -126,12 +126,12 @@ impl LoadRun {
 
     /// Returns the number of successful calls per second.
     pub(super) fn rate(&self) -> f64 {
-        self.replies.len() as f64 / self.seconds
+        self.latencies.len() as f64 / self.seconds
     }
 
     /// Returns the latency percentiles of the calls to the nodes that `node_filter` selects.
-    pub(super) fn percentiles(&self, of: impl Fn(usize) -> bool) -> Percentiles {
-        let chosen = self.replies.iter().filter(|(node, _)| of(*node));
+    pub(super) fn percentiles(&self, node_filter: impl Fn(usize) -> bool) -> Percentiles {
+        let chosen = self.latencies.iter().filter(|(node, _)| node_filter(*node));
         let mut took: Vec<u32> = chosen.map(|(_, took)| *took).collect();
         took.sort_unstable();
         let at = |hundredths: usize| {
@@ -151,7 +151,7 @@ mod tests {
         let fast = (1..=1000).map(|took| (0, took));
         let slow = (1..=100).map(|took| (1, 10_000 * took));
         let load =
-            LoadRun { replies: slow.chain(fast).collect(), seconds: 2.0, ..LoadRun::default() };
+            LoadRun { latencies: slow.chain(fast).collect(), seconds: 2.0, ..LoadRun::default() };
         assert_eq!(load.rate(), 550.0);
         let percentiles = load.percentiles(|node| node == 0);
         assert_eq!(percentiles, Percentiles { p50: 0.501, p99: 0.991 });

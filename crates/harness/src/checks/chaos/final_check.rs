@@ -14,7 +14,7 @@ use crate::cluster::{Cluster, NODES};
 use crate::history::{KeyState, Kind, Observed, Operation};
 
 /// The number of concurrent clients per node.
-const PARALLEL: usize = 8;
+const CLIENTS_PER_NODE: usize = 8;
 
 const SETTINGS: ClientSettings = ClientSettings {
     wire: Wire::Proto,
@@ -25,9 +25,9 @@ const SETTINGS: ClientSettings = ClientSettings {
 /// The results of the final check.
 #[derive(Default)]
 pub(super) struct FinalCheck {
-    pub(super) seen: ClientLog,
+    pub(super) log: ClientLog,
     /// The DescribeKey results of all keys on all nodes, from before the keys were enabled again.
-    pub(super) last: Vec<Operation>,
+    pub(super) final_reads: Vec<Operation>,
     pub(super) keys: usize,
     /// The number of successful decryptions, summed over all nodes.
     pub(super) decrypted: usize,
@@ -39,7 +39,7 @@ pub(super) struct FinalChecker<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) began: Instant,
     /// The number of the next client.
-    pub(super) next: usize,
+    pub(super) next_client: usize,
 }
 
 type Keys = BTreeSet<Arc<str>>;
@@ -58,9 +58,10 @@ impl FinalChecker<'_> {
 
         let all = self.list(&acknowledged, &mut final_check).await;
         self.describe(&all, &acknowledged, &mut final_check).await?;
-        let disabled = |last: &&Operation| last.observed == Observed::State(KeyState::Disabled);
-        let disabled = final_check.last.iter().filter(disabled);
-        let disabled: Keys = disabled.map(|last| last.key.clone()).collect();
+        let disabled =
+            |final_reads: &&Operation| final_reads.observed == Observed::State(KeyState::Disabled);
+        let disabled = final_check.final_reads.iter().filter(disabled);
+        let disabled: Keys = disabled.map(|final_reads| final_reads.key.clone()).collect();
         self.enable(disabled, &mut final_check).await?;
         self.decrypt_all(&before.encrypted, &mut final_check).await?;
         final_check.keys = all.len();
@@ -73,7 +74,7 @@ impl FinalChecker<'_> {
         for node in 0..NODES {
             let mut caller = self.caller([node]);
             let listed = caller.list().await;
-            final_check.seen.add(caller.seen);
+            final_check.log.add(caller.log);
             let Some(listed) = listed else {
                 final_check.violations.push(format!("node {node} does not list its keys"));
                 continue;
@@ -100,22 +101,22 @@ impl FinalChecker<'_> {
     ) -> Result<()> {
         let keys: Vec<_> = keys.iter().cloned().collect();
         let mut tasks = Vec::new();
-        for (node, part) in parts(&keys) {
+        for (node, part) in chunks_per_node(&keys) {
             let mut caller = self.caller([node]);
             tasks.push(tokio::spawn(async move {
                 let mut descriptions = Vec::new();
                 for key in part {
-                    let description = caller.must_describe(&key).await;
+                    let description = caller.describe_with_retries(&key).await;
                     descriptions.extend(description.map(|description| (description, key)));
                 }
-                (caller.seen, descriptions)
+                (caller.log, descriptions)
             }));
         }
         let mut made = BTreeMap::<String, Keys>::new();
-        for (mut seen, descriptions) in join(tasks).await? {
-            seen.history.retain(|operation| acknowledged.contains(&operation.key));
-            final_check.last.extend(seen.history.iter().cloned());
-            final_check.seen.add(seen);
+        for (mut log, descriptions) in join(tasks).await? {
+            log.history.retain(|operation| acknowledged.contains(&operation.key));
+            final_check.final_reads.extend(log.history.iter().cloned());
+            final_check.log.add(log);
             for (description, key) in descriptions {
                 made.entry(description).or_default().insert(key);
             }
@@ -130,7 +131,7 @@ impl FinalChecker<'_> {
     async fn enable(&mut self, keys: Keys, final_check: &mut FinalCheck) -> Result<()> {
         let keys: Vec<_> = keys.into_iter().collect();
         let mut tasks = Vec::new();
-        for part in keys.chunks(keys.len().div_ceil(PARALLEL).max(1)) {
+        for part in keys.chunks(keys.len().div_ceil(CLIENTS_PER_NODE).max(1)) {
             let (mut caller, part) = (self.caller(0..NODES), part.to_vec());
             tasks.push(tokio::spawn(async move {
                 let mut failed = Vec::new();
@@ -139,11 +140,11 @@ impl FinalChecker<'_> {
                         failed.push(format!("{key} cannot be enabled in the end"));
                     }
                 }
-                (caller.seen, failed)
+                (caller.log, failed)
             }));
         }
-        for (seen, failed) in join(tasks).await? {
-            final_check.seen.add(seen);
+        for (log, failed) in join(tasks).await? {
+            final_check.log.add(log);
             final_check.violations.extend(failed);
         }
         Ok(())
@@ -155,23 +156,23 @@ impl FinalChecker<'_> {
         final_check: &mut FinalCheck,
     ) -> Result<()> {
         let mut tasks = Vec::new();
-        for (node, part) in parts(encrypted) {
+        for (node, part) in chunks_per_node(encrypted) {
             let mut caller = self.caller([node]);
             tasks.push(tokio::spawn(async move {
                 let (mut decrypted, mut failed) = (0, Vec::new());
                 for encrypted in part {
-                    if caller.must_decrypt(&encrypted).await {
+                    if caller.decrypt_with_retries(&encrypted).await {
                         decrypted += 1;
                     } else {
                         let key = &encrypted.key;
                         failed.push(format!("node {node} does not open a ciphertext of {key}"));
                     }
                 }
-                (caller.seen, (decrypted, failed))
+                (caller.log, (decrypted, failed))
             }));
         }
-        for (seen, (decrypted, failed)) in join(tasks).await? {
-            final_check.seen.add(seen);
+        for (log, (decrypted, failed)) in join(tasks).await? {
+            final_check.log.add(log);
             final_check.decrypted += decrypted;
             final_check.violations.extend(failed);
         }
@@ -179,16 +180,16 @@ impl FinalChecker<'_> {
     }
 
     fn caller(&mut self, nodes: impl IntoIterator<Item = usize>) -> RecordingClient {
-        let number = self.next;
-        self.next += 1;
+        let number = self.next_client;
+        self.next_client += 1;
         let rng = Rng::with_seed(number as u64);
         RecordingClient::new(self.cluster, nodes, number, SETTINGS, self.began, rng)
     }
 }
 
 /// Splits `items` into one chunk per client, and repeats the chunks for each node.
-fn parts<T: Clone>(items: &[T]) -> impl Iterator<Item = (usize, Vec<T>)> {
-    let size = items.len().div_ceil(PARALLEL).max(1);
+fn chunks_per_node<T: Clone>(items: &[T]) -> impl Iterator<Item = (usize, Vec<T>)> {
+    let size = items.len().div_ceil(CLIENTS_PER_NODE).max(1);
     (0..NODES).flat_map(move |node| items.chunks(size).map(move |part| (node, part.to_vec())))
 }
 
@@ -209,7 +210,9 @@ mod tests {
         for count in [0, 1, 7, 8, 9, 100] {
             let items: Vec<_> = (0..count).collect();
             for node in 0..NODES {
-                let got = parts(&items).filter(|(of, _)| *of == node).flat_map(|(_, part)| part);
+                let got = chunks_per_node(&items)
+                    .filter(|(of, _)| *of == node)
+                    .flat_map(|(_, part)| part);
                 assert_eq!(got.collect::<Vec<_>>(), items);
             }
         }

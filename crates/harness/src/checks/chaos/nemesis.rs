@@ -14,11 +14,11 @@ use crate::cluster::{Cluster, Leadership};
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The minimum and maximum duration of a fault, in milliseconds. A long fault exceeds the longest
 /// election timeout, 400 ms; a brief one does not.
-const NOTICED: (u64, u64) = (600, 4000);
-const BRIEF: (u64, u64) = (100, 400);
+const LONG_FAULT_MS: (u64, u64) = (600, 4000);
+const BRIEF_FAULT_MS: (u64, u64) = (100, 400);
 /// The ranges of a killed leader's downtime and of the pause between faults, in milliseconds.
-const DOWN: (u64, u64) = (0, 1500);
-const REST: (u64, u64) = (600, 1200);
+const DOWNTIME_MS: (u64, u64) = (0, 1500);
+const FAULT_INTERVAL_MS: (u64, u64) = (600, 1200);
 /// The minimum number of leader kills per minute: 20 in 5 minutes.
 const KILLS_PER_MINUTE: u64 = 4;
 
@@ -32,9 +32,9 @@ pub(super) enum FaultKind {
     /// Blocks all traffic between the node and the other nodes. Clients still reach it.
     Isolate,
     /// Blocks traffic from the other nodes to the node.
-    Deafen,
+    BlockInbound,
     /// Blocks traffic from the node to the other nodes.
-    Mute,
+    BlockOutbound,
     /// Blocks all traffic of the node, including that of clients.
     Unplug,
 }
@@ -59,27 +59,27 @@ const FAULTS: [Fault; 13] = [
     Fault(FaultKind::Kill, Victim::Follower),
     Fault(FaultKind::Damage, Victim::Follower),
     Fault(FaultKind::Damage, Victim::Leader),
-    Fault(FaultKind::Deafen, Victim::Leader),
-    Fault(FaultKind::Deafen, Victim::Follower),
-    Fault(FaultKind::Mute, Victim::Leader),
-    Fault(FaultKind::Mute, Victim::Follower),
+    Fault(FaultKind::BlockInbound, Victim::Leader),
+    Fault(FaultKind::BlockInbound, Victim::Follower),
+    Fault(FaultKind::BlockOutbound, Victim::Leader),
+    Fault(FaultKind::BlockOutbound, Victim::Follower),
     Fault(FaultKind::Unplug, Victim::Leader),
     Fault(FaultKind::Unplug, Victim::Follower),
 ];
 
-const REQUIRED: usize = 3;
+const REQUIRED_FAULTS: usize = 3;
 
 /// The injected faults and the cluster's reaction to them.
 #[derive(Debug, Default)]
 pub(super) struct Report {
     /// Counts of the faults that exceeded the election timeout. `brief_faults` counts the others.
-    noticed: BTreeMap<Fault, usize>,
-    brief: usize,
+    long_faults: BTreeMap<Fault, usize>,
+    brief_faults: usize,
     /// The time from each leader kill to the next successful mutation.
     pub(super) outages: Vec<Duration>,
     /// The number of elections in fault-free periods, whose total length is `fault_free_time`.
     pub(super) elections: u64,
-    pub(super) calm: Duration,
+    pub(super) fault_free_time: Duration,
     /// Why the cluster did not recover, if it did not.
     pub(super) failure: Option<String>,
 }
@@ -121,7 +121,7 @@ impl<'a> Nemesis<'a> {
 
     /// Watches the cluster for `time` without injecting faults.
     pub(super) async fn watch(mut self, time: Duration) -> Report {
-        if let Err(error) = self.rest(time).await {
+        if let Err(error) = self.wait_without_faults(time).await {
             self.report.failure = Some(format!("{error:#}"));
         }
         self.finish()
@@ -135,11 +135,11 @@ impl<'a> Nemesis<'a> {
     }
 
     async fn round(&mut self) -> Result<()> {
-        let pause = self.milliseconds(REST);
-        let leadership = self.rest(pause).await?;
+        let pause = self.random_duration(FAULT_INTERVAL_MS);
+        let leadership = self.wait_without_faults(pause).await?;
         self.kill_leader(leadership).await?;
-        let pause = self.milliseconds(REST);
-        let leadership = self.rest(pause).await?;
+        let pause = self.random_duration(FAULT_INTERVAL_MS);
+        let leadership = self.wait_without_faults(pause).await?;
         if self.pending.is_empty() {
             self.pending = FAULTS.to_vec();
             self.rng.shuffle(&mut self.pending);
@@ -151,12 +151,12 @@ impl<'a> Nemesis<'a> {
     }
 
     /// Waits until all nodes serve, then counts the elections during a fault-free `time`.
-    async fn rest(&mut self, time: Duration) -> Result<Leadership> {
+    async fn wait_without_faults(&mut self, time: Duration) -> Result<Leadership> {
         let before = self.cluster.wait_for_leader(RECOVERY_TIMEOUT).await?;
         tokio::time::sleep(time).await;
         let after = self.cluster.wait_for_leader(RECOVERY_TIMEOUT).await?;
         self.report.elections += after.term.saturating_sub(before.term);
-        self.report.calm += time;
+        self.report.fault_free_time += time;
         Ok(after)
     }
 
@@ -166,7 +166,7 @@ impl<'a> Nemesis<'a> {
         self.cluster.kill(leader)?;
         let outage = self.probe.outage(leader, since).await;
         self.report.outages.push(outage.context("after a leader's death nobody took a change")?);
-        let down = self.milliseconds(DOWN);
+        let down = self.random_duration(DOWNTIME_MS);
         tokio::time::sleep(down).await;
         self.cluster.start(leader)
     }
@@ -182,23 +182,23 @@ impl<'a> Nemesis<'a> {
             FaultKind::Kill | FaultKind::Damage => self.cluster.kill(node)?,
             FaultKind::Pause => self.cluster.pause(node)?,
             FaultKind::Isolate => self.cut(node, true, true)?,
-            FaultKind::Deafen => self.cut(node, true, false)?,
-            FaultKind::Mute => self.cut(node, false, true)?,
+            FaultKind::BlockInbound => self.cut(node, true, false)?,
+            FaultKind::BlockOutbound => self.cut(node, false, true)?,
             FaultKind::Unplug => self.cluster.network().unplug(node)?,
         }
         // The first occurrence of each fault always exceeds the election timeout.
-        let first = !self.report.noticed.contains_key(&fault);
+        let first = !self.report.long_faults.contains_key(&fault);
         let brief = !first && self.rng.u8(..4) == 0;
-        let lasts = self.milliseconds(if brief { BRIEF } else { NOTICED });
+        let lasts = self.random_duration(if brief { BRIEF_FAULT_MS } else { LONG_FAULT_MS });
         tokio::time::sleep(lasts).await;
         if brief {
-            self.report.brief += 1;
+            self.report.brief_faults += 1;
         } else {
-            *self.report.noticed.entry(fault).or_default() += 1;
+            *self.report.long_faults.entry(fault).or_default() += 1;
         }
         if kind == FaultKind::Damage {
             self.cluster.damage(node, &mut self.rng)?;
-            self.cluster.revive(node, RECOVERY_TIMEOUT).await?;
+            self.cluster.restart_after_damage(node, RECOVERY_TIMEOUT).await?;
         }
         self.cluster.heal()
     }
@@ -215,7 +215,7 @@ impl<'a> Nemesis<'a> {
         Ok(())
     }
 
-    fn milliseconds(&mut self, (least, most): (u64, u64)) -> Duration {
+    fn random_duration(&mut self, (least, most): (u64, u64)) -> Duration {
         Duration::from_millis(self.rng.u64(least..=most))
     }
 }
@@ -223,7 +223,8 @@ impl<'a> Nemesis<'a> {
 impl Report {
     /// Lists the required faults that a run of `minutes` missed. A run with gaps proves little.
     pub(super) fn coverage_gaps(&self, minutes: u64) -> Vec<String> {
-        let required = FAULTS[..REQUIRED].iter().filter(|fault| !self.noticed.contains_key(fault));
+        let required =
+            FAULTS[..REQUIRED_FAULTS].iter().filter(|fault| !self.long_faults.contains_key(fault));
         let mut gaps: Vec<_> = required.map(|fault| format!("there was no {fault}")).collect();
         let (kills, least) = (self.outages.len() as u64, minutes * KILLS_PER_MINUTE);
         if kills < least {
@@ -245,21 +246,21 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.outages.is_empty() {
             write!(f, "kill of the leader {}", self.outages.len())?;
-            for (fault, times) in &self.noticed {
+            for (fault, times) in &self.long_faults {
                 write!(f, ", {fault} {times}")?;
             }
             write!(
                 f,
                 ", too short to be noticed {}; out of service after a leader's death: p50 {:.2} s, \
                  p99 {:.2} s, max {:.2} s; ",
-                self.brief,
+                self.brief_faults,
                 self.percentile(50),
                 self.percentile(99),
                 self.percentile(100),
             )?;
         }
-        let calm = self.calm.as_secs_f64();
-        write!(f, "{} elections without a fault in {calm:.0} s", self.elections)
+        let fault_free_time = self.fault_free_time.as_secs_f64();
+        write!(f, "{} elections without a fault in {fault_free_time:.0} s", self.elections)
     }
 }
 
@@ -271,8 +272,8 @@ impl fmt::Display for Fault {
             FaultKind::Damage => "damage to the disk",
             FaultKind::Pause => "pause",
             FaultKind::Isolate => "isolation",
-            FaultKind::Deafen => "deafness",
-            FaultKind::Mute => "muteness",
+            FaultKind::BlockInbound => "deafness",
+            FaultKind::BlockOutbound => "muteness",
             FaultKind::Unplug => "unplugging",
         };
         let victim = match victim {
@@ -313,7 +314,7 @@ mod tests {
             ]
         );
         report.outages.push(Duration::ZERO);
-        report.noticed.extend(FAULTS[..REQUIRED].iter().map(|fault| (*fault, 1)));
+        report.long_faults.extend(FAULTS[..REQUIRED_FAULTS].iter().map(|fault| (*fault, 1)));
         assert_eq!(report.coverage_gaps(5), Vec::<String>::new());
     }
 }

@@ -17,7 +17,7 @@ const INTERVAL: Duration = Duration::from_millis(10);
 /// The timeout of each mutation. It keeps the calls in flight below one connection's limit.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long an outage may last before the probe gives up.
-const LIMIT: Duration = Duration::from_secs(15);
+const MAX_OUTAGE: Duration = Duration::from_secs(15);
 
 /// A connection to each node, opened before the fault.
 pub(super) struct Probe {
@@ -36,7 +36,7 @@ impl Probe {
         let description = Some("the probe's".to_owned());
         let input = kms::CreateKeyRequest { description, ..Default::default() };
         let created =
-            KmsClient::new(target(0), Wire::Proto, LIMIT).call(&input, "the probe").await?;
+            KmsClient::new(target(0), Wire::Proto, MAX_OUTAGE).call(&input, "the probe").await?;
         let created: kms::CreateKeyResponse = match created.result {
             Ok(created) => created,
             Err(refusal) => bail!("CreateKey was refused: {}", refusal.code),
@@ -59,7 +59,7 @@ impl Probe {
     pub(super) async fn outage(&self, lost: usize, since: Instant) -> Option<Duration> {
         let (mut attempts, mut ticks) = (JoinSet::new(), tokio::time::interval(INTERVAL));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        while since.elapsed() < LIMIT {
+        while since.elapsed() < MAX_OUTAGE {
             tokio::select! {
                 Some(Ok(true)) = attempts.join_next() => return Some(since.elapsed()),
                 _ = ticks.tick() => {

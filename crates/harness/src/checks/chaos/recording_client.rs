@@ -13,7 +13,7 @@ use crate::history::{KeyState, Kind, Observed, Operation};
 use crate::kms::{ApiResponse, KmsClient, ServiceError};
 
 /// The longest pause between two attempts of one call, in milliseconds.
-const PAUSE: u64 = 100;
+const MAX_PAUSE_MS: u64 = 100;
 
 /// A client that sends each attempt to a random one of its nodes.
 pub(super) struct RecordingClient {
@@ -22,7 +22,7 @@ pub(super) struct RecordingClient {
     began: Instant,
     nodes: Vec<(usize, KmsClient)>,
     retry_timeout: Duration,
-    pub(super) seen: ClientLog,
+    pub(super) log: ClientLog,
 }
 
 /// The wire format and the timeouts of a client.
@@ -76,7 +76,7 @@ impl RecordingClient {
         let client =
             |node| (node, KmsClient::new(cluster.target(node, wire), wire, request_timeout));
         let nodes = nodes.into_iter().map(client).collect();
-        Self { number, rng, began, nodes, retry_timeout, seen: ClientLog::default() }
+        Self { number, rng, began, nodes, retry_timeout, log: ClientLog::default() }
     }
 
     pub(super) fn rng(&mut self) -> &mut Rng {
@@ -100,7 +100,7 @@ impl RecordingClient {
         if let Some(id) = &id {
             operation.key = Arc::clone(id);
         }
-        self.seen.history.push(operation);
+        self.log.history.push(operation);
         id
     }
 
@@ -109,7 +109,7 @@ impl RecordingClient {
         let input = kms::EnableKeyRequest { key_id: Some(key.to_string()) };
         let (operation, output) =
             self.call_with_retries::<_, kms::EnableKeyResponse>(Kind::Enable, key, &input).await;
-        self.seen.history.push(operation);
+        self.log.history.push(operation);
         output.is_some()
     }
 
@@ -118,7 +118,7 @@ impl RecordingClient {
         let input = kms::DisableKeyRequest { key_id: Some(key.to_string()) };
         let (operation, output) =
             self.call_with_retries::<_, kms::DisableKeyResponse>(Kind::Disable, key, &input).await;
-        self.seen.history.push(operation);
+        self.log.history.push(operation);
         output.is_some()
     }
 
@@ -132,10 +132,10 @@ impl RecordingClient {
         };
         let (operation, output) =
             self.attempt::<_, kms::EncryptResponse>(Kind::Encrypt, key, &input).await;
-        self.seen.history.push(operation);
+        self.log.history.push(operation);
         let blob = output?.ciphertext_blob?;
         let encrypted = Arc::new(Ciphertext { key: key.clone(), blob, plaintext });
-        self.seen.encrypted.push(encrypted.clone());
+        self.log.encrypted.push(encrypted.clone());
         Some(encrypted)
     }
 
@@ -147,7 +147,7 @@ impl RecordingClient {
     }
 
     /// Decrypts a ciphertext, with retries, and returns whether the plaintext was correct.
-    pub(super) async fn must_decrypt(&mut self, encrypted: &Ciphertext) -> bool {
+    pub(super) async fn decrypt_with_retries(&mut self, encrypted: &Ciphertext) -> bool {
         let input = Self::decrypt_request(encrypted);
         let (operation, output) =
             self.call_with_retries(Kind::Decrypt, &encrypted.key, &input).await;
@@ -164,7 +164,7 @@ impl RecordingClient {
         output: Option<kms::DecryptResponse>,
         encrypted: &Ciphertext,
     ) -> bool {
-        self.seen.history.push(operation);
+        self.log.history.push(operation);
         let Some(output) = output else { return false };
         let same = output.plaintext.as_ref() == Some(&encrypted.plaintext);
         if !same {
@@ -181,7 +181,7 @@ impl RecordingClient {
     }
 
     /// Reads a key's state, with retries, and returns the key's description.
-    pub(super) async fn must_describe(&mut self, key: &Arc<str>) -> Option<String> {
+    pub(super) async fn describe_with_retries(&mut self, key: &Arc<str>) -> Option<String> {
         let input = Self::describe_request(key);
         let (operation, output) = self.call_with_retries(Kind::Describe, key, &input).await;
         self.record_describe(operation, output)?.description
@@ -208,7 +208,7 @@ impl RecordingClient {
             }
             None => {}
         }
-        self.seen.history.push(operation);
+        self.log.history.push(operation);
         metadata
     }
 
@@ -278,7 +278,7 @@ impl RecordingClient {
                     break (node, Observed::Nothing, None, None);
                 }
                 Ok(_) | Err(_) => {
-                    let pause = Duration::from_millis(self.rng.u64(..PAUSE));
+                    let pause = Duration::from_millis(self.rng.u64(..MAX_PAUSE_MS));
                     tokio::time::sleep(pause).await;
                 }
             }
@@ -302,7 +302,7 @@ impl RecordingClient {
     }
 
     fn record_unexpected(&mut self, unexpected: &str) {
-        *self.seen.unexpected.entry(unexpected.to_owned()).or_default() += 1;
+        *self.log.unexpected.entry(unexpected.to_owned()).or_default() += 1;
     }
 
     fn now(&self) -> u64 {

@@ -34,7 +34,7 @@ pub(super) struct Workload {
 struct Shared {
     stop: AtomicBool,
     /// The longest pause of a client between two operations, in milliseconds.
-    think: u64,
+    max_think_time_ms: u64,
     keys: Mutex<Vec<Arc<Key>>>,
 }
 
@@ -45,15 +45,21 @@ struct Key {
 
 impl Workload {
     /// Starts the clients.
-    pub(super) fn start(cluster: &Cluster, seed: u64, think: u64, began: Instant) -> Self {
-        let shared = Arc::new(Shared { stop: false.into(), think, keys: Mutex::default() });
+    pub(super) fn start(
+        cluster: &Cluster,
+        seed: u64,
+        max_think_time_ms: u64,
+        began: Instant,
+    ) -> Self {
+        let shared =
+            Arc::new(Shared { stop: false.into(), max_think_time_ms, keys: Mutex::default() });
         let client = |number| {
             let wire = if number % 2 == 0 { Wire::AwsJson } else { Wire::Proto };
             let request_timeout = if number % 8 < 2 { LONG_TIMEOUT } else { SHORT_TIMEOUT };
             let settings = ClientSettings { wire, request_timeout, retry_timeout: RETRY_TIMEOUT };
             let rng = worker_rng(seed, number);
             let caller = RecordingClient::new(cluster, 0..NODES, number, settings, began, rng);
-            let client = Client { number, caller, shared: shared.clone(), made: 0 };
+            let client = Client { number, caller, shared: shared.clone(), keys_created: 0 };
             tokio::spawn(client.work())
         };
         let clients = (0..CLIENTS).map(client).collect();
@@ -66,11 +72,11 @@ impl Workload {
     /// A client panicked.
     pub(super) async fn finish(self) -> anyhow::Result<ClientLog> {
         self.shared.stop.store(true, Ordering::Relaxed);
-        let mut seen = ClientLog::default();
+        let mut log = ClientLog::default();
         for client in self.clients {
-            seen.add(client.await?);
+            log.add(client.await?);
         }
-        Ok(seen)
+        Ok(log)
     }
 }
 
@@ -78,7 +84,7 @@ struct Client {
     number: usize,
     caller: RecordingClient,
     shared: Arc<Shared>,
-    made: usize,
+    keys_created: usize,
 }
 
 impl Client {
@@ -88,10 +94,10 @@ impl Client {
                 Some(key) => self.step(&key).await,
                 None => self.create().await,
             }
-            let pause = self.caller.rng().u64(..=self.shared.think);
+            let pause = self.caller.rng().u64(..=self.shared.max_think_time_ms);
             tokio::time::sleep(Duration::from_millis(pause)).await;
         }
-        self.caller.seen
+        self.caller.log
     }
 
     async fn step(&mut self, key: &Key) {
@@ -114,8 +120,8 @@ impl Client {
 
     /// Creates a key with a unique description, so that a duplicate creation is detected.
     async fn create(&mut self) {
-        self.made += 1;
-        let description = format!("key {} of client {}", self.made, self.number);
+        self.keys_created += 1;
+        let description = format!("key {} of client {}", self.keys_created, self.number);
         if let Some(id) = self.caller.create(&description).await {
             let key = Arc::new(Key { id, encrypted: Mutex::default() });
             self.encrypt(&key).await;
@@ -126,7 +132,7 @@ impl Client {
     async fn encrypt(&mut self, key: &Key) {
         if let Some(encrypted) = self.caller.encrypt(&key.id).await {
             let mut all = key.encrypted.lock().unwrap_or_else(PoisonError::into_inner);
-            put(&mut all, encrypted, CIPHERTEXTS_PER_KEY, self.caller.rng());
+            push_or_replace(&mut all, encrypted, CIPHERTEXTS_PER_KEY, self.caller.rng());
         }
     }
 
@@ -151,12 +157,12 @@ impl Shared {
 
     fn add(&self, key: Arc<Key>, rng: &mut Rng) {
         let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
-        put(&mut keys, key, KEYS, rng);
+        push_or_replace(&mut keys, key, KEYS, rng);
     }
 }
 
 /// Adds an item, or replaces a random one if there are already `most`.
-fn put<T>(items: &mut Vec<T>, item: T, most: usize, rng: &mut Rng) {
+fn push_or_replace<T>(items: &mut Vec<T>, item: T, most: usize, rng: &mut Rng) {
     if items.len() < most {
         items.push(item);
     } else {

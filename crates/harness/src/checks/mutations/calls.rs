@@ -10,7 +10,7 @@ use crate::client::Target;
 use crate::grpc::{SERVICE, request};
 
 /// Unusual headers. The first two are harmless; the others change the meaning of a call.
-const ODD_HEADERS: &[(&str, &str)] = &[
+const UNUSUAL_HEADERS: &[(&str, &str)] = &[
     ("grpc-timeout", "99999999H"),
     ("grpc-accept-encoding", "gzip,zstd,\u{7f}"),
     ("grpc-encoding", "gzip"),
@@ -29,14 +29,14 @@ const ODD_HEADERS: &[(&str, &str)] = &[
 pub(super) struct Call {
     pub(super) request: Request<Full<Bytes>>,
     /// Whether the path names an existing operation.
-    pub(super) known: bool,
+    pub(super) known_method: bool,
     /// Whether the request carries the correct token.
-    pub(super) authentic: bool,
+    pub(super) has_valid_token: bool,
 }
 
 /// Builds a request for `operation`, sometimes with a wrong path or an unusual header.
 pub(super) fn call(rng: &mut Rng, target: &Target, operation: &str, body: Vec<u8>) -> Result<Call> {
-    let (known, path) = match rng.u8(..50) {
+    let (known_method, path) = match rng.u8(..50) {
         0 => (false, format!("{SERVICE}{}", operation.to_lowercase())),
         1 => (false, format!("{SERVICE}{operation}{}", rng.alphanumeric())),
         2 => (false, format!("/keystead.admin.v1.AdminService/{operation}")),
@@ -46,11 +46,11 @@ pub(super) fn call(rng: &mut Rng, target: &Target, operation: &str, body: Vec<u8
     let mut request = request(target, &path, body)?;
     request.headers_mut().insert("authorization", HeaderValue::from_str(&token)?);
     if rng.u8(..30) == 0
-        && let Some((name, value)) = rng.choice(ODD_HEADERS)
+        && let Some((name, value)) = rng.choice(UNUSUAL_HEADERS)
         && let Ok(value) = HeaderValue::from_str(value)
     {
         request.headers_mut().insert(HeaderName::from_static(name), value);
     }
-    let authentic = request.headers()["authorization"] == token.as_str();
-    Ok(Call { request, known, authentic })
+    let has_valid_token = request.headers()["authorization"] == token.as_str();
+    Ok(Call { request, known_method, has_valid_token })
 }

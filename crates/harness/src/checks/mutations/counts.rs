@@ -11,7 +11,7 @@ use crate::grpc::GrpcResponse;
 const MAX_SHOWN: usize = 10;
 
 /// Errors that the service returns before it decodes the body, or to an unauthorised caller.
-const BEFORE_DECODING: &[&str] = &[
+const ERRORS_BEFORE_DECODING: &[&str] = &[
     "IncompleteSignature",
     "IncompleteSignatureException",
     "InvalidSignatureException",
@@ -24,17 +24,17 @@ const BEFORE_DECODING: &[&str] = &[
 ];
 
 /// The decoder's error message over gRPC. Any other SerializationException is a framing error.
-const NOT_A_MESSAGE: &str = "The request body is not a valid message.";
-const DECODER: &[&str] = &["SerializationException", "ValidationException"];
+const GRPC_DECODE_ERROR: &str = "The request body is not a valid message.";
+const DECODER_ERRORS: &[&str] = &["SerializationException", "ValidationException"];
 
-const NOT_AUTHENTIC: &[&str] =
+const AUTHENTICATION_ERRORS: &[&str] =
     &["InvalidSignatureException", "IncompleteSignatureException", "UnrecognizedClientException"];
 
 /// The counts of all responses.
 #[derive(Default)]
 pub(super) struct Counts {
-    json: Mutated,
-    grpc: Mutated,
+    json: MutatedCounts,
+    grpc: MutatedCounts,
     damaged: BTreeMap<String, usize>,
     /// The count and one example of each kind of failure.
     failures: BTreeMap<String, (usize, String)>,
@@ -42,7 +42,7 @@ pub(super) struct Counts {
 
 /// The responses to mutated requests in one wire format.
 #[derive(Default)]
-struct Mutated {
+struct MutatedCounts {
     codes: BTreeMap<String, usize>,
     /// Operations for which decoding failed at least once; `accepted` is the same for success.
     refused: BTreeSet<String>,
@@ -53,7 +53,7 @@ impl Counts {
     /// Records the response to a mutated AWS JSON request. `described` formats the request.
     pub(super) fn json(&mut self, operation: &str, reply: &Reply, described: impl Fn() -> String) {
         let code = reply.code();
-        if reply.status >= 500 || NOT_AUTHENTIC.contains(&code.as_str()) {
+        if reply.status >= 500 || AUTHENTICATION_ERRORS.contains(&code.as_str()) {
             self.failure(&code, described());
         }
         self.json.add(operation, code);
@@ -68,13 +68,16 @@ impl Counts {
         described: impl Fn() -> String,
     ) {
         let code = answer.code();
-        let rejected = call.authentic && NOT_AUTHENTIC.contains(&code.as_str());
+        let rejected = call.has_valid_token && AUTHENTICATION_ERRORS.contains(&code.as_str());
         if answer.is_failure() || rejected {
             self.failure(&format!("{code} ({}) over gRPC", answer.message()), described());
         }
-        if call.known && code == "SerializationException" && answer.message() != NOT_A_MESSAGE {
+        if call.known_method
+            && code == "SerializationException"
+            && answer.message() != GRPC_DECODE_ERROR
+        {
             self.grpc.count(format!("{code} (frame)"));
-        } else if call.known {
+        } else if call.known_method {
             self.grpc.add(operation, code);
         } else {
             if code != "UnknownOperationException" {
@@ -86,7 +89,7 @@ impl Counts {
 
     /// Records the response to a damaged request.
     pub(super) fn damaged(&mut self, answer: &[u8], described: impl Fn() -> String) {
-        let kind = damage::kind(answer);
+        let kind = damage::classify(answer);
         let status = kind.strip_prefix("HTTP ").or_else(|| kind.strip_prefix("HTTP/2 "));
         if status.is_some_and(|status| status.starts_with('5')) || kind.contains("INTERNAL_ERROR") {
             let text = String::from_utf8_lossy(answer);
@@ -111,7 +114,7 @@ impl Counts {
     }
 
     /// Adds a violation for each kind of failure and for each decoder that was not exercised.
-    pub(super) fn judge(&self, operations: &[&str], outcome: &mut Outcome) {
+    pub(super) fn report_violations(&self, operations: &[&str], outcome: &mut Outcome) {
         for (kind, (count, example)) in self.failures.iter().take(MAX_SHOWN) {
             outcome.violation(format!("{kind}, {count} times, such as for {example}"));
         }
@@ -119,14 +122,14 @@ impl Counts {
             format!("{} kinds of failures in all", self.failures.len())
         });
         for (wire, mutated) in [("AWS JSON", &self.json), ("gRPC", &self.grpc)] {
-            mutated.judge(wire, operations, outcome);
+            mutated.report_violations(wire, operations, outcome);
         }
     }
 
-    pub(super) fn figures(&self) -> String {
-        let (json, json_codes) = listed(&self.json.codes);
-        let (grpc, grpc_codes) = listed(&self.grpc.codes);
-        let (damaged, kinds) = listed(&self.damaged);
+    pub(super) fn summary(&self) -> String {
+        let (json, json_codes) = total_and_summary(&self.json.codes);
+        let (grpc, grpc_codes) = total_and_summary(&self.grpc.codes);
+        let (damaged, kinds) = total_and_summary(&self.damaged);
         format!(
             "{json} mutated before signing ({json_codes}); {grpc} mutated over gRPC \
              ({grpc_codes}); {damaged} damaged ({kinds}); {} operations reached over AWS JSON, {} \
@@ -137,11 +140,11 @@ impl Counts {
     }
 }
 
-impl Mutated {
+impl MutatedCounts {
     fn add(&mut self, operation: &str, code: String) {
-        if DECODER.contains(&code.as_str()) {
+        if DECODER_ERRORS.contains(&code.as_str()) {
             self.refused.insert(operation.to_owned());
-        } else if !BEFORE_DECODING.contains(&code.as_str())
+        } else if !ERRORS_BEFORE_DECODING.contains(&code.as_str())
             && !code.starts_with("HTTP")
             && !code.starts_with("gRPC")
         {
@@ -160,7 +163,7 @@ impl Mutated {
         self.accepted.extend(other.accepted);
     }
 
-    fn judge(&self, wire: &str, operations: &[&str], outcome: &mut Outcome) {
+    fn report_violations(&self, wire: &str, operations: &[&str], outcome: &mut Outcome) {
         for name in operations {
             outcome.require(self.refused.contains(*name), || {
                 format!("no body over {wire} reached the decoder of {name} and was refused there")
@@ -178,7 +181,7 @@ fn merge(counts: &mut BTreeMap<String, usize>, others: BTreeMap<String, usize>) 
     }
 }
 
-fn listed(counts: &BTreeMap<String, usize>) -> (usize, String) {
+fn total_and_summary(counts: &BTreeMap<String, usize>) -> (usize, String) {
     let texts: Vec<String> = counts.iter().map(|(code, count)| format!("{code} {count}")).collect();
     (counts.values().sum(), texts.join(", "))
 }
@@ -190,27 +193,27 @@ mod tests {
 
     use super::*;
 
-    fn answered(status: Status, known: bool, authentic: bool) -> Vec<String> {
+    fn violations_for(status: Status, known_method: bool, has_valid_token: bool) -> Vec<String> {
         let request = Request::new(http_body_util::Full::default());
-        let call = Call { request, known, authentic };
+        let call = Call { request, known_method, has_valid_token };
         let answer =
             GrpcResponse { http_status: 200, status: Some(status), ..GrpcResponse::default() };
         let mut counts = Counts::default();
         counts.grpc("Encrypt", &call, &answer, || "bytes".into());
         let mut outcome = Outcome::default();
-        counts.judge(&[], &mut outcome);
+        counts.report_violations(&[], &mut outcome);
         outcome.violations
     }
 
     #[test]
     fn grpc_server_errors_are_violations() {
         for code in [Code::Internal, Code::Unknown, Code::Unavailable, Code::DataLoss] {
-            let violations = answered(Status::new(code, "flag 7 of 9"), true, true);
+            let violations = violations_for(Status::new(code, "flag 7 of 9"), true, true);
             let said = format!("gRPC {code:?} (flag  of ) over gRPC, 1 times, such as for bytes");
             assert_eq!(violations, [said]);
         }
-        assert!(answered(Status::invalid_argument(""), true, true).is_empty());
-        assert!(answered(Status::out_of_range(""), true, true).is_empty());
+        assert!(violations_for(Status::invalid_argument(""), true, true).is_empty());
+        assert!(violations_for(Status::out_of_range(""), true, true).is_empty());
     }
 
     /// Returns a status whose details hold an `ErrorInfo` with this reason.
@@ -226,16 +229,16 @@ mod tests {
     #[test]
     fn unknown_method_must_return_unknown_operation_exception() {
         let unknown = with_reason(Code::Unimplemented, "UnknownOperationException");
-        assert!(answered(unknown, false, true).is_empty());
-        assert_eq!(answered(Status::unimplemented(""), false, true).len(), 1);
-        assert_eq!(answered(Status::ok(""), false, true).len(), 1);
-        assert_eq!(answered(Status::invalid_argument(""), false, true).len(), 1);
+        assert!(violations_for(unknown, false, true).is_empty());
+        assert_eq!(violations_for(Status::unimplemented(""), false, true).len(), 1);
+        assert_eq!(violations_for(Status::ok(""), false, true).len(), 1);
+        assert_eq!(violations_for(Status::invalid_argument(""), false, true).len(), 1);
     }
 
     #[test]
     fn every_operation_must_be_exercised_over_json_and_grpc() {
         let mut outcome = Outcome::default();
-        Counts::default().judge(&["Encrypt"], &mut outcome);
+        Counts::default().report_violations(&["Encrypt"], &mut outcome);
         assert_eq!(outcome.violations.len(), 4, "{:?}", outcome.violations);
     }
 }

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use super::clock::Clock;
 use super::iam_fixture::IamFixture;
 use super::owner::{Acknowledged, Owner};
-use super::right::{KINDS, Kind, Right};
+use super::right::{KINDS, RevocationKind, Right};
 use super::worker::{UseLog, Worker};
 use crate::checkers::race::{self, Findings, Race, UseOutcome};
 use crate::checks::revocation::setup::Principals;
@@ -26,9 +26,9 @@ use crate::kms::KmsClient;
 /// How long a user waits for a response: longer than most elections take.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long to wait for the first successful use of a newly given right.
-const FIRST_USE: Duration = Duration::from_secs(30);
+const FIRST_USE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest time from the first use to the revocation, in milliseconds.
-const MAX_REVOCATION_DELAY: u64 = 60;
+const MAX_REVOCATION_DELAY_MS: u64 = 60;
 
 pub(super) struct Lane {
     clock: Clock,
@@ -44,11 +44,11 @@ pub(super) struct Lane {
 /// The results of a lane's races.
 #[derive(Default)]
 pub(super) struct Results {
-    pub(super) races: BTreeMap<Kind, usize>,
+    pub(super) races: BTreeMap<RevocationKind, usize>,
     pub(super) found: Findings,
     pub(super) unexpected: BTreeMap<String, usize>,
     /// The number of retries that found their grant or IAM entity already deleted.
-    pub(super) gone: usize,
+    pub(super) already_deleted: usize,
     /// The errors of the races that did not finish.
     pub(super) failed: Vec<String>,
 }
@@ -82,7 +82,7 @@ impl Lane {
             }
             Err(error) => self.results.failed.push(format!("before the races: {error:#}")),
         }
-        self.results.gone = self.owner.gone;
+        self.results.already_deleted = self.owner.already_deleted;
         self.results
     }
 
@@ -100,8 +100,8 @@ impl Lane {
         }
     }
 
-    async fn race(&mut self, kind: Kind, principals: &Principals) -> Result<Findings> {
-        let right = kind.give(&mut self.owner, principals).await?;
+    async fn race(&mut self, kind: RevocationKind, principals: &Principals) -> Result<Findings> {
+        let right = kind.set_up_right(&mut self.owner, principals).await?;
         for user in &mut self.users {
             user.set_access_key(&right.holder);
         }
@@ -115,9 +115,9 @@ impl Lane {
             })
             .collect();
         let revoking = revoke(&mut self.owner, &right, &revoked_tx);
-        let (revoked, seen) = join(revoking, join_all(workers)).await;
-        let mut all = first.seen;
-        seen.into_iter().for_each(|seen| all.add(seen));
+        let (revoked, log) = join(revoking, join_all(workers)).await;
+        let mut all = first.log;
+        log.into_iter().for_each(|log| all.add(log));
         for (what, times) in all.unexpected {
             *self.results.unexpected.entry(what).or_default() += times;
         }
@@ -129,27 +129,30 @@ impl Lane {
     /// Calls Encrypt through random nodes until it succeeds, to show that the right exists.
     async fn first_use(&mut self, right: &Right) -> Result<FirstUse> {
         let start = Instant::now();
-        let mut seen = UseLog::default();
+        let mut log = UseLog::default();
         loop {
             let node = self.rng.usize(..NODES);
             let worker = workers(&mut self.users, &mut self.rng, self.clock, right).nth(node);
             let mut worker = worker.context("there is no such node")?;
             worker.encrypt().await;
-            let (ciphertext, new) = (worker.ciphertext, worker.seen);
+            let (ciphertext, new) = (worker.ciphertext, worker.log);
             let outcome = new.uses.last().map(|one| one.outcome);
-            seen.add(new);
+            log.add(new);
             if ciphertext.is_some() {
-                return Ok(FirstUse { ciphertext, seen });
+                return Ok(FirstUse { ciphertext, log });
             }
             ensure!(outcome != Some(UseOutcome::Refused), "a right that was given is not there");
-            ensure!(start.elapsed() < FIRST_USE, "no use succeeded in {FIRST_USE:?}");
+            ensure!(
+                start.elapsed() < FIRST_USE_TIMEOUT,
+                "no use succeeded in {FIRST_USE_TIMEOUT:?}"
+            );
         }
     }
 }
 
 struct FirstUse {
     ciphertext: Option<bytes::Bytes>,
-    seen: UseLog,
+    log: UseLog,
 }
 
 /// Returns one worker per node. All workers use the key that `right` allows.
@@ -167,7 +170,7 @@ fn workers<'a>(
         key: &right.key,
         ciphertext: None,
         mutation: right.mutation,
-        seen: UseLog::default(),
+        log: UseLog::default(),
     })
 }
 
@@ -177,7 +180,7 @@ async fn revoke(
     right: &Right,
     revoked_tx: &watch::Sender<bool>,
 ) -> Result<Acknowledged<()>> {
-    let lead = Duration::from_millis(owner.rng().u64(..=MAX_REVOCATION_DELAY));
+    let lead = Duration::from_millis(owner.rng().u64(..=MAX_REVOCATION_DELAY_MS));
     tokio::time::sleep(lead).await;
     let revoked = right.revoke(owner).await;
     revoked_tx.send_replace(true);
@@ -193,7 +196,7 @@ impl Results {
         for (what, times) in other.unexpected {
             *self.unexpected.entry(what).or_default() += times;
         }
-        self.gone += other.gone;
+        self.already_deleted += other.already_deleted;
         self.failed.extend(other.failed);
     }
 }

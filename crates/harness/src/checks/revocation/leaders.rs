@@ -13,11 +13,11 @@ use crate::cluster::{Cluster, Leadership};
 /// How long the cluster may take, after a disruption ends, until all nodes serve again.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The minimum and maximum time between two disruptions, in milliseconds.
-const REST: (u64, u64) = (600, 2000);
+const FAULT_INTERVAL_MS: (u64, u64) = (600, 2000);
 /// The ranges of how long a leader stays killed or paused, in milliseconds. A pause exceeds the
 /// longest election timeout, 400 ms.
-const DOWN: (u64, u64) = (0, 1000);
-const PAUSED: (u64, u64) = (600, 1500);
+const DOWNTIME_MS: (u64, u64) = (0, 1000);
+const PAUSE_MS: (u64, u64) = (600, 1500);
 /// How long to wait for a new term after a disruption.
 const NEW_TERM_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(50);
@@ -34,7 +34,7 @@ const DISRUPTIONS: [Disruption; 3] = [Disruption::Kill, Disruption::Transfer, Di
 
 /// The leader changes of a run.
 #[derive(Debug, Default)]
-pub(super) struct Changes {
+pub(super) struct LeaderChanges {
     /// The number of disruptions of each kind that led to a new term.
     pub(super) done: BTreeMap<Disruption, usize>,
     /// The number of elections without a disruption.
@@ -53,8 +53,8 @@ pub(super) struct LeaderDisruptor<'a> {
 
 impl LeaderDisruptor<'_> {
     /// Disrupts leaders until the races end or recovery fails, then heals the cluster.
-    pub(super) async fn run(mut self, mut over: watch::Receiver<bool>) -> Changes {
-        let mut changes = Changes::default();
+    pub(super) async fn run(mut self, mut over: watch::Receiver<bool>) -> LeaderChanges {
+        let mut changes = LeaderChanges::default();
         let mut result = self.disrupt_repeatedly(&mut changes, &mut over).await;
         if let Err(error) = self.cluster.heal() {
             result = result.and(Err(error));
@@ -69,13 +69,13 @@ impl LeaderDisruptor<'_> {
 
     async fn disrupt_repeatedly(
         &mut self,
-        changes: &mut Changes,
+        changes: &mut LeaderChanges,
         over: &mut watch::Receiver<bool>,
     ) -> Result<()> {
         let mut leadership = self.cluster.wait_for_leader(RECOVERY_TIMEOUT).await?;
         for disruption in DISRUPTIONS.iter().cycle() {
             let began = self.clock.now();
-            let rest = self.milliseconds(REST);
+            let rest = self.random_duration(FAULT_INTERVAL_MS);
             let ended = tokio::time::timeout(rest, over.wait_for(|over| *over)).await.is_ok();
             let before = self.cluster.wait_for_leader(RECOVERY_TIMEOUT).await?;
             if before.term != leadership.term {
@@ -116,24 +116,24 @@ impl LeaderDisruptor<'_> {
         match disruption {
             Disruption::Kill => {
                 self.cluster.kill(leader)?;
-                tokio::time::sleep(self.milliseconds(DOWN)).await;
+                tokio::time::sleep(self.random_duration(DOWNTIME_MS)).await;
                 self.cluster.start(leader)
             }
             Disruption::Pause => {
                 self.cluster.pause(leader)?;
-                tokio::time::sleep(self.milliseconds(PAUSED)).await;
+                tokio::time::sleep(self.random_duration(PAUSE_MS)).await;
                 self.cluster.heal()
             }
             Disruption::Transfer => self.cluster.transfer_leadership(leader).await,
         }
     }
 
-    fn milliseconds(&mut self, (least, most): (u64, u64)) -> Duration {
+    fn random_duration(&mut self, (least, most): (u64, u64)) -> Duration {
         Duration::from_millis(self.rng.u64(least..=most))
     }
 }
 
-impl Changes {
+impl LeaderChanges {
     /// Returns the number of leader changes that disruptions caused.
     pub(super) fn count(&self) -> usize {
         self.done.values().sum()
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn overlap_with_leader_changes_includes_the_endpoints() {
-        let changes = Changes { spans: vec![(10, 20), (30, 40)], ..Changes::default() };
+        let changes = LeaderChanges { spans: vec![(10, 20), (30, 40)], ..LeaderChanges::default() };
         let touched = [(0, 9), (0, 10), (15, 16), (20, 29), (21, 29), (5, 50), (41, 50)];
         let touched = touched.map(|(from, to)| changes.overlaps(from, to));
         assert_eq!(touched, [false, true, true, true, false, true, false]);

@@ -23,10 +23,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long the owner retries one call.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest pause between two attempts of one call, in milliseconds.
-const PAUSE: u64 = 50;
+const MAX_PAUSE_MS: u64 = 50;
 
 /// The error codes for a grant or an IAM entity that does not exist.
-const GONE: [&str; 2] = ["InvalidGrantIdException", "NoSuchEntity"];
+const NOT_FOUND_CODES: [&str; 2] = ["InvalidGrantIdException", "NoSuchEntity"];
 
 pub(super) struct Owner {
     rng: Rng,
@@ -36,7 +36,7 @@ pub(super) struct Owner {
     sts: Vec<QueryClient>,
     admin_sockets: Vec<PathBuf>,
     /// The number of retries that found their grant or IAM entity already deleted.
-    pub(super) gone: usize,
+    pub(super) already_deleted: usize,
 }
 
 /// The output and the timing of an acknowledged call.
@@ -57,7 +57,7 @@ struct PendingCall<'a> {
     invocation: String,
     /// Whether an earlier attempt ended with an unknown outcome.
     uncertain: bool,
-    gone: bool,
+    already_deleted: bool,
 }
 
 impl Owner {
@@ -72,7 +72,7 @@ impl Owner {
         };
         let (iam, sts) = (query(Service::Iam), query(Service::Sts));
         let (kms, admin_sockets) = ((0..NODES).map(kms).collect(), cluster.admin_sockets());
-        Self { rng, clock, kms, iam, sts, admin_sockets, gone: 0 }
+        Self { rng, clock, kms, iam, sts, admin_sockets, already_deleted: 0 }
     }
 
     pub(super) fn rng(&mut self) -> &mut Rng {
@@ -92,7 +92,7 @@ impl Owner {
             let node = self.rng.usize(..NODES);
             let answer = self.kms[node].call(input, &pending.invocation).await;
             if let Some(acknowledged) = pending.outcome(answer)? {
-                self.gone += usize::from(pending.gone);
+                self.already_deleted += usize::from(pending.already_deleted);
                 return Ok(acknowledged);
             }
             self.pause().await;
@@ -113,7 +113,7 @@ impl Owner {
             let node = self.rng.usize(..NODES);
             let answer = self.iam[node].call(action, parameters, &pending.invocation).await;
             if let Some(acknowledged) = pending.outcome(answer)? {
-                self.gone += usize::from(pending.gone);
+                self.already_deleted += usize::from(pending.already_deleted);
                 return Ok(acknowledged);
             }
             self.pause().await;
@@ -124,9 +124,12 @@ impl Owner {
     ///
     /// # Errors
     /// The errors of [`Owner::kms`].
-    pub(super) async fn step(&mut self, (action, parameters): &Step) -> Result<Acknowledged<()>> {
+    pub(super) async fn step(
+        &mut self,
+        (action, parameters): &IamAction,
+    ) -> Result<Acknowledged<()>> {
         let parameters = parameters.iter().map(|(name, value)| (*name, &**value));
-        Ok(self.iam(action, &parameters.collect::<Vec<_>>()).await?.done())
+        Ok(self.iam(action, &parameters.collect::<Vec<_>>()).await?.without_output())
     }
 
     /// Calls STS with retries, signing with `access_key`.
@@ -182,11 +185,19 @@ impl Owner {
         let (clock, start) = (self.clock, Instant::now());
         let invocation = format!("{:032x}", self.rng.u128(..));
         let invoked = clock.now();
-        PendingCall { name, clock, start, invoked, invocation, uncertain: false, gone: false }
+        PendingCall {
+            name,
+            clock,
+            start,
+            invoked,
+            invocation,
+            uncertain: false,
+            already_deleted: false,
+        }
     }
 
     async fn pause(&mut self) {
-        tokio::time::sleep(Duration::from_millis(self.rng.u64(..PAUSE))).await;
+        tokio::time::sleep(Duration::from_millis(self.rng.u64(..MAX_PAUSE_MS))).await;
     }
 }
 
@@ -213,9 +224,9 @@ impl PendingCall<'_> {
             }
             // The target is already deleted, so an earlier attempt took effect.
             Ok(ApiResponse { result: Err(refusal), index })
-                if self.uncertain && GONE.contains(&&*refusal.code) =>
+                if self.uncertain && NOT_FOUND_CODES.contains(&&*refusal.code) =>
             {
-                self.gone = true;
+                self.already_deleted = true;
                 return acknowledged(O::default(), index);
             }
             Ok(ApiResponse { result: Err(refusal), .. }) if !refusal.transient => {
@@ -234,16 +245,16 @@ impl PendingCall<'_> {
 
 impl<O> Acknowledged<O> {
     /// Discards the output.
-    pub(super) fn done(self) -> Acknowledged<()> {
+    pub(super) fn without_output(self) -> Acknowledged<()> {
         let Self { invoked, acknowledged, index, .. } = self;
         Acknowledged { output: (), invoked, acknowledged, index }
     }
 }
 
 /// An IAM action and its parameters.
-pub(super) type Step = (&'static str, Vec<(&'static str, String)>);
+pub(super) type IamAction = (&'static str, Vec<(&'static str, String)>);
 
-/// Builds a [`Step`] from borrowed parameters.
-pub(super) fn step(action: &'static str, parameters: &[(&'static str, &str)]) -> Step {
+/// Builds a [`IamAction`] from borrowed parameters.
+pub(super) fn step(action: &'static str, parameters: &[(&'static str, &str)]) -> IamAction {
     (action, parameters.iter().map(|(name, value)| (*name, (*value).to_owned())).collect())
 }

@@ -5,23 +5,23 @@ use keystead_api::kms;
 
 use super::owner::{Acknowledged, Owner};
 use super::worker::Mutation;
-use crate::checks::revocation::owner::Step;
+use crate::checks::revocation::owner::IamAction;
 use crate::client::AccessKey;
 
 /// The way in which a right is revoked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Kind {
+pub(super) enum RevocationKind {
     /// The new key policy no longer names the user.
-    PolicyWithout,
+    KeyPolicyRemoval,
     /// The new key policy still names the user, but denies it everything.
-    PolicyDenying,
+    KeyPolicyDeny,
     Grant,
     Key,
     DeletedAccessKey,
     InactiveAccessKey,
     UserPolicy,
-    Membership,
-    Attachment,
+    GroupMembership,
+    PolicyAttachment,
     /// Deactivates the access key that issued a session. Sessions hold all later kinds too.
     InactiveIssuer,
     DeletedIssuer,
@@ -29,28 +29,28 @@ pub(super) enum Kind {
     DeletedRole,
     RolePolicy,
     /// A policy of the role denies everything to sessions issued before a given time.
-    OlderSessions,
+    DenyOlderSessions,
     /// An operator revokes all sessions of the role.
     RevokedSessions,
 }
 
-pub(super) const KINDS: [Kind; 16] = [
-    Kind::PolicyWithout,
-    Kind::PolicyDenying,
-    Kind::Grant,
-    Kind::Key,
-    Kind::DeletedAccessKey,
-    Kind::InactiveAccessKey,
-    Kind::UserPolicy,
-    Kind::Membership,
-    Kind::Attachment,
-    Kind::InactiveIssuer,
-    Kind::DeletedIssuer,
-    Kind::DeletedUser,
-    Kind::DeletedRole,
-    Kind::RolePolicy,
-    Kind::OlderSessions,
-    Kind::RevokedSessions,
+pub(super) const KINDS: [RevocationKind; 16] = [
+    RevocationKind::KeyPolicyRemoval,
+    RevocationKind::KeyPolicyDeny,
+    RevocationKind::Grant,
+    RevocationKind::Key,
+    RevocationKind::DeletedAccessKey,
+    RevocationKind::InactiveAccessKey,
+    RevocationKind::UserPolicy,
+    RevocationKind::GroupMembership,
+    RevocationKind::PolicyAttachment,
+    RevocationKind::InactiveIssuer,
+    RevocationKind::DeletedIssuer,
+    RevocationKind::DeletedUser,
+    RevocationKind::DeletedRole,
+    RevocationKind::RolePolicy,
+    RevocationKind::DenyOlderSessions,
+    RevocationKind::RevokedSessions,
 ];
 
 /// A principal's right to use a key.
@@ -68,29 +68,29 @@ pub(super) enum Revocation {
     RevokeGrant(String),
     DisableKey,
     /// IAM actions to run in order.
-    Iam(Vec<Step>),
+    Iam(Vec<IamAction>),
     /// Revokes the sessions of the role with this name.
     Sessions(String),
 }
 
-impl Kind {
+impl RevocationKind {
     pub(super) fn name(self) -> &'static str {
         match self {
-            Self::PolicyWithout => "PutKeyPolicy without the user",
-            Self::PolicyDenying => "PutKeyPolicy with a denial",
+            Self::KeyPolicyRemoval => "PutKeyPolicy without the user",
+            Self::KeyPolicyDeny => "PutKeyPolicy with a denial",
             Self::Grant => "RevokeGrant",
             Self::Key => "DisableKey",
             Self::DeletedAccessKey => "DeleteAccessKey",
             Self::InactiveAccessKey => "UpdateAccessKey",
             Self::UserPolicy => "DeleteUserPolicy",
-            Self::Membership => "RemoveUserFromGroup",
-            Self::Attachment => "DetachUserPolicy",
+            Self::GroupMembership => "RemoveUserFromGroup",
+            Self::PolicyAttachment => "DetachUserPolicy",
             Self::InactiveIssuer => "UpdateAccessKey of a session",
             Self::DeletedIssuer => "DeleteAccessKey of a session",
             Self::DeletedUser => "DeleteUser of a session",
             Self::DeletedRole => "DeleteRole",
             Self::RolePolicy => "DeleteRolePolicy",
-            Self::OlderSessions => "PutRolePolicy denying older sessions",
+            Self::DenyOlderSessions => "PutRolePolicy denying older sessions",
             Self::RevokedSessions => "revoke-sessions",
         }
     }
@@ -107,16 +107,16 @@ impl Right {
             Revocation::PutKeyPolicy(policy) => {
                 let policy = Some(policy.clone());
                 let input = kms::PutKeyPolicyRequest { key_id, policy, ..Default::default() };
-                Ok(owner.kms::<_, kms::PutKeyPolicyResponse>(&input).await?.done())
+                Ok(owner.kms::<_, kms::PutKeyPolicyResponse>(&input).await?.without_output())
             }
             Revocation::RevokeGrant(id) => {
                 let grant_id = Some(id.clone());
                 let input = kms::RevokeGrantRequest { key_id, grant_id, dry_run: None };
-                Ok(owner.kms::<_, kms::RevokeGrantResponse>(&input).await?.done())
+                Ok(owner.kms::<_, kms::RevokeGrantResponse>(&input).await?.without_output())
             }
             Revocation::DisableKey => {
                 let input = kms::DisableKeyRequest { key_id };
-                Ok(owner.kms::<_, kms::DisableKeyResponse>(&input).await?.done())
+                Ok(owner.kms::<_, kms::DisableKeyResponse>(&input).await?.without_output())
             }
             Revocation::Iam(steps) => {
                 let (first, rest) = steps.split_first().context("nothing to revoke")?;

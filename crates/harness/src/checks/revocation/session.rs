@@ -7,15 +7,15 @@ use super::iam_fixture::{
     IamFixture, POLICY, access_key, create_role, create_user, document, parse_access_key,
 };
 use super::owner::Owner;
-use super::right::{Kind, Revocation, Right};
+use super::right::{Revocation, RevocationKind, Right};
 use super::worker::Mutation;
 use crate::checks::revocation::keys::{ACTIONS, create_key};
-use crate::checks::revocation::owner::{Step, step};
+use crate::checks::revocation::owner::{IamAction, step};
 use crate::client::AccessKey;
 use crate::node::ACCOUNT;
 
 /// The name of the policy that denies everything to sessions which were issued before a date.
-const DENIAL: &str = "older-sessions";
+const DENY_POLICY_NAME: &str = "older-sessions";
 const LONG_AGO: &str = "1970-01-01T00:00:00Z";
 const FAR_AHEAD: &str = "2099-12-31T00:00:00Z";
 
@@ -23,63 +23,69 @@ const FAR_AHEAD: &str = "2099-12-31T00:00:00Z";
 ///
 /// # Errors
 /// The errors of [`Owner::kms`] and [`Owner::iam`].
-pub(super) async fn give(kind: Kind, owner: &mut Owner, iam_fixture: &IamFixture) -> Result<Right> {
+pub(super) async fn set_up_right(
+    kind: RevocationKind,
+    owner: &mut Owner,
+    iam_fixture: &IamFixture,
+) -> Result<Right> {
     let IamFixture { entitled, toggled_key, assumer_key, role, entitled_role, .. } = iam_fixture;
-    let (mut key, mut ending) = (iam_fixture.key.clone(), Vec::new());
+    let (mut key, mut revocation_steps) = (iam_fixture.key.clone(), Vec::new());
     let of_issuer = |id: &str| vec![("UserName", entitled.clone()), ("AccessKeyId", id.into())];
     let holder = match kind {
-        Kind::InactiveIssuer => {
+        RevocationKind::InactiveIssuer => {
             let status = |status: &str| {
                 let of_key = of_issuer(&toggled_key.id);
                 ("UpdateAccessKey", [&of_key[..], &[("Status", status.into())]].concat())
             };
             owner.step(&status("Active")).await?;
-            ending.push(status("Inactive"));
+            revocation_steps.push(status("Inactive"));
             assume(owner, toggled_key, entitled_role).await?
         }
-        Kind::DeletedIssuer => {
+        RevocationKind::DeletedIssuer => {
             let issuer = access_key(owner, entitled).await?;
-            ending.push(("DeleteAccessKey", of_issuer(&issuer.id)));
+            revocation_steps.push(("DeleteAccessKey", of_issuer(&issuer.id)));
             session_token(owner, &issuer).await?
         }
-        Kind::DeletedUser => {
+        RevocationKind::DeletedUser => {
             let name = unique_name(owner, "mortal");
             create_user(owner, &name, true).await?;
             let issuer = access_key(owner, &name).await?;
             let of_user = ("UserName", &*name);
             // IAM does not delete a user that still has access keys or policies.
-            ending.push(step("DeleteAccessKey", &[of_user, ("AccessKeyId", &issuer.id)]));
-            ending.push(step("DeleteUserPolicy", &[of_user, ("PolicyName", POLICY)]));
-            ending.push(step("DeleteUser", &[of_user]));
+            revocation_steps.push(step("DeleteAccessKey", &[of_user, ("AccessKeyId", &issuer.id)]));
+            revocation_steps.push(step("DeleteUserPolicy", &[of_user, ("PolicyName", POLICY)]));
+            revocation_steps.push(step("DeleteUser", &[of_user]));
             session_token(owner, &issuer).await?
         }
-        Kind::DeletedRole => {
+        RevocationKind::DeletedRole => {
             let name = unique_name(owner, "mortal-role");
             create_role(owner, &name, &iam_fixture.assumer).await?;
             // The key policy gives the right, so the role has no policy to delete first.
             key = create_key(owner, &role_arn(&name), &[("Allow", &ACTIONS)]).await?;
-            ending.push(step("DeleteRole", &[("RoleName", &name)]));
+            revocation_steps.push(step("DeleteRole", &[("RoleName", &name)]));
             assume(owner, assumer_key, &name).await?
         }
         _ => {
             owner.step(&put_role_policy(role, POLICY, &document())).await?;
-            owner.step(&put_role_policy(role, DENIAL, &denial(LONG_AGO))).await?;
+            owner.step(&put_role_policy(role, DENY_POLICY_NAME, &deny_policy(LONG_AGO))).await?;
             match kind {
-                Kind::RolePolicy => {
+                RevocationKind::RolePolicy => {
                     let parameters = [("RoleName", &**role), ("PolicyName", POLICY)];
-                    ending.push(step("DeleteRolePolicy", &parameters));
+                    revocation_steps.push(step("DeleteRolePolicy", &parameters));
                 }
-                Kind::OlderSessions => {
-                    ending.push(put_role_policy(role, DENIAL, &denial(FAR_AHEAD)))
-                }
+                RevocationKind::DenyOlderSessions => revocation_steps.push(put_role_policy(
+                    role,
+                    DENY_POLICY_NAME,
+                    &deny_policy(FAR_AHEAD),
+                )),
                 _ => {}
             }
             assume(owner, assumer_key, role).await?
         }
     };
     let revocation = match kind {
-        Kind::RevokedSessions => Revocation::Sessions(role.clone()),
-        _ => Revocation::Iam(ending),
+        RevocationKind::RevokedSessions => Revocation::Sessions(role.clone()),
+        _ => Revocation::Iam(revocation_steps),
     };
     Ok(Right { key, mutation: Mutation::TagResource, holder, revocation })
 }
@@ -93,13 +99,13 @@ fn role_arn(name: &str) -> String {
 }
 
 /// Returns the step that puts an inline policy on a role.
-fn put_role_policy(role: &str, name: &str, document: &str) -> Step {
+fn put_role_policy(role: &str, name: &str, document: &str) -> IamAction {
     let parameters = [("RoleName", role), ("PolicyName", name), ("PolicyDocument", document)];
     step("PutRolePolicy", &parameters)
 }
 
 /// Returns a policy that denies everything to sessions issued before `date`.
-fn denial(date: &str) -> String {
+fn deny_policy(date: &str) -> String {
     let condition = json!({ "DateLessThan": { "aws:TokenIssueTime": date } });
     let statement =
         json!({ "Effect": "Deny", "Action": "*", "Resource": "*", "Condition": condition });

@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use super::iam_fixture::{self, IamFixture, POLICY};
 use super::owner::Owner;
-use super::right::Kind;
+use super::right::RevocationKind;
 use super::session;
 use super::worker::Mutation;
 use crate::checks::revocation::keys::{
@@ -21,12 +21,16 @@ pub(super) struct Principals {
     pub(super) iam_fixture: IamFixture,
 }
 
-impl Kind {
+impl RevocationKind {
     /// Gives a principal a right that this kind of revocation removes.
     ///
     /// # Errors
     /// The errors of [`Owner::kms`] and [`Owner::iam`].
-    pub(super) async fn give(self, owner: &mut Owner, principals: &Principals) -> Result<Right> {
+    pub(super) async fn set_up_right(
+        self,
+        owner: &mut Owner,
+        principals: &Principals,
+    ) -> Result<Right> {
         let foreign = |key, revocation| Right {
             key,
             mutation: Mutation::CreateGrant,
@@ -36,11 +40,11 @@ impl Kind {
         let allowed: [Statement<'_>; 1] = [("Allow", &ACTIONS)];
         let denied: [Statement<'_>; 2] = [("Allow", &ACTIONS), ("Deny", &["kms:*"])];
         match self {
-            Self::PolicyWithout => {
+            Self::KeyPolicyRemoval => {
                 let key = create_key(owner, &root(TENANT), &allowed).await?;
                 Ok(foreign(key, Revocation::PutKeyPolicy(policy(&root(TENANT), &[]))))
             }
-            Self::PolicyDenying => {
+            Self::KeyPolicyDeny => {
                 let key = create_key(owner, &root(TENANT), &allowed).await?;
                 Ok(foreign(key, Revocation::PutKeyPolicy(policy(&root(TENANT), &denied))))
             }
@@ -56,13 +60,15 @@ impl Kind {
             Self::DeletedAccessKey
             | Self::InactiveAccessKey
             | Self::UserPolicy
-            | Self::Membership
-            | Self::Attachment => self.give_user(owner, &principals.iam_fixture).await,
-            _ => session::give(self, owner, &principals.iam_fixture).await,
+            | Self::GroupMembership
+            | Self::PolicyAttachment => {
+                self.set_up_user_right(owner, &principals.iam_fixture).await
+            }
+            _ => session::set_up_right(self, owner, &principals.iam_fixture).await,
         }
     }
 
-    async fn give_user(self, owner: &mut Owner, iam_fixture: &IamFixture) -> Result<Right> {
+    async fn set_up_user_right(self, owner: &mut Owner, iam_fixture: &IamFixture) -> Result<Right> {
         let IamFixture { user, user_key, entitled, toggled_key, group, policy, .. } = iam_fixture;
         let document = iam_fixture::document();
         let holder = match self {
@@ -84,11 +90,11 @@ impl Kind {
             Self::UserPolicy => {
                 (Some(("PutUserPolicy", written())), ("DeleteUserPolicy", of_policy))
             }
-            Self::Membership => {
+            Self::GroupMembership => {
                 let giving = ("AddUserToGroup", of_group.clone());
                 (Some(giving), ("RemoveUserFromGroup", of_group))
             }
-            Self::Attachment => {
+            Self::PolicyAttachment => {
                 let giving = ("AttachUserPolicy", of_user.clone());
                 (Some(giving), ("DetachUserPolicy", of_user))
             }

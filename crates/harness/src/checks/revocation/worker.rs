@@ -18,10 +18,10 @@ use crate::node::ACCOUNT;
 /// The number of uses, per node, after the revocation is acknowledged.
 const USES_AFTER_REVOCATION: usize = 2;
 /// The longest pause between two uses before the revocation, in milliseconds.
-const PAUSE: u64 = 12;
+const MAX_PAUSE_MS: u64 = 12;
 
 /// The errors that mean that the caller has no right to use the key.
-const REFUSALS: [ErrorCode; 3] = [
+const REJECTION_CODES: [ErrorCode; 3] = [
     ErrorCode::AccessDeniedException,
     ErrorCode::DisabledException,
     ErrorCode::UnrecognizedClientException,
@@ -46,7 +46,7 @@ pub(super) struct Worker<'a> {
     /// The latest ciphertext under the key, if there is one.
     pub(super) ciphertext: Option<Bytes>,
     pub(super) mutation: Mutation,
-    pub(super) seen: UseLog,
+    pub(super) log: UseLog,
 }
 
 /// The uses and errors that a worker recorded.
@@ -68,11 +68,11 @@ impl Worker<'_> {
                 left -= 1;
                 continue;
             }
-            let pause = Duration::from_millis(self.rng.u64(..=PAUSE));
+            let pause = Duration::from_millis(self.rng.u64(..=MAX_PAUSE_MS));
             // Wake on the acknowledgement: an immediate request is most likely to see stale state.
             let _ = tokio::time::timeout(pause, revoked.changed()).await;
         }
-        self.seen
+        self.log
     }
 
     async fn step(&mut self) {
@@ -145,10 +145,10 @@ impl Worker<'_> {
         let answer = self.client.call::<I, O>(input, &invocation).await;
         let (node, returned) = (self.node, self.clock.now());
         let (outcome, index, output) = self.classify(operation, answer);
-        self.seen.uses.push(Use { operation, mutation, node, invoked, returned, outcome, index });
+        self.log.uses.push(Use { operation, mutation, node, invoked, returned, outcome, index });
         if outcome == UseOutcome::Unknown {
             // Back off, so that a node that is down is not called in a tight loop.
-            tokio::time::sleep(Duration::from_millis(PAUSE)).await;
+            tokio::time::sleep(Duration::from_millis(MAX_PAUSE_MS)).await;
         }
         output
     }
@@ -165,12 +165,12 @@ impl Worker<'_> {
             Ok(output) => return (UseOutcome::Done, index, Some(output)),
             Err(refusal) => refusal,
         };
-        if REFUSALS.iter().any(|code| refusal.is(*code)) {
+        if REJECTION_CODES.iter().any(|code| refusal.is(*code)) {
             return (UseOutcome::Refused, index, None);
         }
         if !refusal.transient {
             let what = format!("{operation}: {}", refusal.code);
-            *self.seen.unexpected.entry(what).or_default() += 1;
+            *self.log.unexpected.entry(what).or_default() += 1;
         }
         (UseOutcome::Unknown, None, None)
     }

@@ -10,28 +10,28 @@ const SEQUENCE: u8 = 0x30;
 /// A curve's key spec, field size in bytes and object identifier.
 pub(super) struct Curve {
     pub(super) spec: KeySpec,
-    field: usize,
+    field_len: usize,
     oid: &'static [u8],
 }
 
 pub(super) const P256: Curve = Curve {
     spec: KeySpec::EccNistP256,
-    field: 32,
+    field_len: 32,
     oid: &[0x06, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7],
 };
 
 pub(super) const P384: Curve =
-    Curve { spec: KeySpec::EccNistP384, field: 48, oid: &[0x06, 5, 0x2b, 0x81, 4, 0, 0x22] };
+    Curve { spec: KeySpec::EccNistP384, field_len: 48, oid: &[0x06, 5, 0x2b, 0x81, 4, 0, 0x22] };
 
 pub(super) const P521: Curve =
-    Curve { spec: KeySpec::EccNistP521, field: 66, oid: &[0x06, 5, 0x2b, 0x81, 4, 0, 0x23] };
+    Curve { spec: KeySpec::EccNistP521, field_len: 66, oid: &[0x06, 5, 0x2b, 0x81, 4, 0, 0x23] };
 
 impl Curve {
     /// Encodes a private key in PKCS#8, without the public key. `number` may have leading zeros.
     pub(super) fn pkcs8(&self, number: &[u8]) -> Vec<u8> {
         let zeros = number.iter().take_while(|&&byte| byte == 0).count();
         let number = &number[zeros..];
-        let padded = [&vec![0; self.field.saturating_sub(number.len())][..], number].concat();
+        let padded = [&vec![0; self.field_len.saturating_sub(number.len())][..], number].concat();
         let key = sequence(&[&[0x02, 1, 1][..], &tagged(OCTET_STRING, &padded)].concat());
         let key = tagged(OCTET_STRING, &key);
         sequence(&[&[0x02, 1, 0][..], &self.identifier(), &key].concat())

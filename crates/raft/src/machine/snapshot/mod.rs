@@ -145,7 +145,7 @@ pub(super) fn write_to(
 /// # Errors
 /// The snapshot is damaged or belongs to another cluster.
 pub(super) fn sealed_roots(data: &SnapshotData, cluster: ClusterId) -> io::Result<Vec<SealedRoot>> {
-    let (header, _) = Parts::open(data)?;
+    let (header, _) = PartReader::open(data)?;
     header.check(cluster)?;
     Ok(header.sealed_roots)
 }
@@ -154,8 +154,8 @@ pub(super) fn sealed_roots(data: &SnapshotData, cluster: ClusterId) -> io::Resul
 ///
 /// # Errors
 /// The snapshot is damaged.
-pub(crate) fn check_bytes(data: &SnapshotData) -> io::Result<()> {
-    let (_, mut parts) = Parts::open(data)?;
+pub(crate) fn verify_digest(data: &SnapshotData) -> io::Result<()> {
+    let (_, mut parts) = PartReader::open(data)?;
     while parts.next_record()?.is_some() {}
     parts.end().map(|_| ())
 }
@@ -169,7 +169,7 @@ pub(super) fn read(
     expected: &SnapshotMeta,
     codec: &Codec,
 ) -> io::Result<View> {
-    let (header, parts) = Parts::open(data)?;
+    let (header, parts) = PartReader::open(data)?;
     header.check(codec.cluster_id())?;
     if header.meta != *expected {
         return Err(damaged(format!("it covers {} instead of {expected}", header.meta)));
@@ -186,8 +186,8 @@ pub(super) fn read(
 }
 
 /// Returns the header of a snapshot and the digest of its plaintext records.
-fn summary(data: &SnapshotData) -> io::Result<(Header, [u8; 32])> {
-    let (header, _) = Parts::open(data)?;
+fn header_and_digest(data: &SnapshotData) -> io::Result<(Header, [u8; 32])> {
+    let (header, _) = PartReader::open(data)?;
     let mut digest = [0; 32];
     let at = data.len().checked_sub(2 * DIGEST_BYTES).ok_or_else(|| damaged("too short".into()))?;
     data.reader_at(at).read_exact(&mut digest)?;
@@ -195,13 +195,13 @@ fn summary(data: &SnapshotData) -> io::Result<(Header, [u8; 32])> {
 }
 
 /// Reads the raw parts that follow a snapshot's header.
-struct Parts<R> {
+struct PartReader<R> {
     reader: R,
     count: u64,
     digest: Digest,
 }
 
-impl Parts<BufReader<Reader>> {
+impl PartReader<BufReader<Reader>> {
     fn open(data: &SnapshotData) -> io::Result<(Header, Self)> {
         let mut reader = BufReader::new(data.reader());
         let mut magic = [0; MAGIC.len()];
@@ -216,7 +216,7 @@ impl Parts<BufReader<Reader>> {
     }
 }
 
-impl<R: Read> Parts<R> {
+impl<R: Read> PartReader<R> {
     /// Reads the next part, without its length. An empty part marks the end of the records.
     fn next_part(&mut self) -> io::Result<Vec<u8>> {
         let mut length = [0; 4];
@@ -254,7 +254,7 @@ impl<R: Read> Parts<R> {
 
 /// Iterates over a snapshot's decrypted records. Stops at the first error and stores it.
 struct Records<'a, R> {
-    parts: Parts<R>,
+    parts: PartReader<R>,
     codec: &'a Codec,
     plain: Digest,
     failure: Option<io::Error>,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use super::{check_bytes, summary};
+use super::{header_and_digest, verify_digest};
 use crate::failpoint::{self, crash_point};
 use crate::snapshot_data::{IncomingSnapshot, SnapshotData};
 use crate::types::{LogId, Snapshot, SnapshotMeta};
@@ -83,7 +83,7 @@ impl SnapshotStore {
 
     /// Discards a snapshot that does not reach `index`, where the log begins. Such a snapshot
     /// belongs to an earlier node that used this directory.
-    pub(crate) fn forget_before(&self, index: u64) -> io::Result<()> {
+    pub(crate) fn discard_if_before(&self, index: u64) -> io::Result<()> {
         let mut current = self.lock();
         if current.as_ref().is_none_or(|kept| kept.last().is_some_and(|last| last.index >= index)) {
             return Ok(());
@@ -98,8 +98,8 @@ impl SnapshotStore {
     }
 
     /// Stores a received snapshot. Nothing is copied if it already is the current one.
-    pub(crate) fn keep(&self, meta: SnapshotMeta, data: &SnapshotData) -> io::Result<()> {
-        if self.current().is_some_and(|current| current.snapshot.is(data)) {
+    pub(crate) fn store_received(&self, meta: SnapshotMeta, data: &SnapshotData) -> io::Result<()> {
+        if self.current().is_some_and(|current| current.snapshot.ptr_eq(data)) {
             return Ok(());
         }
         let mut draft = self.draft()?;
@@ -111,7 +111,7 @@ impl SnapshotStore {
     /// leaves nothing behind.
     pub(crate) fn incoming(&self) -> io::Result<IncomingSnapshot> {
         let Some(folder) = &self.folder else { return Ok(IncomingSnapshot::Memory(Vec::new())) };
-        let number = INCOMING.fetch_add(1, Ordering::Relaxed);
+        let number = INCOMING_COUNTER.fetch_add(1, Ordering::Relaxed);
         let path = folder.join(format!("incoming-{}-{number}.tmp", std::process::id()));
         let file = File::options().read(true).write(true).create_new(true).open(&path)?;
         fs::remove_file(&path)?;
@@ -134,7 +134,7 @@ impl SnapshotStore {
             }
             None => Target::Memory(Vec::new()),
         };
-        Ok(Draft { target, _turn: turn })
+        Ok(Draft { target, _draft_lock: turn })
     }
 
     /// Makes a finished draft the current snapshot, durably, unless there is a newer one.
@@ -150,11 +150,11 @@ impl SnapshotStore {
                 crash_point(failpoint::SNAPSHOT_AFTER_WRITE);
                 file.sync_all()?;
                 crash_point(failpoint::SNAPSHOT_AFTER_SYNC);
-                self.put_in_place(&path, &meta)?;
+                self.rename_draft(&path, &meta)?;
                 SnapshotData::from_file(file)?
             }
         };
-        let (_, digest) = summary(&data)?;
+        let (_, digest) = header_and_digest(&data)?;
         let kept = StoredSnapshot { snapshot: Snapshot { meta, snapshot: data }, digest };
         let snapshot = kept.snapshot.clone();
         let mut current = self.lock();
@@ -168,7 +168,7 @@ impl SnapshotStore {
     }
 
     /// Renames a draft atomically to its final name, and syncs the directory to make that durable.
-    fn put_in_place(&self, draft: &Path, meta: &SnapshotMeta) -> io::Result<()> {
+    fn rename_draft(&self, draft: &Path, meta: &SnapshotMeta) -> io::Result<()> {
         let Some(folder) = &self.folder else { return Ok(()) };
         fs::rename(draft, folder.join(file_name(meta.last_log_id)))?;
         crash_point(failpoint::SNAPSHOT_AFTER_RENAME);
@@ -207,8 +207,8 @@ impl StoredSnapshot {
 fn open_file(path: &Path) -> Option<StoredSnapshot> {
     let read = || {
         let data = SnapshotData::from_file(File::open(path)?)?;
-        check_bytes(&data)?;
-        let (header, digest) = summary(&data)?;
+        verify_digest(&data)?;
+        let (header, digest) = header_and_digest(&data)?;
         Ok::<_, io::Error>(StoredSnapshot {
             snapshot: Snapshot { meta: header.meta, snapshot: data },
             digest,
@@ -233,12 +233,12 @@ fn file_name(last: Option<LogId>) -> String {
 }
 
 /// A counter that makes the file names of incoming snapshots unique.
-static INCOMING: AtomicU64 = AtomicU64::new(0);
+static INCOMING_COUNTER: AtomicU64 = AtomicU64::new(0);
 
 /// A snapshot being written.
 pub(super) struct Draft<'a> {
     target: Target,
-    _turn: MutexGuard<'a, ()>,
+    _draft_lock: MutexGuard<'a, ()>,
 }
 
 enum Target {

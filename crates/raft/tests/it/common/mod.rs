@@ -17,9 +17,9 @@ pub const MARKER: &[u8] = b"plain-marker-4711";
 
 /// A clock that stands still, so that replaying the commands gives the same timestamps.
 #[derive(Debug)]
-struct Frozen;
+struct FrozenClock;
 
-impl Clock for Frozen {
+impl Clock for FrozenClock {
     fn unix_millis(&self) -> UnixMillis {
         UnixMillis(1)
     }
@@ -27,14 +27,14 @@ impl Clock for Frozen {
 
 /// A cluster's identity and keys, which outlive its nodes' processes.
 #[derive(Clone)]
-pub struct World {
+pub struct TestCluster {
     pub keyring: Arc<Keyring>,
     pub format: Format,
     pub timings: Timings,
     pub wrapped_domain_key: Vec<u8>,
 }
 
-impl World {
+impl TestCluster {
     pub fn new() -> Self {
         Self::with_root(&RootKey::generate().unwrap())
     }
@@ -62,9 +62,10 @@ impl World {
 
     pub fn options(&self, store: Arc<dyn Store>, snapshots: SnapshotStore) -> NodeOptions {
         let format = self.format.clone();
-        let mut options = NodeOptions::alone(format, store, snapshots, Arc::clone(&self.keyring));
+        let mut options =
+            NodeOptions::single_node(format, store, snapshots, Arc::clone(&self.keyring));
         options.timings = self.timings.clone();
-        options.clock = Arc::new(Frozen);
+        options.clock = Arc::new(FrozenClock);
         options
     }
 
@@ -74,7 +75,7 @@ impl World {
     }
 
     /// Starts a node on an empty store, and initialises the cluster and the Region.
-    pub async fn found(&self, store: Arc<dyn Store>) -> Node {
+    pub async fn bootstrap(&self, store: Arc<dyn Store>) -> Node {
         let node = self.start(store).await.unwrap();
         node.initialize().await.unwrap();
         node.propose(self.initialise()).await.unwrap();
@@ -133,7 +134,7 @@ pub fn is_done(outcome: &Outcome) -> bool {
     matches!(outcome.result, Some(outcome::Result::Done(_)))
 }
 
-pub fn soon() -> Instant {
+pub fn test_deadline() -> Instant {
     Instant::now() + Duration::from_secs(20)
 }
 
@@ -144,7 +145,7 @@ pub fn rows(view: &View) -> Vec<(Vec<u8>, Vec<u8>)> {
 
 /// Rebuilds the state by applying the commands found in `view` to an empty View, one by one, at
 /// their original indexes.
-pub fn replayed(world: &World, view: &View) -> View {
+pub fn replayed(cluster: &TestCluster, view: &View) -> View {
     let mut commands: Vec<(u64, Command)> = view
         .accounts()
         .map(|account| account.id.number())
@@ -154,7 +155,7 @@ pub fn replayed(world: &World, view: &View) -> View {
     let mut oracle = View::empty();
     if view.is_initialised() {
         // Index 2 follows the membership entry and the first leader's blank entry.
-        keystead_state::apply(&mut oracle, 2, &world.initialise()).unwrap();
+        keystead_state::apply(&mut oracle, 2, &cluster.initialise()).unwrap();
     }
     for (index, command) in commands {
         keystead_state::apply(&mut oracle, index, &command).unwrap();
@@ -163,10 +164,10 @@ pub fn replayed(world: &World, view: &View) -> View {
 }
 
 /// Checks that the state has all acknowledged commands, and equals their replay.
-pub fn check_state(world: &World, view: &View, acknowledged: &[(u64, u64)]) {
+pub fn check_state(cluster: &TestCluster, view: &View, acknowledged: &[(u64, u64)]) {
     for &(number, index) in acknowledged {
         assert_eq!(created_at(view, number), Some(index), "acknowledged account {number}");
         assert!(view.applied() >= index);
     }
-    assert_eq!(rows(view), rows(&replayed(world, view)));
+    assert_eq!(rows(view), rows(&replayed(cluster, view)));
 }

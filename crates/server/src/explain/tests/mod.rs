@@ -10,7 +10,7 @@ use keystead_policy::{Attached, Caller, Context, Grant, Policies, Query, Rules, 
 use keystead_state::proto::command::Operation;
 use keystead_state::{NamedPolicy, User, proto as state};
 use keystead_types::Principal;
-use world::{ACCOUNTS, Dice, REGION, SERVICE, World};
+use world::{ACCOUNTS, REGION, Rng, SERVICE, TestState};
 
 use super::*;
 use crate::process::Seal;
@@ -23,7 +23,7 @@ async fn region() -> RegionServer {
     setup.open_or_initialise().await.unwrap()
 }
 
-fn supposition(world: &World, action: &str, dept: Option<&str>) -> proto::Supposition {
+fn simulated_request(world: &TestState, action: &str, dept: Option<&str>) -> proto::Supposition {
     let context = dept.map(|value| proto::ConditionValue {
         key: "kms:EncryptionContext:dept".into(),
         value: value.into(),
@@ -38,16 +38,16 @@ fn supposition(world: &World, action: &str, dept: Option<&str>) -> proto::Suppos
 
 /// Computes who is allowed, and why, by calling the policy evaluator for each principal.
 struct Naive<'a> {
-    world: &'a World,
+    world: &'a TestState,
     action: &'static str,
     dept: Option<&'static str>,
 }
 
 impl Naive<'_> {
-    fn able(&self) -> BTreeMap<String, String> {
+    fn allowed_principals(&self) -> BTreeMap<String, String> {
         let mut able = BTreeMap::new();
         for principal in &self.world.principals {
-            let verdict = self.of(principal);
+            let verdict = self.verdict_for(principal);
             if verdict.starts_with("allowed") {
                 able.insert(principal.to_string(), verdict);
             }
@@ -68,7 +68,7 @@ impl Naive<'_> {
     }
 
     /// Returns the verdict for a principal as text.
-    fn of(&self, principal: &Principal) -> String {
+    fn verdict_for(&self, principal: &Principal) -> String {
         if self.world.suspended.contains(&principal.account()) {
             return format!("denied: account {} is suspended", principal.account());
         }
@@ -126,24 +126,24 @@ async fn who_can_and_explain_match_the_evaluator() {
     let region = region().await;
     let mut seen = BTreeSet::new();
     for seed in 0..STATES {
-        let mut dice = Dice::new(seed);
-        let world = World::random(&mut dice);
-        let (action, dept) = world::request(&mut dice);
+        let mut rng = Rng::new(seed);
+        let world = TestState::random(&mut rng);
+        let (action, dept) = world::request(&mut rng);
         let naive = Naive { world: &world, action, dept };
         let explainer = Explainer { region: &region, view: &world.view };
-        let asked = supposition(&world, action, dept);
+        let asked = simulated_request(&world, action, dept);
 
         let told = explainer.who_can(&asked).unwrap();
         let reason = |able: proto::Able| (able.principal, able.decision.unwrap().reason);
         let listed = told.able.len();
         let told: BTreeMap<_, _> = told.able.into_iter().map(reason).collect();
         assert_eq!(told.len(), listed, "seed {seed}");
-        assert_eq!(told, naive.able(), "seed {seed}");
+        assert_eq!(told, naive.allowed_principals(), "seed {seed}");
 
         for principal in &world.principals {
             let told = explainer.explain(&principal.to_string(), &asked).unwrap();
             let decision = told.decision.unwrap();
-            assert_eq!(decision.reason, naive.of(principal), "seed {seed}, {principal}");
+            assert_eq!(decision.reason, naive.verdict_for(principal), "seed {seed}, {principal}");
             assert_eq!(decision.allowed, decision.reason.starts_with("allowed"));
             let kinds = decision.by.iter().map(|by| by.kind.clone());
             seen.insert((decision.allowed, kinds.collect::<Vec<_>>().join("+")));
@@ -171,13 +171,13 @@ async fn who_can_and_explain_match_the_evaluator() {
 async fn explain_lists_every_key_policy_statement_and_grant() {
     let region = region().await;
     for seed in 0..100 {
-        let mut dice = Dice::new(seed);
-        let world = World::random(&mut dice);
-        let (action, dept) = world::request(&mut dice);
+        let mut rng = Rng::new(seed);
+        let world = TestState::random(&mut rng);
+        let (action, dept) = world::request(&mut rng);
         let explainer = Explainer { region: &region, view: &world.view };
         let key = world.view.key(&world.key).unwrap();
         for principal in &world.principals {
-            let asked = supposition(&world, action, dept);
+            let asked = simulated_request(&world, action, dept);
             let told = explainer.explain(&principal.to_string(), &asked).unwrap();
             let decision = told.decision.unwrap();
             let deciding = decision.by.iter().cloned();
@@ -203,8 +203,8 @@ async fn explain_lists_every_key_policy_statement_and_grant() {
 #[tokio::test]
 async fn report_lists_old_and_root_access_keys() {
     let region = region().await;
-    let mut dice = Dice::new(1);
-    let mut world = World::random(&mut dice);
+    let mut rng = Rng::new(1);
+    let mut world = TestState::random(&mut rng);
     let is_user = |principal: &&Principal| principal.user_id().is_some();
     let user = world.principals.iter().find(is_user).unwrap().clone();
     let (account, name) = (user.account().number(), user.user_name().unwrap().to_owned());
@@ -245,10 +245,10 @@ async fn report_lists_old_and_root_access_keys() {
 #[tokio::test]
 async fn invalid_queries_return_clear_errors() {
     let region = region().await;
-    let world = World::random(&mut Dice::new(2));
+    let world = TestState::random(&mut Rng::new(2));
     let explainer = Explainer { region: &region, view: &world.view };
     let root = world.principals[0].to_string();
-    let asked = supposition(&world, "kms:Encrypt", None);
+    let asked = simulated_request(&world, "kms:Encrypt", None);
     let with = |key: &str, value: &str| proto::Supposition {
         context: vec![
             proto::ConditionValue { key: key.into(), value: value.into() },

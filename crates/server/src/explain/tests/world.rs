@@ -24,9 +24,9 @@ const POLICIES: [&str; 3] = ["read", "write", "all"];
 const ACTIONS: [&str; 3] = ["kms:Encrypt", "kms:Decrypt", "kms:DescribeKey"];
 
 /// A seeded pseudo-random number generator.
-pub(super) struct Dice(u64);
+pub(super) struct Rng(u64);
 
-impl Dice {
+impl Rng {
     pub(super) fn new(seed: u64) -> Self {
         Self(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1)
     }
@@ -47,14 +47,14 @@ impl Dice {
         self.below(100) < percent
     }
 
-    pub(super) fn one<T: Clone>(&mut self, of: &[T]) -> T {
+    pub(super) fn pick<T: Clone>(&mut self, of: &[T]) -> T {
         let at = self.below(of.len() as u64);
         of[usize::try_from(at).unwrap()].clone()
     }
 }
 
 /// A random state, and the facts about it that the test tracks independently.
-pub(super) struct World {
+pub(super) struct TestState {
     pub(super) view: View,
     pub(super) key: KeyId,
     /// The root users and IAM users of all accounts.
@@ -63,8 +63,8 @@ pub(super) struct World {
     index: u64,
 }
 
-impl World {
-    pub(super) fn random(dice: &mut Dice) -> Self {
+impl TestState {
+    pub(super) fn random(rng: &mut Rng) -> Self {
         let mut world = Self {
             view: View::empty(),
             key: KeyId::new([1; 16], false),
@@ -84,16 +84,16 @@ impl World {
             }),
         }));
         for account in ACCOUNTS {
-            world.account(dice, account);
+            world.account(rng, account);
         }
-        world.key(dice);
-        for number in 0..dice.below(4) {
-            world.grant(dice, u8::try_from(number).unwrap());
+        world.key(rng);
+        for number in 0..rng.below(4) {
+            world.grant(rng, u8::try_from(number).unwrap());
         }
         world
     }
 
-    fn account(&mut self, dice: &mut Dice, account: u64) {
+    fn account(&mut self, rng: &mut Rng, account: u64) {
         let id = AccountId::from_number(account).unwrap();
         self.must_apply(Operation::CreateAccount(proto::CreateAccount {
             account,
@@ -108,7 +108,7 @@ impl World {
                 account,
                 path: "/".into(),
                 name: name.into(),
-                document: identity_policy(dice),
+                document: identity_policy(rng),
                 ..Default::default()
             }));
         }
@@ -117,14 +117,14 @@ impl World {
             let (path, name) = ("/".into(), name.to_owned());
             let group = proto::CreateGroup { group_id, account, path, name: name.clone() };
             self.must_apply(Operation::CreateGroup(group));
-            self.permissions(dice, EntityKind::Group, account, &name);
+            self.permissions(rng, EntityKind::Group, account, &name);
         }
         for (at, name) in USERS.into_iter().enumerate() {
-            if dice.chance(70) {
-                self.user(dice, account, name, account + at as u64);
+            if rng.chance(70) {
+                self.user(rng, account, name, account + at as u64);
             }
         }
-        if account == ACCOUNTS[2] && dice.chance(30) {
+        if account == ACCOUNTS[2] && rng.chance(30) {
             let suspended = true;
             let change = proto::SetAccountSuspended { account, suspended };
             self.must_apply(Operation::SetAccountSuspended(change));
@@ -132,26 +132,26 @@ impl World {
         }
     }
 
-    fn user(&mut self, dice: &mut Dice, account: u64, name: &str, number: u64) {
+    fn user(&mut self, rng: &mut Rng, account: u64, name: &str, number: u64) {
         let id = format!("AIDA{number:017}");
-        let path = dice.one(&["/", "/team/"]);
-        let tags = [("team".to_owned(), dice.one(&["red", "blue"]).to_owned())];
+        let path = rng.pick(&["/", "/team/"]);
+        let tags = [("team".to_owned(), rng.pick(&["red", "blue"]).to_owned())];
         self.must_apply(Operation::CreateUser(proto::CreateUser {
             user_id: id.clone(),
             account,
             path: path.into(),
             name: name.into(),
             tags: BTreeMap::from(tags),
-            boundary: if dice.chance(25) { dice.one(&POLICIES).into() } else { String::new() },
+            boundary: if rng.chance(25) { rng.pick(&POLICIES).into() } else { String::new() },
         }));
         self.principals.push(Principal::User {
             account: AccountId::from_number(account).unwrap(),
             name: format!("{path}{name}").trim_start_matches('/').into(),
             id: id.into(),
         });
-        self.permissions(dice, EntityKind::User, account, name);
+        self.permissions(rng, EntityKind::User, account, name);
         for group in GROUPS {
-            if dice.chance(30) {
+            if rng.chance(30) {
                 let (user, group) = (name.into(), group.into());
                 let joins = proto::AddUserToGroup { account, user, group };
                 self.must_apply(Operation::AddUserToGroup(joins));
@@ -159,20 +159,20 @@ impl World {
         }
     }
 
-    fn permissions(&mut self, dice: &mut Dice, kind: EntityKind, account: u64, name: &str) {
+    fn permissions(&mut self, rng: &mut Rng, kind: EntityKind, account: u64, name: &str) {
         let entity = Some(EntityRef { kind: kind.into(), account, name: name.into() });
-        if dice.chance(30) {
-            let (name, document) = ("mine".into(), identity_policy(dice));
+        if rng.chance(30) {
+            let (name, document) = ("mine".into(), identity_policy(rng));
             let put = proto::PutInlinePolicy { entity: entity.clone(), name, document };
             self.must_apply(Operation::PutInlinePolicy(put));
         }
-        if dice.chance(30) {
-            let policy = dice.one(&POLICIES).into();
+        if rng.chance(30) {
+            let policy = rng.pick(&POLICIES).into();
             self.must_apply(Operation::AttachPolicy(proto::AttachPolicy { entity, policy }));
         }
     }
 
-    fn key(&mut self, dice: &mut Dice) {
+    fn key(&mut self, rng: &mut Rng) {
         let account = ACCOUNTS[0];
         self.must_apply(Operation::CreateKey(proto::CreateKey {
             key: self.key_ref(),
@@ -187,7 +187,7 @@ impl World {
                 state: proto::MaterialState::Current.into(),
                 ..Default::default()
             }),
-            policy: self.key_policy(dice),
+            policy: self.key_policy(rng),
             policy_given: true,
             ..Default::default()
         }));
@@ -195,10 +195,10 @@ impl World {
         self.must_apply(Operation::CreateAlias(proto::CreateAlias { account, name, target }));
     }
 
-    fn grant(&mut self, dice: &mut Dice, number: u8) {
+    fn grant(&mut self, rng: &mut Rng, number: u8) {
         let mut names: Vec<_> = self.principals.iter().map(ToString::to_string).collect();
         names.push(SERVICE.into());
-        let subset = dice.chance(30).then(|| {
+        let subset = rng.chance(30).then(|| {
             let pairs = BTreeMap::from([("dept".to_owned(), "finance".to_owned())]);
             proto::EncryptionContextRecord { pairs }
         });
@@ -208,43 +208,43 @@ impl World {
             key_id: self.key.bytes().to_vec(),
             issuing_account: ACCOUNTS[0],
             grantee: Some(proto::GrantPrincipalRecord {
-                name: dice.one(&names),
+                name: rng.pick(&names),
                 ..Default::default()
             }),
-            operations: vec![dice.one(&operations).code().into()],
+            operations: vec![rng.pick(&operations).code().into()],
             constraints: Some(proto::GrantConstraintsRecord { subset, ..Default::default() }),
             ..Default::default()
         };
         self.must_apply(Operation::CreateGrant(proto::CreateGrant { grant: Some(grant) }));
     }
 
-    fn key_policy(&self, dice: &mut Dice) -> String {
-        let statements: Vec<_> = (0..1 + dice.below(3))
+    fn key_policy(&self, rng: &mut Rng) -> String {
+        let statements: Vec<_> = (0..1 + rng.below(3))
             .map(|at| {
-                let denies = dice.chance(20);
-                let principal = if denies && dice.chance(20) {
-                    format!(r#""NotPrincipal": {}"#, self.named(dice))
+                let denies = rng.chance(20);
+                let principal = if denies && rng.chance(20) {
+                    format!(r#""NotPrincipal": {}"#, self.random_principal_json(rng))
                 } else {
-                    format!(r#""Principal": {}"#, self.named(dice))
+                    format!(r#""Principal": {}"#, self.random_principal_json(rng))
                 };
-                statement(dice, denies, &format!(r#""Sid": "S{at}", {principal}, "#))
+                statement(rng, denies, &format!(r#""Sid": "S{at}", {principal}, "#))
             })
             .collect();
         format!(r#"{{"Version": "2012-10-17", "Statement": [{}]}}"#, statements.join(", "))
     }
 
-    fn named(&self, dice: &mut Dice) -> String {
+    fn random_principal_json(&self, rng: &mut Rng) -> String {
         let accounts = [ACCOUNTS[0], ACCOUNTS[0], ACCOUNTS[0], ACCOUNTS[1], ACCOUNTS[2]];
-        match dice.below(10) {
+        match rng.below(10) {
             0 => r#""*""#.into(),
             1 => format!(r#"{{"Service": "{SERVICE}", "Federated": "sso.example.com"}}"#),
-            2..5 => format!(r#"{{"AWS": "{}"}}"#, dice.one(&self.principals)),
+            2..5 => format!(r#"{{"AWS": "{}"}}"#, rng.pick(&self.principals)),
             5 => format!(
                 r#"{{"AWS": ["{}", "{}"], "Service": "{SERVICE}"}}"#,
-                dice.one(&self.principals),
-                dice.one(&self.principals)
+                rng.pick(&self.principals),
+                rng.pick(&self.principals)
             ),
-            _ => format!(r#"{{"AWS": "{}"}}"#, dice.one(&accounts)),
+            _ => format!(r#"{{"AWS": "{}"}}"#, rng.pick(&accounts)),
         }
     }
 
@@ -270,21 +270,21 @@ impl World {
 }
 
 /// Returns a random action and a random value for the encryption context.
-pub(super) fn request(dice: &mut Dice) -> (&'static str, Option<&'static str>) {
-    (dice.one(&ACTIONS), dice.one(&[None, Some("finance"), Some("sales")]))
+pub(super) fn request(rng: &mut Rng) -> (&'static str, Option<&'static str>) {
+    (rng.pick(&ACTIONS), rng.pick(&[None, Some("finance"), Some("sales")]))
 }
 
-fn identity_policy(dice: &mut Dice) -> String {
-    let statements: Vec<_> = (0..1 + dice.below(2))
+fn identity_policy(rng: &mut Rng) -> String {
+    let statements: Vec<_> = (0..1 + rng.below(2))
         .map(|at| {
-            let denies = dice.chance(15);
-            statement(dice, denies, &format!(r#""Sid": "I{at}", "#))
+            let denies = rng.chance(15);
+            statement(rng, denies, &format!(r#""Sid": "I{at}", "#))
         })
         .collect();
     format!(r#"{{"Version": "2012-10-17", "Statement": [{}]}}"#, statements.join(", "))
 }
 
-fn statement(dice: &mut Dice, denies: bool, more: &str) -> String {
+fn statement(rng: &mut Rng, denies: bool, more: &str) -> String {
     let effect = if denies { "Deny" } else { "Allow" };
     let actions = ["kms:*", "kms:Encrypt", "kms:De*", "kms:Sign", "*"];
     let resources = ["*", "*", "arn:aws:kms:*:111122223333:key/*", "arn:aws:kms:*:*:key/other"];
@@ -299,8 +299,8 @@ fn statement(dice: &mut Dice, denies: bool, more: &str) -> String {
         r#"{"StringEquals": {"aws:PrincipalAccount": "${aws:ResourceAccount}"}}"#,
         r#"{"ForAnyValue:StringEquals": {"kms:ResourceAliases": "alias/it"}}"#,
     ];
-    let (action, resource) = (dice.one(&actions), dice.one(&resources));
-    let condition = dice.one(&conditions);
+    let (action, resource) = (rng.pick(&actions), rng.pick(&resources));
+    let condition = rng.pick(&conditions);
     format!(
         r#"{{{more}"Effect": "{effect}", "Action": "{action}", "Resource": "{resource}", "Condition": {condition}}}"#
     )

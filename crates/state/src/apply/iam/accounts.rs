@@ -16,12 +16,12 @@ pub(crate) fn set_suspended(
     if account.suspended != op.suspended {
         if !op.suspended {
             // New sessions must be issued after the suspension cutoff, even if a clock was wrong.
-            next.advance_clock(account.ended_until);
+            next.advance_clock(account.suspension_cutoff);
         } else {
             account.rights_removed_at = next.index();
             if next.view.cluster_version() >= SESSION_END_VERSION {
                 // Add 1 so that a session issued in this millisecond also ends.
-                account.ended_until = UnixMillis(next.view.clock.0.saturating_add(1));
+                account.suspension_cutoff = UnixMillis(next.view.clock.0.saturating_add(1));
             }
         }
         account.suspended = op.suspended;

@@ -31,7 +31,7 @@ pub(crate) fn delete(
     Ok(done())
 }
 
-pub(crate) fn put_of_role(
+pub(crate) fn put_for_role(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::PutRoleBoundary,
@@ -44,7 +44,7 @@ pub(crate) fn put_of_role(
     Ok(done())
 }
 
-pub(crate) fn delete_of_role(
+pub(crate) fn delete_for_role(
     next: &mut Transition<'_>,
     at: u64,
     op: &proto::DeleteRoleBoundary,

@@ -90,7 +90,7 @@ pub(super) fn attachable_policy(
         return managed_policy(next, at, owner, named).map(|policy| policy.id);
     }
     let arn: IamArn = parse(named)?;
-    let policy = next.view.managed_policy_at(&arn).filter(|_| arn.account == AccountId::AWS);
+    let policy = next.view.managed_policy_by_arn(&arn).filter(|_| arn.account == AccountId::AWS);
     Ok(policy.ok_or(Reason::ManagedPolicyNotFound)?.id)
 }
 

@@ -48,7 +48,7 @@ pub(crate) fn create(next: &mut Transition<'_>, op: &proto::CreateManagedPolicy)
 
 pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> OpResult {
     let policy = entity::managed_policy(next, at, entity.account, &entity.name)?;
-    if next.view.entities_of(&policy.id).next().is_some() {
+    if next.view.policy_uses(&policy.id).next().is_some() {
         return Err(Reason::ManagedPolicyInUse.into());
     }
     if policy.versions.len() > 1 {

@@ -27,8 +27,10 @@ pub(crate) fn create(next: &mut Transition<'_>, at: u64, op: &proto::CreateRole)
         "" => None,
         policy => Some(entity::attachable_policy(next, at, op.account, policy)?),
     };
-    let (max_session_seconds, tags) =
-        (duration(op.max_session_seconds)?, tags::initial(next.view, EntityKind::Role, &op.tags)?);
+    let (max_session_seconds, tags) = (
+        check_session_duration(op.max_session_seconds)?,
+        tags::initial(next.view, EntityKind::Role, &op.tags)?,
+    );
     let trust_policy = policies::parse_trust_policy(next.view, &op.trust_policy)?;
     let role = Role {
         id,
@@ -55,7 +57,7 @@ pub(crate) fn update(next: &mut Transition<'_>, at: u64, op: &proto::UpdateRole)
         role.description = description.as_str().into();
     }
     if let Some(seconds) = op.max_session_seconds {
-        role.max_session_seconds = duration(seconds)?;
+        role.max_session_seconds = check_session_duration(seconds)?;
     }
     put_role(next, role);
     Ok(done())
@@ -85,6 +87,6 @@ pub(super) fn delete(next: &mut Transition<'_>, at: u64, entity: &EntityRef) -> 
     Ok(done())
 }
 
-fn duration(seconds: u32) -> Result<u32, Reason> {
+fn check_session_duration(seconds: u32) -> Result<u32, Reason> {
     if ROLE_SESSION_SECONDS.contains(&seconds) { Ok(seconds) } else { Err(Reason::Malformed) }
 }

@@ -46,7 +46,7 @@ fn promote(next: &mut Transition<'_>, key: &Key, own: &Region, lost: &Region) ->
     if relatives.primary != *lost || relatives.revision == Revision::default() {
         return false;
     }
-    relatives.revision = relatives.revision.failed_over(tag);
+    relatives.revision = relatives.revision.after_failover(tag);
     relatives.primary = own.clone();
     (relatives.since, relatives.spreads, relatives.successor) = (None, None, None);
     relatives.replicas.retain(|replica| replica.region != *own && replica.region != *lost);

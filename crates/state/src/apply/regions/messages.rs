@@ -20,7 +20,7 @@ pub(in crate::apply) fn receive(
     command: &Command,
     op: &proto::ReceiveMessages,
 ) -> OpResult {
-    let (region, mut stream) = stream(next, &op.region)?;
+    let (region, mut stream) = peer_stream(next, &op.region)?;
     let name = op.stream.as_slice().try_into().map_err(|_| Reason::Malformed)?;
     if stream.incoming != Some(name) {
         if generation(&name) <= stream.incoming.as_ref().map_or(0, generation) {
@@ -119,7 +119,7 @@ pub(in crate::apply) fn confirm(
     next: &mut Transition<'_>,
     op: &proto::ConfirmMessages,
 ) -> OpResult {
-    let (region, stream) = stream(next, &op.region)?;
+    let (region, stream) = peer_stream(next, &op.region)?;
     if op.stream != stream.outgoing || op.through > stream.sent {
         return Err(Reason::MessagesMissing.into());
     }
@@ -169,7 +169,7 @@ pub(super) fn record_replica_revision(
 }
 
 /// Returns a connected peer and the positions of its streams.
-pub(super) fn stream(
+pub(super) fn peer_stream(
     next: &Transition<'_>,
     region: &str,
 ) -> Result<(Region, RegionStream), Reason> {

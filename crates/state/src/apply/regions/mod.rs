@@ -78,6 +78,6 @@ pub(super) fn remove_peer(next: &mut Transition<'_>, op: &proto::RemoveRegionPee
         return Err(Reason::PrimaryMoving.into());
     }
     next.remove_region_peer(&region);
-    replicas::forget_peer(next, &region);
+    replicas::stop_waiting_for_peer(next, &region);
     Ok(done())
 }

@@ -5,10 +5,10 @@ use keystead_types::{
 };
 
 use super::take_over::cancel_take_over;
-use crate::apply::execution::{refuse_unknown_relatives, refuse_unusable};
+use crate::apply::execution::{refuse_until_resynced, refuse_unusable};
 use crate::apply::versions::FAILOVER_VERSION;
-use crate::apply::{OpResult, done, fresh_customer_key, policies};
-use crate::model::{Family, Key, MultiRegion, RefusedOffer, Replica, Revision};
+use crate::apply::{OpResult, customer_key_unless_stale, done, policies};
+use crate::model::{FamilySecret, Key, MultiRegion, RefusedOffer, Replica, Revision};
 use crate::proto::region_message::Kind;
 use crate::proto::{self, Command, Reason};
 use crate::quotas::Quotas;
@@ -22,12 +22,12 @@ pub(in crate::apply) fn replicate(
     command: &Command,
     op: &proto::ReplicateKey,
 ) -> OpResult {
-    let mut key = fresh_customer_key(next, command.authorised_at, op.key.as_ref())?;
+    let mut key = customer_key_unless_stale(next, command.authorised_at, op.key.as_ref())?;
     let region: Region = op.region.parse().map_err(|_| Reason::Malformed)?;
     refuse_unusable(&key)?;
     let own = next.view.region().ok_or(Reason::NotInitialised)?;
     let relatives = key.as_primary().ok_or(Reason::KeyNotPrimary)?;
-    refuse_unknown_relatives(next, &key)?;
+    refuse_until_resynced(next, &key)?;
     if region == *own || relatives.replica(&region).is_some() {
         return Err(Reason::ReplicaExists.into());
     }
@@ -72,7 +72,7 @@ pub(super) fn handle_offer(
     let new = match &known {
         // The key exists, so one Region was rolled back. The revision in the reply shows which.
         Some(known) => Ok(Key::clone(known)),
-        None => replica(next, Quotas::of(command), from, id, offer),
+        None => new_replica_key(next, Quotas::of(command), from, id, offer),
     };
     match new {
         Ok(key) => {
@@ -95,13 +95,13 @@ pub(super) fn handle_offer(
 fn matches_offer(key: &Key, from: &Region, offer: &proto::ReplicaOffer) -> bool {
     let Some(relatives) = key.multi_region.as_deref() else { return false };
     let since = offer.since.map(read_revision);
-    let family = offer.shared.as_ref().and_then(|shared| Family::read(&shared.family));
+    let family = offer.shared.as_ref().and_then(|shared| FamilySecret::read(&shared.family));
     (relatives.family.is_known() && family == Some(relatives.family))
         || (relatives.primary == *from && relatives.since == since)
 }
 
 /// Builds a replica in the state `Creating`, which lasts until the shared properties arrive.
-fn replica(
+fn new_replica_key(
     next: &mut Transition<'_>,
     quotas: Quotas,
     from: &Region,
@@ -148,7 +148,7 @@ fn replica(
             since: Some(offer.since.map(read_revision).unwrap_or_default()),
             spreads: None,
             successor: None,
-            family: Family::read(&shared.family).ok_or(Reason::Malformed)?,
+            family: FamilySecret::read(&shared.family).ok_or(Reason::Malformed)?,
             given_up: None,
             refused: Vec::new(),
         })),
@@ -165,7 +165,7 @@ pub(super) fn handle_refusal(
     since: Option<proto::RevisionRecord>,
     reason: i32,
 ) -> bool {
-    let Some(mut key) = primary_of(next, from, id, since) else { return false };
+    let Some(mut key) = primary_with_replica(next, from, id, since) else { return false };
     let at = next.view.clock;
     if next.view.cluster_version() >= FAILOVER_VERSION
         && let Some(relatives) = key.multi_region.as_deref_mut()
@@ -185,13 +185,13 @@ pub(super) fn handle_replica_end(
     id: KeyId,
     end: &proto::ReplicaEnd,
 ) {
-    if let Some(key) = primary_of(next, from, id, end.since) {
+    if let Some(key) = primary_with_replica(next, from, id, end.since) {
         drop_replica(next, key, from);
     }
 }
 
 /// Returns the primary key, if its replica in `from` is the one that `since` identifies.
-fn primary_of(
+fn primary_with_replica(
     next: &Transition<'_>,
     from: &Region,
     id: KeyId,
@@ -225,7 +225,7 @@ pub(super) fn is_successor(next: &Transition<'_>, region: &Region) -> bool {
 }
 
 /// Withdraws open offers to a disconnected Region, and stops all primaries from waiting for it.
-pub(super) fn forget_peer(next: &mut Transition<'_>, region: &Region) {
+pub(super) fn stop_waiting_for_peer(next: &mut Transition<'_>, region: &Region) {
     let keys: Vec<KeyId> = next.view.multi_region_keys().collect();
     for id in keys {
         let Some(key) = next.key(&id) else { continue };

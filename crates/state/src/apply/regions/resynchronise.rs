@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use keystead_types::{KeyId, Region};
 
-use super::messages::stream;
+use super::messages::peer_stream;
 use super::take_over::take_over_request;
 use crate::apply::{OpResult, done};
 use crate::model::{Key, RegionStream, generation, stream_name};
@@ -19,11 +19,11 @@ pub(in crate::apply) fn resynchronise(
     next: &mut Transition<'_>,
     op: &proto::Resynchronise,
 ) -> OpResult {
-    let (region, _) = stream(next, &op.region)?;
+    let (region, _) = peer_stream(next, &op.region)?;
     let random = op.stream.as_slice().try_into().map_err(|_| Reason::Malformed)?;
     let wanted = op.wanted.as_slice().try_into().map_err(|_| Reason::Malformed)?;
     let peer = op.peer.as_ref().and_then(Cursors::read).ok_or(Reason::Malformed)?;
-    if next.view.is_rolled_back(&region, &peer) && stream(next, &op.region)?.1.joining {
+    if next.view.is_rolled_back(&region, &peer) && peer_stream(next, &op.region)?.1.joining {
         // Not a rollback: the peer was reconnected, and still has streams from the old connection.
         restart_stream(next, &region, &peer, random);
         if let Some(stream) = next.view.region_stream(&region).copied() {

@@ -4,7 +4,9 @@
 use keystead_types::{KeyId, KeySpec, KeyState, KeyUsage, MaterialId, Origin, Region};
 
 use crate::apply::versions::FAILOVER_VERSION;
-use crate::model::{Family, GivenUp, Key, Material, MaterialState, MultiRegion, Replica, Revision};
+use crate::model::{
+    FamilySecret, GivenUp, Key, Material, MaterialState, MultiRegion, Replica, Revision,
+};
 use crate::proto::region_message::Kind;
 use crate::proto::{self, SharedKeyRecord};
 use crate::records::{self, code, read_material, read_revision, read_rotation};
@@ -45,7 +47,7 @@ pub(super) fn handle_change(
         // Neither key has a revision. The local key may be a rolled-back primary: note the sender.
         let mut new = Key::clone(&key);
         if let Some(relatives) = new.multi_region.as_deref_mut() {
-            note_replica(relatives, replica);
+            record_replica(relatives, replica);
         }
         next.put_key(new);
     }
@@ -106,7 +108,7 @@ fn become_primary(
     relatives.primary.clone_from(&received.primary);
     relatives.revision = received.revision;
     (relatives.since, relatives.spreads, relatives.successor) = (None, None, None);
-    note_replica(relatives, replica);
+    record_replica(relatives, replica);
     new.end_update();
     update_key_state(next, &mut new);
     let spreads = new.is_spreading();
@@ -134,7 +136,8 @@ fn become_replica(
         spreads: None,
         successor: None,
         family: before.family,
-        given_up: given_up(next, key, before, received).or_else(|| before.given_up.clone()),
+        given_up: discarded_changes(next, key, before, received)
+            .or_else(|| before.given_up.clone()),
         refused: Vec::new(),
     };
     let change = transition::change_message(&relatives);
@@ -157,7 +160,7 @@ fn become_replica(
 }
 
 /// Returns the changes of this primary that are discarded because another Region failed over.
-fn given_up(
+fn discarded_changes(
     next: &Transition<'_>,
     key: &Key,
     before: &MultiRegion,
@@ -206,7 +209,7 @@ fn answer_as_primary(
         let nothing = || Box::new(GivenUp::empty(from.clone(), next.view.clock));
         relatives.given_up.get_or_insert_with(nothing).materials.extend(added);
     }
-    note_replica(relatives, replica);
+    record_replica(relatives, replica);
     let (before, change) = (relatives.revision, transition::change_message(relatives));
     next.update_spreading(&mut new);
     new.finish_take_over();
@@ -220,7 +223,7 @@ fn answer_as_primary(
 }
 
 /// Records the sender's replica, if it has one, and the revision that it holds.
-fn note_replica(relatives: &mut MultiRegion, replica: Option<Replica>) {
+fn record_replica(relatives: &mut MultiRegion, replica: Option<Replica>) {
     let Some(replica) = replica else { return };
     let (region, since) = (&replica.region, replica.since);
     relatives.replicas.retain(|known| known.region != *region || known.since == since);
@@ -283,7 +286,7 @@ impl<'a> ReceivedProperties<'a> {
         );
         let current = self.shared.current_material.and_then(|at| usize::try_from(at).ok());
         is_trusted
-            && Family::read(&self.shared.family) == Some(relatives.family)
+            && FamilySecret::read(&self.shared.family) == Some(relatives.family)
             && kind == (Some(key.spec), Some(key.usage), Some(key.origin))
             && current.is_none_or(|at| at < self.materials.len())
     }
@@ -302,7 +305,7 @@ impl<'a> ReceivedProperties<'a> {
         let is_received =
             |own: &Material| self.materials.iter().any(|received| received.id == own.id);
         let lacking = key.materials.iter().filter(|own| own.is_permanent() && !is_received(own));
-        materials.extend(lacking.cloned().map(retired));
+        materials.extend(lacking.cloned().map(into_non_current));
         let lacks = materials.len() > received;
         key.materials = materials.into();
         key.current_material = self.shared.current_material;
@@ -334,14 +337,14 @@ impl<'a> ReceivedProperties<'a> {
         };
         let added = missing.iter().map(|material| material.id).collect();
         let mut materials = std::mem::take(&mut key.materials).into_vec();
-        materials.extend(missing.into_iter().map(retired));
+        materials.extend(missing.into_iter().map(into_non_current));
         key.materials = materials.into();
         added
     }
 }
 
 /// Marks key material as usable for decryption only.
-fn retired(material: Material) -> Material {
+fn into_non_current(material: Material) -> Material {
     Material { state: MaterialState::NonCurrent, ..material }
 }
 

@@ -5,8 +5,8 @@
 use keystead_types::{KeyId, KeyState, Region};
 
 use super::shared::ReceivedProperties;
-use crate::apply::execution::{refuse_unknown_relatives, refuse_unusable};
-use crate::apply::{OpResult, done, fresh_customer_key};
+use crate::apply::execution::{refuse_until_resynced, refuse_unusable};
+use crate::apply::{OpResult, customer_key_unless_stale, done};
 use crate::model::{Key, MultiRegion, Replica, Revision};
 use crate::proto::region_message::Kind;
 use crate::proto::{self, Reason};
@@ -19,14 +19,14 @@ pub(in crate::apply) fn update_primary(
     at: u64,
     op: &proto::UpdatePrimaryRegion,
 ) -> OpResult {
-    let mut key = fresh_customer_key(next, at, op.key.as_ref())?;
+    let mut key = customer_key_unless_stale(next, at, op.key.as_ref())?;
     let region: Region = op.region.parse().map_err(|_| Reason::Malformed)?;
     let relatives = key.as_primary().ok_or(Reason::KeyNotPrimary)?;
     if relatives.successor.as_ref() == Some(&region) {
         return Ok(done());
     }
     refuse_unusable(&key)?;
-    refuse_unknown_relatives(next, &key)?;
+    refuse_until_resynced(next, &key)?;
     relatives.replica(&region).ok_or(Reason::ReplicaNotFound)?;
     // A replica that is still being created would not accept a new primary.
     if relatives.replicas.iter().any(Replica::is_creating) {

@@ -11,19 +11,19 @@ use proptest::prelude::*;
 use super::*;
 
 /// The number of distinct keys.
-pub const KEYS: u8 = 6;
+pub const KEY_COUNT: u8 = 6;
 /// The number of distinct key materials. A key's first key material has the key's number.
-pub const MATERIALS: u8 = 30;
+pub const MATERIAL_COUNT: u8 = 30;
 /// Alias names. The last two belong to AWS managed keys.
-pub const NAMES: [&str; 6] =
-    ["alias/-", "alias/a", "alias/a/b", "alias/Z_9", MANAGED[0], MANAGED[1]];
-pub const MANAGED: [&str; 2] = ["alias/aws/ebs", "alias/aws/s3"];
+pub const ALIAS_NAMES: [&str; 6] =
+    ["alias/-", "alias/a", "alias/a/b", "alias/Z_9", MANAGED_ALIASES[0], MANAGED_ALIASES[1]];
+pub const MANAGED_ALIASES: [&str; 2] = ["alias/aws/ebs", "alias/aws/s3"];
 /// The accounts that commands use: the two initial ones, and one that a command may create.
-pub const ANY_ACCOUNT: [u64; 3] = [ACCOUNTS[0], ACCOUNTS[1], 0];
-pub const ANY_ACCESS_KEY: [&str; 3] = [ACCESS_KEYS[0], ACCESS_KEYS[1], "ACCESS2"];
+pub const ALL_ACCOUNTS: [u64; 3] = [ACCOUNTS[0], ACCOUNTS[1], 0];
+pub const ALL_ACCESS_KEYS: [&str; 3] = [ACCESS_KEYS[0], ACCESS_KEYS[1], "ACCESS2"];
 pub const POLICIES: [&str; 3] = ["", "{}", "{\"Version\":\"2012-10-17\"}"];
 /// Key spec, key usage and key type. An alias can only move between keys of one type.
-pub const KINDS: [(KeySpec, KeyUsage, u8); 4] = [
+pub const KEY_KINDS: [(KeySpec, KeyUsage, u8); 4] = [
     (KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt, 0),
     (KeySpec::Hmac256, KeyUsage::GenerateVerifyMac, 1),
     (KeySpec::Rsa2048, KeyUsage::EncryptDecrypt, 2),
@@ -130,7 +130,8 @@ impl Action {
             Self::Rotate(key, number) => rotate(*key, *number),
             Self::RotateDue(keys) => rotate_due(keys),
             Self::Uses(uses) => {
-                let uses = uses.iter().map(|&(key, at, operation)| use_of(key, at, operation));
+                let uses =
+                    uses.iter().map(|&(key, at, operation)| key_use_record(key, at, operation));
                 record_uses(uses.collect())
             }
             Self::Iam(operation) => Operation::clone(operation),
@@ -196,7 +197,7 @@ pub fn step() -> impl Strategy<Value = Step> {
     let request = prop_oneof![1 => Just(None), 1 => (0..8_u32).prop_map(Some)];
     let access_key = prop_oneof![
         3 => Just(None),
-        1 => proptest::sample::select(&ANY_ACCESS_KEY[..]).prop_map(Some),
+        1 => proptest::sample::select(&ALL_ACCESS_KEYS[..]).prop_map(Some),
     ];
     (action(), time, lag, request, access_key).prop_map(
         |(action, time, lag, request, access_key)| Step { action, time, lag, request, access_key },
@@ -204,15 +205,15 @@ pub fn step() -> impl Strategy<Value = Step> {
 }
 
 fn action() -> impl Strategy<Value = Action> {
-    let key = || 0..KEYS;
-    let name = || proptest::sample::select(&NAMES[..]);
-    let access_key = proptest::sample::select(&ANY_ACCESS_KEY[..]);
+    let key = || 0..KEY_COUNT;
+    let name = || proptest::sample::select(&ALIAS_NAMES[..]);
+    let access_key = proptest::sample::select(&ALL_ACCESS_KEYS[..]);
     let days = proptest::sample::select(vec![0_u32, 7, 8, 30, u32::MAX]);
     prop_oneof![
         1 => (owner(), access_key).prop_map(|(a, k)| Action::CreateAccount(a, k)),
         1 => (0..3_u8).prop_map(Action::CreateAuthority),
         6 => new_key().prop_map(Action::CreateKey),
-        2 => (owner(), proptest::sample::select(&MANAGED[..]), key())
+        2 => (owner(), proptest::sample::select(&MANAGED_ALIASES[..]), key())
             .prop_map(|(a, n, k)| Action::CreateManagedKey(a, n, k)),
         2 => key().prop_map(Action::Enable),
         2 => key().prop_map(Action::Disable),
@@ -229,8 +230,8 @@ fn action() -> impl Strategy<Value = Action> {
         3 => (key(), proptest::sample::select(vec![0_u32, 90, 90, 2560]))
             .prop_map(|(key, days)| Action::EnableRotation(key, days)),
         1 => key().prop_map(Action::DisableRotation),
-        3 => (key(), 0..MATERIALS).prop_map(|(key, number)| Action::Rotate(key, number)),
-        3 => proptest::collection::vec((key(), 0..MATERIALS), 0..6).prop_map(Action::RotateDue),
+        3 => (key(), 0..MATERIAL_COUNT).prop_map(|(key, number)| Action::Rotate(key, number)),
+        3 => proptest::collection::vec((key(), 0..MATERIAL_COUNT), 0..6).prop_map(Action::RotateDue),
         2 => proptest::collection::vec(key_use(), 0..4).prop_map(Action::Uses),
         1 => Just(Action::Tick),
     ]
@@ -238,14 +239,14 @@ fn action() -> impl Strategy<Value = Action> {
 
 /// Generates a key use, whose time may be in the future.
 fn key_use() -> impl Strategy<Value = (u8, u64, u32)> {
-    (0..KEYS, START..START + 10 * DAY, 1..15_u32)
+    (0..KEY_COUNT, START..START + 10 * DAY, 1..15_u32)
 }
 
 fn new_key() -> impl Strategy<Value = NewKey> {
     (
-        0..KEYS,
+        0..KEY_COUNT,
         owner(),
-        prop_oneof![3 => Just(KINDS[0]), 2 => proptest::sample::select(&KINDS[..])],
+        prop_oneof![3 => Just(KEY_KINDS[0]), 2 => proptest::sample::select(&KEY_KINDS[..])],
         proptest::bool::weighted(0.2),
         proptest::sample::select(&POLICIES[..]),
         tags(),
@@ -262,7 +263,7 @@ fn new_key() -> impl Strategy<Value = NewKey> {
 
 /// Generates an account, usually the first, so that keys and aliases often share an account.
 fn owner() -> impl Strategy<Value = u64> {
-    prop_oneof![4 => Just(ACCOUNTS[0]), 1 => proptest::sample::select(&ANY_ACCOUNT[..])]
+    prop_oneof![4 => Just(ACCOUNTS[0]), 1 => proptest::sample::select(&ALL_ACCOUNTS[..])]
 }
 
 /// Generates a few tags, or a number of tags just below, at or above the limit.

@@ -253,7 +253,7 @@ pub fn untag(key: u8, names: &[&str]) -> Operation {
 }
 
 /// Builds a key use with this time and operation code.
-pub fn use_of(key: u8, at_ms: u64, operation: u32) -> proto::KeyUseRecord {
+pub fn key_use_record(key: u8, at_ms: u64, operation: u32) -> proto::KeyUseRecord {
     let id = key_id(key);
     proto::KeyUseRecord {
         key_id: id.bytes().to_vec(),
@@ -342,7 +342,7 @@ impl Replica {
     }
 
     /// Returns the stored request results, in order.
-    pub fn remembered(&self) -> Vec<proto::RequestRecord> {
+    pub fn stored_requests(&self) -> Vec<proto::RequestRecord> {
         let chunks = self.view.rows().filter(|(key, _)| key[0] == REQUEST_CHUNK);
         chunks.flat_map(|(_, value)| requests_in(&value)).collect()
     }

@@ -21,9 +21,10 @@ pub const GROUPS: [&str; 3] = ["devs", "DEVS", "ops"];
 pub const ROLES: [&str; 3] = ["app", "App", "deploy"];
 pub const POLICIES: [&str; 4] = ["read", "Read", "write", "all"];
 /// The number of distinct ids for each kind of entity.
-pub const NUMBERS: u8 = 4;
+pub const ENTITY_COUNT: u8 = 4;
 /// Access key ids: those of the two account roots, and some that commands create.
-pub const KEYS: [&str; 6] = [ACCESS_KEYS[0], ACCESS_KEYS[1], "AKIA0", "AKIA1", "AKIA2", "AKIA3"];
+pub const ACCESS_KEY_IDS: [&str; 6] =
+    [ACCESS_KEYS[0], ACCESS_KEYS[1], "AKIA0", "AKIA1", "AKIA2", "AKIA3"];
 
 pub fn user_id(number: u8) -> String {
     format!("AIDA{number:017}")

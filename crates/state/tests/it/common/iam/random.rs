@@ -3,13 +3,13 @@
 use super::*;
 
 pub fn author() -> BoxedStrategy<Author> {
-    let key = || proptest::sample::select(&KEYS[..]);
+    let key = || proptest::sample::select(&ACCESS_KEY_IDS[..]);
     prop_oneof![
         16 => Just(Author::System),
         1 => (owner(), key()).prop_map(|(account, key)| Author::Key(account, key)),
-        3 => (owner(), 0..NUMBERS, proptest::option::weighted(0.3, key()))
+        3 => (owner(), 0..ENTITY_COUNT, proptest::option::weighted(0.3, key()))
             .prop_map(|(account, number, key)| Author::User(account, number, key)),
-        2 => (owner(), 0..NUMBERS, 1..80_u64)
+        2 => (owner(), 0..ENTITY_COUNT, 1..80_u64)
             .prop_map(|(account, number, at)| Author::Session(account, number, model::time_at(at))),
     ]
     .boxed()
@@ -31,7 +31,7 @@ fn path() -> impl Strategy<Value = String> {
     prop_oneof![30 => sound, 1 => Just("a".to_owned())]
 }
 
-fn some_document() -> BoxedStrategy<String> {
+fn any_document() -> BoxedStrategy<String> {
     prop_oneof![
         1 => Just(String::new()),
         30 => proptest::sample::select(vec!["{}", "{ }", "[1]"]).prop_map(String::from),
@@ -89,11 +89,11 @@ pub fn initial_operations() -> Vec<Operation> {
 pub fn operation() -> BoxedStrategy<Operation> {
     prop_oneof![
         3 => creation(),
-        6 => on_entity(),
-        3 => on_user(),
-        3 => on_role(),
-        3 => on_version(),
-        3 => on_access_key(),
+        6 => entity_operation(),
+        3 => user_operation(),
+        3 => role_operation(),
+        3 => version_operation(),
+        3 => access_key_operation(),
         1 => (owner(), proptest::bool::weighted(0.3)).prop_map(|(a, s)| suspend(a, s)),
     ]
     .boxed()
@@ -102,15 +102,15 @@ pub fn operation() -> BoxedStrategy<Operation> {
 fn creation() -> BoxedStrategy<Operation> {
     let boundary = prop_oneof![3 => Just(String::new()), 1 => name(&POLICIES)];
     prop_oneof![
-        (0..=NUMBERS, owner(), path(), name(&USERS), tags(), boundary).prop_map(
+        (0..=ENTITY_COUNT, owner(), path(), name(&USERS), tags(), boundary).prop_map(
             |(number, account, path, name, tags, boundary)| {
                 // The out-of-range number selects a malformed id.
-                let user_id = if number == NUMBERS { "AIDA".into() } else { user_id(number) };
+                let user_id = if number == ENTITY_COUNT { "AIDA".into() } else { user_id(number) };
                 let user = proto::CreateUser { user_id, account, path, name, tags, boundary };
                 Operation::CreateUser(user)
             }
         ),
-        (0..NUMBERS, owner(), path(), name(&ROLES), tags(), some_trust()).prop_map(
+        (0..ENTITY_COUNT, owner(), path(), name(&ROLES), tags(), any_trust_policy()).prop_map(
             |(number, account, path, name, tags, trust_policy)| {
                 let role = new_role(number, &name);
                 Operation::CreateRole(proto::CreateRole {
@@ -124,11 +124,13 @@ fn creation() -> BoxedStrategy<Operation> {
                 })
             }
         ),
-        (0..NUMBERS, owner(), path(), name(&GROUPS)).prop_map(|(number, account, path, name)| {
-            let group_id = group_id(number);
-            Operation::CreateGroup(proto::CreateGroup { group_id, account, path, name })
-        }),
-        (0..NUMBERS, owner(), path(), name(&POLICIES), some_document(), tags()).prop_map(
+        (0..ENTITY_COUNT, owner(), path(), name(&GROUPS)).prop_map(
+            |(number, account, path, name)| {
+                let group_id = group_id(number);
+                Operation::CreateGroup(proto::CreateGroup { group_id, account, path, name })
+            }
+        ),
+        (0..ENTITY_COUNT, owner(), path(), name(&POLICIES), any_document(), tags()).prop_map(
             |(number, account, path, name, document, tags)| {
                 Operation::CreateManagedPolicy(proto::CreateManagedPolicy {
                     account,
@@ -143,7 +145,7 @@ fn creation() -> BoxedStrategy<Operation> {
     .boxed()
 }
 
-fn on_entity() -> BoxedStrategy<Operation> {
+fn entity_operation() -> BoxedStrategy<Operation> {
     let new_name = proptest::option::of(prop_oneof![name(&USERS), name(&GROUPS)]);
     let inline = || name(&["in", "In", "out"]);
     prop_oneof![
@@ -155,7 +157,7 @@ fn on_entity() -> BoxedStrategy<Operation> {
         1 => (any_entity(), proptest::collection::vec("[tT][0-2]", 0..3)).prop_map(
             |(entity, tag_keys)| Operation::UntagEntity(proto::UntagEntity { entity, tag_keys })
         ),
-        3 => (any_entity(), inline(), some_document()).prop_map(|(e, n, d)| put_inline(e, &n, &d)),
+        3 => (any_entity(), inline(), any_document()).prop_map(|(e, n, d)| put_inline(e, &n, &d)),
         2 => (any_entity(), inline()).prop_map(|(e, n)| delete_inline(e, &n)),
         4 => (any_entity(), name(&POLICIES)).prop_map(|(e, p)| attach(e, &p)),
         3 => (any_entity(), name(&POLICIES)).prop_map(|(e, p)| detach(e, &p)),
@@ -163,7 +165,7 @@ fn on_entity() -> BoxedStrategy<Operation> {
     .boxed()
 }
 
-fn on_user() -> BoxedStrategy<Operation> {
+fn user_operation() -> BoxedStrategy<Operation> {
     (owner(), name(&USERS), name(&GROUPS), name(&POLICIES), 0..7_u8)
         .prop_map(|(account, user, group, policy, which)| match which {
             0 | 1 => Operation::PutPermissionsBoundary(proto::PutPermissionsBoundary {
@@ -184,13 +186,13 @@ fn on_user() -> BoxedStrategy<Operation> {
 }
 
 /// Generates a trust policy whose principal exists, may exist or never exists, or an invalid one.
-fn some_trust() -> impl Strategy<Value = String> {
+fn any_trust_policy() -> impl Strategy<Value = String> {
     let named = ["*", "arn:aws:iam::111122223333:user/alice", "111122223333", "999999999999"];
     let trust = proptest::sample::select(named.map(trust).to_vec());
     prop_oneof![9 => trust, 1 => Just("{}".to_owned())]
 }
 
-fn on_role() -> BoxedStrategy<Operation> {
+fn role_operation() -> BoxedStrategy<Operation> {
     let description = proptest::option::of("[ab]{0,2}");
     let seconds = proptest::option::of(proptest::sample::select(vec![3599, 3600, 43200, 43201]));
     let sessions_of = (prop_oneof![Just(String::new()), name(&USERS)], any::<bool>());
@@ -198,7 +200,7 @@ fn on_role() -> BoxedStrategy<Operation> {
         owner(),
         name(&ROLES),
         name(&POLICIES),
-        some_trust(),
+        any_trust_policy(),
         (description, seconds),
         sessions_of,
         0..7,
@@ -230,8 +232,8 @@ fn on_role() -> BoxedStrategy<Operation> {
         .boxed()
 }
 
-fn on_version() -> BoxedStrategy<Operation> {
-    (owner(), name(&POLICIES), some_document(), any::<bool>(), 0..9_u32, 0..5_u8)
+fn version_operation() -> BoxedStrategy<Operation> {
+    (owner(), name(&POLICIES), any_document(), any::<bool>(), 0..9_u32, 0..5_u8)
         .prop_map(|(account, policy, document, set_as_default, version, which)| match which {
             0..3 => Operation::CreatePolicyVersion(proto::CreatePolicyVersion {
                 account,
@@ -253,9 +255,9 @@ fn on_version() -> BoxedStrategy<Operation> {
         .boxed()
 }
 
-fn on_access_key() -> BoxedStrategy<Operation> {
+fn access_key_operation() -> BoxedStrategy<Operation> {
     let user = prop_oneof![1 => Just(String::new()), 3 => name(&USERS)];
-    (owner(), user, name(&KEYS), any::<bool>(), 0..6_u8)
+    (owner(), user, name(&ACCESS_KEY_IDS), any::<bool>(), 0..6_u8)
         .prop_map(|(account, user, access_key_id, active, which)| match which {
             0..3 => Operation::CreateAccessKey(proto::CreateAccessKey {
                 account,

@@ -10,7 +10,7 @@ use super::super::version_created;
 use super::*;
 
 impl Model {
-    pub(super) fn act(&mut self, at: u64, operation: &Operation) -> Answer<OutcomeResult> {
+    pub(super) fn execute(&mut self, at: u64, operation: &Operation) -> ModelResult<OutcomeResult> {
         match operation {
             Operation::CreateUser(op) => self.create_user(at, op)?,
             Operation::CreateGroup(op) => self.create_group(op)?,
@@ -24,19 +24,23 @@ impl Model {
                 self.change_tags(at, op.entity.as_ref(), |tags| add_tags(tags, &op.tags))?;
             }
             Operation::UntagEntity(op) => self.change_tags(at, op.entity.as_ref(), |tags| {
-                let gone = |name: &String| op.tag_keys.iter().any(|key| same(key, name));
+                let gone = |name: &String| op.tag_keys.iter().any(|key| eq_ignore_case(key, name));
                 tags.retain(|name, _| !gone(name));
                 Ok(())
             })?,
-            _ => return self.act_on_policies(at, operation),
+            _ => return self.execute_policy_operation(at, operation),
         }
         Ok(done())
     }
 
-    fn act_on_policies(&mut self, at: u64, operation: &Operation) -> Answer<OutcomeResult> {
+    fn execute_policy_operation(
+        &mut self,
+        at: u64,
+        operation: &Operation,
+    ) -> ModelResult<OutcomeResult> {
         match operation {
             Operation::PutInlinePolicy(op) => {
-                ensure(good_name(&op.name) && !op.document.is_empty(), Reason::Malformed)?;
+                ensure(is_valid_name(&op.name) && !op.document.is_empty(), Reason::Malformed)?;
                 let (id, limit, permissions) = self.holder(at, op.entity.as_ref())?;
                 let mut inline = permissions.inline.clone();
                 inline.insert(op.name.clone(), op.document.clone());
@@ -47,7 +51,7 @@ impl Model {
                 self.remove_rights(&id);
             }
             Operation::DeleteInlinePolicy(op) => {
-                ensure(good_name(&op.name), Reason::Malformed)?;
+                ensure(is_valid_name(&op.name), Reason::Malformed)?;
                 let (id, _, permissions) = self.holder(at, op.entity.as_ref())?;
                 let there = permissions.inline.remove(&op.name).is_some();
                 ensure(there, Reason::InlinePolicyNotFound)?;
@@ -69,13 +73,13 @@ impl Model {
                 ensure(there, Reason::PolicyNotAttached)?;
                 self.remove_rights(&id);
             }
-            _ => return self.act_on_users_and_versions(at, operation),
+            _ => return self.execute_user_or_version_operation(at, operation),
         }
         Ok(done())
     }
 
-    fn create_user(&mut self, at: u64, op: &proto::CreateUser) -> Answer<()> {
-        ensure(op.user_id.len() == 21 && good_path(&op.path), Reason::Malformed)?;
+    fn create_user(&mut self, at: u64, op: &proto::CreateUser) -> ModelResult<()> {
+        ensure(op.user_id.len() == 21 && is_valid_path(&op.path), Reason::Malformed)?;
         self.check_name_free(op.account, &op.name, EntityKind::User)?;
         ensure(!self.users.contains_key(&op.user_id), Reason::UniqueIdExists)?;
         let boundary = match op.boundary.as_str() {
@@ -95,8 +99,8 @@ impl Model {
         Ok(())
     }
 
-    fn create_group(&mut self, op: &proto::CreateGroup) -> Answer<()> {
-        ensure(good_path(&op.path), Reason::Malformed)?;
+    fn create_group(&mut self, op: &proto::CreateGroup) -> ModelResult<()> {
+        ensure(is_valid_path(&op.path), Reason::Malformed)?;
         self.check_name_free(op.account, &op.name, EntityKind::Group)?;
         ensure(!self.groups.contains_key(&op.group_id), Reason::UniqueIdExists)?;
         let (id, account) = (op.group_id.clone(), op.account);
@@ -108,8 +112,8 @@ impl Model {
         Ok(())
     }
 
-    fn create_policy(&mut self, op: &proto::CreateManagedPolicy) -> Answer<()> {
-        let sound = good_path(&op.path) && !op.document.is_empty();
+    fn create_policy(&mut self, op: &proto::CreateManagedPolicy) -> ModelResult<()> {
+        let sound = is_valid_path(&op.path) && !op.document.is_empty();
         ensure(sound, Reason::Malformed)?;
         self.check_name_free(op.account, &op.name, EntityKind::ManagedPolicy)?;
         ensure(!self.policies.contains_key(&op.policy_id), Reason::UniqueIdExists)?;
@@ -133,15 +137,19 @@ impl Model {
         Ok(())
     }
 
-    fn act_on_users_and_versions(&mut self, at: u64, op: &Operation) -> Answer<OutcomeResult> {
+    fn execute_user_or_version_operation(
+        &mut self,
+        at: u64,
+        op: &Operation,
+    ) -> ModelResult<OutcomeResult> {
         match op {
             Operation::PutPermissionsBoundary(op) => {
                 self.user(at, op.account, &op.user)?;
                 let policy = self.policy(at, op.account, &op.policy)?.id.clone();
-                self.bound(at, op.account, &op.user, Some(policy))?;
+                self.set_user_boundary(at, op.account, &op.user, Some(policy))?;
             }
             Operation::DeletePermissionsBoundary(op) => {
-                self.bound(at, op.account, &op.user, None)?;
+                self.set_user_boundary(at, op.account, &op.user, None)?;
             }
             Operation::AddUserToGroup(op) => {
                 let group = self.group(at, op.account, &op.group)?.id.clone();
@@ -195,23 +203,28 @@ impl Model {
                     self.remove_rights(&id);
                 }
             }
-            _ => return self.act_on_access_keys(at, op),
+            _ => return self.execute_access_key_operation(at, op),
         }
         Ok(done())
     }
 
-    fn act_on_access_keys(&mut self, at: u64, op: &Operation) -> Answer<OutcomeResult> {
+    fn execute_access_key_operation(
+        &mut self,
+        at: u64,
+        op: &Operation,
+    ) -> ModelResult<OutcomeResult> {
         let index = self.index;
         match op {
             Operation::CreateAccessKey(op) => {
-                ensure(good_name(&op.access_key_id), Reason::Malformed)?;
+                ensure(is_valid_name(&op.access_key_id), Reason::Malformed)?;
                 let user = self.key_owner(at, op.account, &op.user)?;
                 let exists = self.keys.contains_key(&op.access_key_id);
                 ensure(!exists, Reason::AccessKeyExists)?;
                 let of_owner = |key: &&ModelKey| key.account == op.account && key.user == user;
                 ensure(self.keys.values().filter(of_owner).count() < 2, Reason::AccessKeyLimit)?;
                 let (account, active) = (op.account, true);
-                let key = ModelKey { account, user, active, set_at: index, deactivated_at: 0 };
+                let key =
+                    ModelKey { account, user, active, created_at_index: index, deactivated_at: 0 };
                 let access_key_id = op.access_key_id.clone();
                 self.keys.insert(access_key_id.clone(), key);
                 let created = proto::AccessKeyCreated { access_key_id };
@@ -229,14 +242,14 @@ impl Model {
                 self.keys.remove(&op.access_key_id);
             }
             Operation::SetAccountSuspended(op) => {
-                exists(op.account)?;
+                check_account_exists(op.account)?;
                 if !op.suspended {
                     self.suspended.remove(&op.account);
                 } else if self.suspended.insert(op.account) {
                     self.remove_rights(&op.account.to_string());
                 }
             }
-            other => self.act_on_roles(at, other)?,
+            other => self.execute_role_operation(at, other)?,
         }
         Ok(done())
     }
@@ -247,9 +260,9 @@ impl Model {
         entity: Option<&EntityRef>,
         new_name: Option<&str>,
         new_path: Option<&str>,
-    ) -> Answer<()> {
-        let (kind, account, name) = parts(entity)?;
-        let sound = new_name.is_none_or(good_name) && new_path.is_none_or(good_path);
+    ) -> ModelResult<()> {
+        let (kind, account, name) = entity_parts(entity)?;
+        let sound = new_name.is_none_or(is_valid_name) && new_path.is_none_or(is_valid_path);
         let id = match kind {
             EntityKind::User => self.user(at, account, name)?.id.clone(),
             EntityKind::Group => self.group(at, account, name)?.id.clone(),
@@ -258,7 +271,7 @@ impl Model {
         ensure(sound, Reason::Malformed)?;
         if let Some(new_name) = new_name {
             // An entity may be renamed to its own name, even with different capitalisation.
-            if !same(new_name, name) {
+            if !eq_ignore_case(new_name, name) {
                 self.check_name_free(account, new_name, kind)?;
             }
         }
@@ -278,14 +291,14 @@ impl Model {
         Ok(())
     }
 
-    fn delete(&mut self, at: u64, entity: Option<&EntityRef>) -> Answer<()> {
-        let (kind, account, name) = parts(entity)?;
+    fn delete(&mut self, at: u64, entity: Option<&EntityRef>) -> ModelResult<()> {
+        let (kind, account, name) = entity_parts(entity)?;
         match kind {
             EntityKind::User => {
                 let user = self.user(at, account, name)?.clone();
                 let owns = |key: &ModelKey| key.user.as_ref() == Some(&user.id);
                 ensure(!self.keys.values().any(owns), Reason::UserHasAccessKeys)?;
-                no_policies(&user.permissions)?;
+                check_no_policies(&user.permissions)?;
                 ensure(user.groups.is_empty(), Reason::UserInGroups)?;
                 self.users.remove(&user.id);
                 self.valid_after.remove(&user.id);
@@ -294,12 +307,12 @@ impl Model {
                 let group = self.group(at, account, name)?.clone();
                 let member = |user: &ModelUser| user.groups.contains(&group.id);
                 ensure(!self.users.values().any(member), Reason::GroupHasMembers)?;
-                no_policies(&group.permissions)?;
+                check_no_policies(&group.permissions)?;
                 self.groups.remove(&group.id);
             }
             EntityKind::Role => {
                 let role = self.role(at, account, name)?.clone();
-                no_policies(&role.permissions)?;
+                check_no_policies(&role.permissions)?;
                 self.roles.remove(&role.id);
                 // A new role that reuses this id must not inherit the revocation.
                 self.valid_after.remove(&role.id);
@@ -322,9 +335,9 @@ impl Model {
         &mut self,
         at: u64,
         entity: Option<&EntityRef>,
-        change: impl FnOnce(&mut Tags) -> Answer<()>,
-    ) -> Answer<()> {
-        let (kind, account, name) = parts(entity)?;
+        change: impl FnOnce(&mut Tags) -> ModelResult<()>,
+    ) -> ModelResult<()> {
+        let (kind, account, name) = entity_parts(entity)?;
         let (id, tags) = match kind {
             EntityKind::User => {
                 let user = self.user(at, account, name)?;
@@ -347,7 +360,13 @@ impl Model {
         Ok(())
     }
 
-    fn bound(&mut self, at: u64, account: u64, name: &str, to: Option<String>) -> Answer<()> {
+    fn set_user_boundary(
+        &mut self,
+        at: u64,
+        account: u64,
+        name: &str,
+        to: Option<String>,
+    ) -> ModelResult<()> {
         let user = self.user(at, account, name)?;
         if user.boundary != to {
             user.boundary = to;

@@ -14,7 +14,7 @@ use super::super::{ACCESS_KEYS, ACCOUNTS, START, done, rejected, stale};
 use super::{Author, role_id, user_id};
 
 pub type Tags = BTreeMap<String, String>;
-type Answer<T> = Result<T, OutcomeResult>;
+type ModelResult<T> = Result<T, OutcomeResult>;
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ModelPermissions {
@@ -82,7 +82,7 @@ pub struct ModelKey {
     pub account: u64,
     pub user: Option<String>,
     pub active: bool,
-    pub set_at: u64,
+    pub created_at_index: u64,
     pub deactivated_at: u64,
 }
 
@@ -102,11 +102,11 @@ pub struct Model {
     pub policies: BTreeMap<String, ModelPolicy>,
     pub keys: BTreeMap<String, ModelKey>,
     /// The log index at which each entity or account last lost a permission, by id.
-    lost: BTreeMap<String, u64>,
+    rights_removed: BTreeMap<String, u64>,
 }
 
 impl ModelPolicy {
-    pub fn in_force(&self) -> (String, String) {
+    pub fn arn_and_default_document(&self) -> (String, String) {
         let arn = format!("arn:aws:iam::{:012}:policy{}{}", self.account, self.path, self.name);
         (arn, self.versions[&self.default].0.clone())
     }
@@ -115,11 +115,11 @@ impl ModelPolicy {
 impl Model {
     /// Returns the model state that matches `Replica::initialised`.
     pub fn initialised() -> Self {
-        let root = |(account, set_at)| ModelKey {
+        let root = |(account, created_at_index)| ModelKey {
             account,
             user: None,
             active: true,
-            set_at,
+            created_at_index,
             deactivated_at: 0,
         };
         let roots = ACCOUNTS.into_iter().zip(2..).map(root);
@@ -132,7 +132,7 @@ impl Model {
             valid_after: BTreeMap::new(),
             policies: BTreeMap::new(),
             keys: ACCESS_KEYS.map(String::from).into_iter().zip(roots).collect(),
-            lost: BTreeMap::new(),
+            rights_removed: BTreeMap::new(),
         }
     }
 
@@ -141,8 +141,8 @@ impl Model {
         time_at(self.index)
     }
 
-    pub fn lost_at(&self, id: &str) -> u64 {
-        self.lost.get(id).copied().unwrap_or_default()
+    pub fn rights_removed_at(&self, id: &str) -> u64 {
+        self.rights_removed.get(id).copied().unwrap_or_default()
     }
 
     /// Returns every distinct policy document in use.
@@ -194,7 +194,9 @@ impl Model {
         for (of, permissions) in holders {
             let inline = permissions.inline.iter();
             all.extend(inline.map(|(name, text)| (format!("{of}/{name}"), text.clone())));
-            all.extend(permissions.attached.iter().map(|id| self.policies[id].in_force()));
+            all.extend(
+                permissions.attached.iter().map(|id| self.policies[id].arn_and_default_document()),
+            );
         }
         all
     }
@@ -204,7 +206,7 @@ impl Model {
         if !self.is_author_fresh(at, author) {
             return stale();
         }
-        self.act(at, operation).unwrap_or_else(|refusal| refusal)
+        self.execute(at, operation).unwrap_or_else(|refusal| refusal)
     }
 
     /// Returns whether the author's permissions are unchanged since log index `at`.
@@ -221,7 +223,11 @@ impl Model {
         let mut accounts = vec![account];
         if let Some(id) = key {
             let Some(key) = self.keys.get(id) else { return false };
-            if !key.active || key.set_at > at || key.deactivated_at > at || key.user != user {
+            if !key.active
+                || key.created_at_index > at
+                || key.deactivated_at > at
+                || key.user != user
+            {
                 return false;
             }
             accounts.push(key.account);
@@ -239,7 +245,7 @@ impl Model {
         }
         dependencies.extend(accounts.iter().map(ToString::to_string));
         !accounts.iter().any(|account| self.suspended.contains(account))
-            && dependencies.iter().all(|id| self.lost_at(id) <= at)
+            && dependencies.iter().all(|id| self.rights_removed_at(id) <= at)
     }
 
     fn is_session_fresh(&self, at: u64, account: u64, role: &str, issued: u64) -> bool {
@@ -250,39 +256,43 @@ impl Model {
         dependencies.insert(role.id.clone());
         dependencies.extend(accounts.iter().map(ToString::to_string));
         !accounts.iter().any(|account| self.suspended.contains(account))
-            && dependencies.iter().all(|id| self.lost_at(id) <= at)
+            && dependencies.iter().all(|id| self.rights_removed_at(id) <= at)
             && self.valid_after.get(&role.id).is_none_or(|from| issued >= *from)
     }
 
-    fn role(&mut self, at: u64, account: u64, name: &str) -> Answer<&mut ModelRole> {
+    fn role(&mut self, at: u64, account: u64, name: &str) -> ModelResult<&mut ModelRole> {
         check_account_and_name(account, name)?;
-        let role = self.roles.values().find(|r| r.account == account && same(&r.name, name));
+        let role =
+            self.roles.values().find(|r| r.account == account && eq_ignore_case(&r.name, name));
         let id = role.ok_or(rejected(Reason::RoleNotFound))?.id.clone();
-        self.fresh(at, &id)?;
+        self.check_not_stale(at, &id)?;
         Ok(self.roles.get_mut(&id).unwrap())
     }
 
-    fn user(&mut self, at: u64, account: u64, name: &str) -> Answer<&mut ModelUser> {
+    fn user(&mut self, at: u64, account: u64, name: &str) -> ModelResult<&mut ModelUser> {
         check_account_and_name(account, name)?;
-        let user = self.users.values().find(|u| u.account == account && same(&u.name, name));
+        let user =
+            self.users.values().find(|u| u.account == account && eq_ignore_case(&u.name, name));
         let id = user.ok_or(rejected(Reason::UserNotFound))?.id.clone();
-        self.fresh(at, &id)?;
+        self.check_not_stale(at, &id)?;
         Ok(self.users.get_mut(&id).unwrap())
     }
 
-    fn group(&mut self, at: u64, account: u64, name: &str) -> Answer<&mut ModelGroup> {
+    fn group(&mut self, at: u64, account: u64, name: &str) -> ModelResult<&mut ModelGroup> {
         check_account_and_name(account, name)?;
-        let group = self.groups.values().find(|g| g.account == account && same(&g.name, name));
+        let group =
+            self.groups.values().find(|g| g.account == account && eq_ignore_case(&g.name, name));
         let id = group.ok_or(rejected(Reason::GroupNotFound))?.id.clone();
-        self.fresh(at, &id)?;
+        self.check_not_stale(at, &id)?;
         Ok(self.groups.get_mut(&id).unwrap())
     }
 
-    fn policy(&mut self, at: u64, account: u64, name: &str) -> Answer<&mut ModelPolicy> {
+    fn policy(&mut self, at: u64, account: u64, name: &str) -> ModelResult<&mut ModelPolicy> {
         check_account_and_name(account, name)?;
-        let policy = self.policies.values().find(|p| p.account == account && same(&p.name, name));
+        let policy =
+            self.policies.values().find(|p| p.account == account && eq_ignore_case(&p.name, name));
         let id = policy.ok_or(rejected(Reason::ManagedPolicyNotFound))?.id.clone();
-        self.fresh(at, &id)?;
+        self.check_not_stale(at, &id)?;
         Ok(self.policies.get_mut(&id).unwrap())
     }
 
@@ -291,8 +301,8 @@ impl Model {
         &mut self,
         at: u64,
         entity: Option<&EntityRef>,
-    ) -> Answer<(String, usize, &mut ModelPermissions)> {
-        let (kind, account, name) = parts(entity)?;
+    ) -> ModelResult<(String, usize, &mut ModelPermissions)> {
+        let (kind, account, name) = entity_parts(entity)?;
         match kind {
             EntityKind::User => {
                 let user = self.user(at, account, name)?;
@@ -310,24 +320,24 @@ impl Model {
         }
     }
 
-    fn key_owner(&mut self, at: u64, account: u64, user: &str) -> Answer<Option<String>> {
+    fn key_owner(&mut self, at: u64, account: u64, user: &str) -> ModelResult<Option<String>> {
         if user.is_empty() {
-            return exists(account).map(|()| None);
+            return check_account_exists(account).map(|()| None);
         }
         self.user(at, account, user).map(|user| Some(user.id.clone()))
     }
 
-    fn key(&mut self, at: u64, account: u64, user: &str, id: &str) -> Answer<&mut ModelKey> {
-        ensure(good_name(id), Reason::Malformed)?;
+    fn key(&mut self, at: u64, account: u64, user: &str, id: &str) -> ModelResult<&mut ModelKey> {
+        ensure(is_valid_name(id), Reason::Malformed)?;
         let owner = self.key_owner(at, account, user)?;
         let key = self.keys.get_mut(id).filter(|key| key.account == account && key.user == owner);
         key.ok_or(rejected(Reason::AccessKeyNotFound))
     }
 
     /// Checks that a name is available for a new entity.
-    fn check_name_free(&self, account: u64, name: &str, kind: EntityKind) -> Answer<()> {
+    fn check_name_free(&self, account: u64, name: &str, kind: EntityKind) -> ModelResult<()> {
         check_account_and_name(account, name)?;
-        let taken = |owner: u64, other: &str| owner == account && same(other, name);
+        let taken = |owner: u64, other: &str| owner == account && eq_ignore_case(other, name);
         let (taken, reason) = match kind {
             EntityKind::User => {
                 (self.users.values().any(|u| taken(u.account, &u.name)), Reason::UserExists)
@@ -346,57 +356,57 @@ impl Model {
         ensure(!taken, reason)
     }
 
-    fn fresh(&self, at: u64, id: &str) -> Answer<()> {
-        if self.lost_at(id) > at { Err(stale()) } else { Ok(()) }
+    fn check_not_stale(&self, at: u64, id: &str) -> ModelResult<()> {
+        if self.rights_removed_at(id) > at { Err(stale()) } else { Ok(()) }
     }
 
     fn remove_rights(&mut self, id: &str) {
-        self.lost.insert(id.to_owned(), self.index);
+        self.rights_removed.insert(id.to_owned(), self.index);
     }
 }
 
-fn ensure(holds: bool, reason: Reason) -> Answer<()> {
+fn ensure(holds: bool, reason: Reason) -> ModelResult<()> {
     if holds { Ok(()) } else { Err(rejected(reason)) }
 }
 
-fn parts(entity: Option<&EntityRef>) -> Answer<(EntityKind, u64, &str)> {
+fn entity_parts(entity: Option<&EntityRef>) -> ModelResult<(EntityKind, u64, &str)> {
     let entity = entity.ok_or(rejected(Reason::Malformed))?;
     Ok((entity.kind(), entity.account, entity.name.as_str()))
 }
 
 /// In these tests, only names with a slash are invalid.
-fn good_name(name: &str) -> bool {
+fn is_valid_name(name: &str) -> bool {
     !name.contains('/')
 }
 
-fn good_path(path: &str) -> bool {
+fn is_valid_path(path: &str) -> bool {
     path.starts_with('/')
 }
 
-fn check_account_and_name(account: u64, name: &str) -> Answer<()> {
-    ensure(good_name(name), Reason::Malformed)?;
-    exists(account)
+fn check_account_and_name(account: u64, name: &str) -> ModelResult<()> {
+    ensure(is_valid_name(name), Reason::Malformed)?;
+    check_account_exists(account)
 }
 
-fn exists(account: u64) -> Answer<()> {
+fn check_account_exists(account: u64) -> ModelResult<()> {
     ensure(account < 1_000_000_000_000, Reason::Malformed)?;
     ensure(ACCOUNTS.contains(&account), Reason::AccountNotFound)
 }
 
-fn same(a: &str, b: &str) -> bool {
+fn eq_ignore_case(a: &str, b: &str) -> bool {
     a.to_lowercase() == b.to_lowercase()
 }
 
-fn no_policies(permissions: &ModelPermissions) -> Answer<()> {
+fn check_no_policies(permissions: &ModelPermissions) -> ModelResult<()> {
     ensure(permissions.inline.is_empty(), Reason::HasInlinePolicies)?;
     ensure(permissions.attached.is_empty(), Reason::HasAttachedPolicies)
 }
 
-fn add_tags(tags: &mut Tags, new: &Tags) -> Answer<()> {
+fn add_tags(tags: &mut Tags, new: &Tags) -> ModelResult<()> {
     for name in new.keys() {
-        let twice = new.keys().any(|other| other != name && same(other, name));
+        let twice = new.keys().any(|other| other != name && eq_ignore_case(other, name));
         ensure(!twice, Reason::DuplicateTagKeys)?;
-        tags.retain(|old, _| !same(old, name));
+        tags.retain(|old, _| !eq_ignore_case(old, name));
     }
     tags.extend(new.clone());
     ensure(tags.len() <= 50, Reason::EntityTagLimit)

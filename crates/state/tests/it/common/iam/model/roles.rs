@@ -7,7 +7,11 @@ use super::super::trust;
 use super::*;
 
 impl Model {
-    pub(super) fn act_on_roles(&mut self, at: u64, operation: &Operation) -> Answer<()> {
+    pub(super) fn execute_role_operation(
+        &mut self,
+        at: u64,
+        operation: &Operation,
+    ) -> ModelResult<()> {
         match operation {
             Operation::CreateRole(op) => self.create_role(at, op),
             Operation::UpdateRole(op) => {
@@ -24,7 +28,7 @@ impl Model {
             }
             Operation::UpdateAssumeRolePolicy(op) => {
                 let id = self.role(at, op.account, &op.role)?.id.clone();
-                let trust = self.bound_trust(&op.trust_policy)?;
+                let trust = self.bind_trust_policy(&op.trust_policy)?;
                 self.role(at, op.account, &op.role)?.trust = trust;
                 self.remove_rights(&id);
                 Ok(())
@@ -32,16 +36,18 @@ impl Model {
             Operation::PutRoleBoundary(op) => {
                 self.role(at, op.account, &op.role)?;
                 let policy = self.policy(at, op.account, &op.policy)?.id.clone();
-                self.bound_role(at, op.account, &op.role, Some(policy))
+                self.set_role_boundary(at, op.account, &op.role, Some(policy))
             }
-            Operation::DeleteRoleBoundary(op) => self.bound_role(at, op.account, &op.role, None),
+            Operation::DeleteRoleBoundary(op) => {
+                self.set_role_boundary(at, op.account, &op.role, None)
+            }
             Operation::RevokeSessions(op) => self.revoke(at, op),
             other => panic!("not of IAM: {other:?}"),
         }
     }
 
-    fn create_role(&mut self, at: u64, op: &proto::CreateRole) -> Answer<()> {
-        ensure(op.role_id.len() == 21 && good_path(&op.path), Reason::Malformed)?;
+    fn create_role(&mut self, at: u64, op: &proto::CreateRole) -> ModelResult<()> {
+        ensure(op.role_id.len() == 21 && is_valid_path(&op.path), Reason::Malformed)?;
         self.check_name_free(op.account, &op.name, EntityKind::Role)?;
         ensure(!self.roles.contains_key(&op.role_id), Reason::UniqueIdExists)?;
         let boundary = match op.boundary.as_str() {
@@ -58,7 +64,7 @@ impl Model {
             name: op.name.clone(),
             description: op.description.clone(),
             seconds: op.max_session_seconds,
-            trust: self.bound_trust(&op.trust_policy)?,
+            trust: self.bind_trust_policy(&op.trust_policy)?,
             created: self.clock(),
             tags,
             permissions: ModelPermissions::default(),
@@ -70,7 +76,7 @@ impl Model {
     }
 
     /// Validates and binds a trust policy. Supports only the few that the tests use.
-    fn bound_trust(&self, text: &str) -> Answer<(String, Option<String>)> {
+    fn bind_trust_policy(&self, text: &str) -> ModelResult<(String, Option<String>)> {
         ensure(text != "{}", Reason::PolicyMalformed)?;
         ensure(text != trust("999999999999"), Reason::PolicyPrincipal)?;
         let arn = "arn:aws:iam::111122223333:user/alice";
@@ -84,7 +90,13 @@ impl Model {
         Ok((text.to_owned(), Some(user.id.clone())))
     }
 
-    fn bound_role(&mut self, at: u64, account: u64, name: &str, to: Option<String>) -> Answer<()> {
+    fn set_role_boundary(
+        &mut self,
+        at: u64,
+        account: u64,
+        name: &str,
+        to: Option<String>,
+    ) -> ModelResult<()> {
         let role = self.role(at, account, name)?;
         if role.boundary != to {
             role.boundary = to;
@@ -94,11 +106,11 @@ impl Model {
         Ok(())
     }
 
-    fn revoke(&mut self, at: u64, op: &proto::RevokeSessions) -> Answer<()> {
+    fn revoke(&mut self, at: u64, op: &proto::RevokeSessions) -> ModelResult<()> {
         let from = self.clock() + 1;
         let id = match (op.user.as_str(), op.role.as_str()) {
             ("", "") => {
-                exists(op.account)?;
+                check_account_exists(op.account)?;
                 self.valid_after.insert(op.account.to_string(), from);
                 return Ok(());
             }

@@ -95,13 +95,13 @@ fn verify_rejects_a_share_of_another_seal() {
     let error = shares[0].verify(&other).unwrap_err();
     assert!(error.to_string().contains(&sealed.seal_id), "{error}");
     // This share has the seal's id, but belongs to another seal.
-    let forged = Share::parse(&reissued(&shares[0], &other.seal_id)).unwrap();
+    let forged = Share::parse(&with_seal_id(&shares[0], &other.seal_id)).unwrap();
     let refused = forged.verify(&other).unwrap_err();
     assert!(matches!(refused, SealError::Share(ShareError::Wrong { number: 1, .. })), "{refused}");
 }
 
 /// Returns the text of a share with another seal's id and a matching checksum.
-fn reissued(share: &Share, seal_id: &str) -> String {
+fn with_seal_id(share: &Share, seal_id: &str) -> String {
     let text = share.to_text().to_string();
     let values = hex::decode(&text.rsplit_once('-').unwrap().1[..64]).unwrap();
     let head = format!("{seal_id}-{}", share.number());

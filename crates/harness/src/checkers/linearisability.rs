@@ -38,7 +38,7 @@ pub fn check(history: &[Operation]) -> Verdict {
     let mut verdict = Verdict::default();
     for (key, operations) in keys {
         let explained = linearise(&operations);
-        verdict.judged += 1;
+        verdict.checked += 1;
         verdict.violations.extend(explained.err().map(|why| format!("{key}: {why}")));
     }
     verdict
@@ -88,7 +88,7 @@ struct Configuration {
 }
 
 impl Configuration {
-    fn has(self, slot: usize) -> bool {
+    fn is_linearised(self, slot: usize) -> bool {
         self.linearised & bit(slot) != 0
     }
 
@@ -107,25 +107,33 @@ fn bit(slot: usize) -> u128 {
 
 struct Search<'a> {
     /// The operations in flight, indexed by slot.
-    open: Vec<Option<&'a Operation>>,
+    in_flight_slots: Vec<Option<&'a Operation>>,
     configurations: HashSet<Configuration>,
-    last: Vec<&'a Operation>,
+    completed: Vec<&'a Operation>,
 }
 
 impl<'a> Search<'a> {
     fn new() -> Self {
         let start = Configuration { state: KeyState::Absent, linearised: 0 };
-        Self { open: Vec::new(), configurations: HashSet::from([start]), last: Vec::new() }
+        Self {
+            in_flight_slots: Vec::new(),
+            configurations: HashSet::from([start]),
+            completed: Vec::new(),
+        }
     }
 
     /// Records the invocation of an operation and returns its slot.
     fn begin(&mut self, operation: &'a Operation) -> Result<usize, String> {
-        let free = self.open.iter().position(Option::is_none).unwrap_or(self.open.len());
+        let free = self
+            .in_flight_slots
+            .iter()
+            .position(Option::is_none)
+            .unwrap_or(self.in_flight_slots.len());
         if free == MAX_IN_FLIGHT {
             return Err(format!("not decided: more than {MAX_IN_FLIGHT} operations are under way"));
         }
-        self.open.resize(self.open.len().max(free + 1), None);
-        self.open[free] = Some(operation);
+        self.in_flight_slots.resize(self.in_flight_slots.len().max(free + 1), None);
+        self.in_flight_slots[free] = Some(operation);
         if operation.kind.effect().is_none() {
             let known = std::mem::take(&mut self.configurations);
             self.configurations = known.into_iter().map(|known| self.with_reads(known)).collect();
@@ -138,7 +146,7 @@ impl<'a> Search<'a> {
         let mut todo: Vec<_> = self.configurations.drain().collect();
         let (mut seen, mut remaining) = (HashSet::new(), HashSet::new());
         while let Some(configuration) = todo.pop() {
-            if configuration.has(slot) {
+            if configuration.is_linearised(slot) {
                 remaining.insert(configuration.without(slot));
             } else if seen.insert(configuration) {
                 self.extend(configuration, &mut todo);
@@ -147,12 +155,14 @@ impl<'a> Search<'a> {
                 return Err("not decided: there are too many orders".into());
             }
         }
-        let operation = self.open[slot].take();
+        let operation = self.in_flight_slots[slot].take();
         self.configurations = remaining;
         match operation {
-            Some(operation) if self.configurations.is_empty() => Err(self.unexplained(operation)),
+            Some(operation) if self.configurations.is_empty() => {
+                Err(self.describe_violation(operation))
+            }
             operation => {
-                self.last.extend(operation);
+                self.completed.extend(operation);
                 Ok(())
             }
         }
@@ -164,7 +174,7 @@ impl<'a> Search<'a> {
         let does = |operation: &Operation| (operation.kind, operation.possible_effect());
         let mut next = Vec::<(usize, &Operation)>::new();
         for (slot, operation) in self.in_flight() {
-            if operation.kind.effect().is_none() || configuration.has(slot) {
+            if operation.kind.effect().is_none() || configuration.is_linearised(slot) {
                 continue;
             }
             match next.iter_mut().find(|(_, other)| does(other) == does(operation)) {
@@ -191,13 +201,13 @@ impl<'a> Search<'a> {
     }
 
     fn in_flight(&self) -> impl Iterator<Item = (usize, &'a Operation)> {
-        let slots = self.open.iter().enumerate();
+        let slots = self.in_flight_slots.iter().enumerate();
         slots.filter_map(|(slot, operation)| operation.map(|operation| (slot, operation)))
     }
 
-    fn unexplained(&self, operation: &Operation) -> String {
+    fn describe_violation(&self, operation: &Operation) -> String {
         let before =
-            self.last.iter().rev().take(MAX_SHOWN).rev().map(|before| format!("\n  {before}"));
+            self.completed.iter().rev().take(MAX_SHOWN).rev().map(|before| format!("\n  {before}"));
         let in_flight = self.in_flight().map(|(_, other)| format!("\n  {other}"));
         format!(
             "no order explains {operation}; completed before:{}\nunder way:{}",

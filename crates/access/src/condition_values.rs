@@ -7,8 +7,8 @@ use keystead_policy::Context;
 
 /// The condition keys that a request supplies for one of its resources.
 #[derive(Debug, Clone, Default)]
-pub struct Facts<'a> {
-    named: Vec<(&'static str, Cow<'a, str>, ValueOrigin)>,
+pub struct ConditionValues<'a> {
+    values: Vec<(&'static str, Cow<'a, str>, ValueOrigin)>,
     encryption_context: Option<&'a BTreeMap<String, String>>,
     tags: Vec<(&'a str, &'a str)>,
     tag_keys: &'a [String],
@@ -22,24 +22,24 @@ pub struct Facts<'a> {
 /// Whether a request gave a value or left it to its default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ValueOrigin {
-    Stated,
+    Explicit,
     Default,
 }
 
-impl<'a> Facts<'a> {
+impl<'a> ConditionValues<'a> {
     /// Adds a value of a condition key. Ignores an empty value.
     pub fn add(&mut self, key: &'static str, value: impl Into<Cow<'a, str>>) {
-        self.push(key, value.into(), ValueOrigin::Stated);
+        self.push(key, value.into(), ValueOrigin::Explicit);
     }
 
     /// Adds a boolean condition key, which defaults to false.
     pub fn add_flag(&mut self, key: &'static str, flag: Option<bool>) {
-        let given = if flag.is_some() { ValueOrigin::Stated } else { ValueOrigin::Default };
+        let given = if flag.is_some() { ValueOrigin::Explicit } else { ValueOrigin::Default };
         let text = if flag.unwrap_or_default() { "true" } else { "false" };
         self.push(key, text.into(), given);
     }
 
-    pub fn set_context(&mut self, context: &'a BTreeMap<String, String>) {
+    pub fn set_encryption_context(&mut self, context: &'a BTreeMap<String, String>) {
         self.encryption_context = Some(context);
     }
 
@@ -69,12 +69,12 @@ impl<'a> Facts<'a> {
     }
 
     /// Returns an owned copy of only the values from `add` and `add_flag`.
-    pub fn to_static(&self) -> Facts<'static> {
-        let named = self.named.iter().map(|(key, value, given)| {
+    pub fn to_static(&self) -> ConditionValues<'static> {
+        let values = self.values.iter().map(|(key, value, given)| {
             let value: Cow<'static, str> = value.clone().into_owned().into();
             (*key, value, *given)
         });
-        Facts { named: named.collect(), ..Facts::default() }
+        ConditionValues { values: values.collect(), ..ConditionValues::default() }
     }
 
     /// Returns the encryption context as pairs, for comparison with grant constraints.
@@ -85,14 +85,14 @@ impl<'a> Facts<'a> {
 
     fn push(&mut self, key: &'static str, value: Cow<'a, str>, given: ValueOrigin) {
         if !value.is_empty() {
-            self.named.push((key, value, given));
+            self.values.push((key, value, given));
         }
     }
 
-    pub fn fill(&self, context: &mut Context) {
-        for (key, value, given) in &self.named {
+    pub fn add_to(&self, context: &mut Context) {
+        for (key, value, given) in &self.values {
             match given {
-                ValueOrigin::Stated => context.add(key, value.as_ref()),
+                ValueOrigin::Explicit => context.add(key, value.as_ref()),
                 ValueOrigin::Default => context.add_default(key, value.as_ref()),
             }
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use keystead_types::{AccountId, UnixMillis};
 
-use super::{Holder, Issuer, Provider, Session, SessionTag, Via};
+use super::{Holder, Provider, Session, SessionTag, SourceAccessKey, ViaService};
 
 const VERSION: u8 = 1;
 
@@ -39,63 +39,63 @@ pub(super) fn write(session: &Session) -> Option<Vec<u8>> {
         Holder::Root => content.push(ROOT),
         Holder::User(id) => {
             content.push(USER);
-            text(&mut content, &id.to_string())?;
+            write_string(&mut content, &id.to_string())?;
         }
         Holder::Federated { id, name } => {
             content.push(FEDERATED);
-            text(&mut content, &id.to_string())?;
-            text(&mut content, name.as_str())?;
+            write_string(&mut content, &id.to_string())?;
+            write_string(&mut content, name.as_str())?;
         }
         Holder::Role { id, session } => {
             content.push(ROLE);
-            text(&mut content, &id.to_string())?;
-            text(&mut content, session.as_str())?;
+            write_string(&mut content, &id.to_string())?;
+            write_string(&mut content, session.as_str())?;
         }
     }
     match &session.issuer {
-        Some(known) => issuer(&mut content, known)?,
+        Some(known) => write_source_key(&mut content, known)?,
         None => {
-            text(&mut content, "")?;
+            write_string(&mut content, "")?;
             content.extend_from_slice(&[0; 8]);
         }
     }
     let provider = session.provider.as_ref();
     let provider = provider.map(|Provider { id, arn }| format!("{id} {arn}")).unwrap_or_default();
     for part in [&session.source_identity, &provider, &session.subject] {
-        text(&mut content, part)?;
+        write_string(&mut content, part)?;
     }
     if let Some(via) = &session.via {
-        text(&mut content, via.service.as_str())?;
-        issuer(&mut content, &via.issuer)?;
+        write_string(&mut content, via.service.as_str())?;
+        write_source_key(&mut content, &via.issuer)?;
     }
-    content.extend_from_slice(&packed(session)?);
+    content.extend_from_slice(&encode_policies_and_tags(session)?);
     Some(content)
 }
 
-fn issuer(content: &mut Vec<u8>, issuer: &Issuer) -> Option<()> {
-    text(content, issuer.id.as_str())?;
+fn write_source_key(content: &mut Vec<u8>, issuer: &SourceAccessKey) -> Option<()> {
+    write_string(content, issuer.id.as_str())?;
     content.extend_from_slice(&issuer.version.to_be_bytes());
     Some(())
 }
 
 /// Encodes the policies and tags: the part of a session whose size the caller controls.
-pub(super) fn packed(session: &Session) -> Option<Vec<u8>> {
+pub(super) fn encode_policies_and_tags(session: &Session) -> Option<Vec<u8>> {
     let mut content = Vec::new();
-    text(&mut content, &session.policy)?;
+    write_string(&mut content, &session.policy)?;
     content.push(u8::try_from(session.managed_policies.len()).ok()?);
     for id in &session.managed_policies {
-        text(&mut content, &id.to_string())?;
+        write_string(&mut content, &id.to_string())?;
     }
     content.push(u8::try_from(session.tags.len()).ok()?);
     for (key, tag) in &session.tags {
-        text(&mut content, key)?;
-        text(&mut content, &tag.value)?;
+        write_string(&mut content, key)?;
+        write_string(&mut content, &tag.value)?;
         content.push(if tag.transitive { TRANSITIVE } else { 0 });
     }
     Some(content)
 }
 
-fn text(content: &mut Vec<u8>, text: &str) -> Option<()> {
+fn write_string(content: &mut Vec<u8>, text: &str) -> Option<()> {
     content.extend_from_slice(&u16::try_from(text.len()).ok()?.to_be_bytes());
     content.extend_from_slice(text.as_bytes());
     Some(())
@@ -111,45 +111,46 @@ pub(super) fn read(content: &[u8]) -> Option<Session> {
     let (issued, issued_by_replicated_clock, expires) = (rest.time()?, rest.time()?, rest.time()?);
     let holder = match rest.byte()? {
         ROOT => Holder::Root,
-        USER => Holder::User(rest.text()?.parse().ok()?),
+        USER => Holder::User(rest.read_string()?.parse().ok()?),
         FEDERATED => {
-            let id = rest.text()?.parse().ok()?;
-            Holder::Federated { id, name: rest.text()?.parse().ok()? }
+            let id = rest.read_string()?.parse().ok()?;
+            Holder::Federated { id, name: rest.read_string()?.parse().ok()? }
         }
         ROLE => {
-            let id = rest.text()?.parse().ok()?;
-            Holder::Role { id, session: rest.text()?.parse().ok()? }
+            let id = rest.read_string()?.parse().ok()?;
+            Holder::Role { id, session: rest.read_string()?.parse().ok()? }
         }
         _ => return None,
     };
-    let (issuer, version) = (rest.text()?, rest.number()?);
+    let (issuer, version) = (rest.read_string()?, rest.number()?);
     let issuer = match issuer {
         "" => None,
-        id => Some(Issuer { id: id.parse().ok()?, version }),
+        id => Some(SourceAccessKey { id: id.parse().ok()?, version }),
     };
-    let source_identity = rest.text()?.to_owned();
-    let provider = match rest.text()? {
+    let source_identity = rest.read_string()?.to_owned();
+    let provider = match rest.read_string()? {
         "" => None,
         text => {
             let (id, arn) = text.split_once(' ')?;
             Some(Provider { id: id.parse().ok()?, arn: arn.parse().ok()? })
         }
     };
-    let subject = rest.text()?.to_owned();
+    let subject = rest.read_string()?.to_owned();
     let via = match flags & FORWARDED {
         0 => None,
         _ => {
-            let service = rest.text()?.parse().ok()?;
-            let issuer = Issuer { id: rest.text()?.parse().ok()?, version: rest.number()? };
-            Some(Via { service, issuer })
+            let service = rest.read_string()?.parse().ok()?;
+            let issuer =
+                SourceAccessKey { id: rest.read_string()?.parse().ok()?, version: rest.number()? };
+            Some(ViaService { service, issuer })
         }
     };
-    let policy = rest.text()?.to_owned();
+    let policy = rest.read_string()?.to_owned();
     let managed_policies =
-        (0..rest.byte()?).map(|_| rest.text()?.parse().ok()).collect::<Option<_>>()?;
+        (0..rest.byte()?).map(|_| rest.read_string()?.parse().ok()).collect::<Option<_>>()?;
     let mut tags = BTreeMap::new();
     for _ in 0..rest.byte()? {
-        let (key, value) = (rest.text()?.to_owned(), rest.text()?.to_owned());
+        let (key, value) = (rest.read_string()?.to_owned(), rest.read_string()?.to_owned());
         let transitive = flag(rest.byte()?, TRANSITIVE)?;
         tags.insert(key, SessionTag { value, transitive });
     }
@@ -199,7 +200,7 @@ impl<'a> Reader<'a> {
         self.number().map(UnixMillis)
     }
 
-    fn text(&mut self) -> Option<&'a str> {
+    fn read_string(&mut self) -> Option<&'a str> {
         let length = self.array().map(u16::from_be_bytes)?;
         let (text, rest) = self.0.split_at_checked(length.into())?;
         self.0 = rest;

@@ -1,35 +1,42 @@
 use fastrand::Rng;
 
-use super::super::example::{done, history, lost, saw};
+use super::super::example::{done, history, saw_state, unknown_outcome};
 use super::*;
 use crate::history::KeyState::{Absent, Disabled, Enabled};
 use crate::history::Kind::{Create, Decrypt, Describe, Disable, Enable, Encrypt};
 
-fn fits(operations: &[Operation]) -> bool {
+fn is_linearisable(operations: &[Operation]) -> bool {
     check(&history(operations)).violations.is_empty()
 }
 
 #[test]
 fn sequential_reads_must_see_the_latest_write() {
-    assert!(fits(&[
+    assert!(is_linearisable(&[
         done(Encrypt, 10, 11),
-        saw(Describe, 12, 13, Enabled),
+        saw_state(Describe, 12, 13, Enabled),
         done(Disable, 20, 21),
-        saw(Encrypt, 30, 31, Disabled),
-        saw(Describe, 32, 33, Disabled),
+        saw_state(Encrypt, 30, 31, Disabled),
+        saw_state(Describe, 32, 33, Disabled),
         done(Enable, 40, 41),
         done(Decrypt, 50, 51),
     ]));
-    assert!(!fits(&[done(Disable, 10, 11), done(Decrypt, 12, 13)]), "stale use");
-    assert!(!fits(&[done(Disable, 10, 11), saw(Describe, 12, 13, Enabled)]), "stale reading");
-    assert!(!fits(&[saw(Encrypt, 10, 11, Disabled)]), "nobody disabled it");
-    assert!(!fits(&[saw(Describe, 10, 11, Absent)]), "lost");
-    assert!(!fits(&[done(Disable, 10, 11), done(Enable, 12, 13), saw(Encrypt, 14, 15, Disabled)]));
+    assert!(!is_linearisable(&[done(Disable, 10, 11), done(Decrypt, 12, 13)]), "stale use");
+    assert!(
+        !is_linearisable(&[done(Disable, 10, 11), saw_state(Describe, 12, 13, Enabled)]),
+        "stale reading"
+    );
+    assert!(!is_linearisable(&[saw_state(Encrypt, 10, 11, Disabled)]), "nobody disabled it");
+    assert!(!is_linearisable(&[saw_state(Describe, 10, 11, Absent)]), "lost");
+    assert!(!is_linearisable(&[
+        done(Disable, 10, 11),
+        done(Enable, 12, 13),
+        saw_state(Encrypt, 14, 15, Disabled)
+    ]));
 }
 
 #[test]
 fn key_must_be_created_once_and_before_use() {
-    assert!(check(&[saw(Describe, 1, 2, Absent), done(Create, 3, 4)]).violations.is_empty());
+    assert!(check(&[saw_state(Describe, 1, 2, Absent), done(Create, 3, 4)]).violations.is_empty());
     assert!(!check(&[done(Encrypt, 1, 2), done(Create, 3, 4)]).violations.is_empty());
     assert!(!check(&[done(Create, 1, 2), done(Create, 3, 4)]).violations.is_empty(), "twice");
 }
@@ -38,13 +45,16 @@ fn key_must_be_created_once_and_before_use() {
 fn concurrent_writes_allow_either_order() {
     let toggles = [done(Disable, 10, 20), done(Enable, 15, 25)];
     for end in [Enabled, Disabled] {
-        assert!(fits(&[&toggles[..], &[saw(Describe, 30, 31, end)]].concat()));
+        assert!(is_linearisable(&[&toggles[..], &[saw_state(Describe, 30, 31, end)]].concat()));
     }
     // All reads must agree on one order.
     let seen = |first, second| {
-        fits(
-            &[&toggles[..], &[saw(Describe, 30, 31, first), saw(Describe, 32, 33, second)]]
-                .concat(),
+        is_linearisable(
+            &[
+                &toggles[..],
+                &[saw_state(Describe, 30, 31, first), saw_state(Describe, 32, 33, second)],
+            ]
+            .concat(),
         )
     };
     assert!(seen(Enabled, Enabled));
@@ -55,8 +65,9 @@ fn concurrent_writes_allow_either_order() {
 fn later_reads_must_not_see_older_state() {
     let disabling = done(Disable, 10, 100);
     let seen = |first, second| {
-        let (first, second) = (saw(Describe, 20, 21, first), saw(Describe, 30, 31, second));
-        fits(&[disabling.clone(), first, second])
+        let (first, second) =
+            (saw_state(Describe, 20, 21, first), saw_state(Describe, 30, 31, second));
+        is_linearisable(&[disabling.clone(), first, second])
     };
     assert!(seen(Enabled, Disabled));
     assert!(!seen(Disabled, Enabled));
@@ -65,30 +76,37 @@ fn later_reads_must_not_see_older_state() {
 #[test]
 fn mutation_applied_twice_is_detected() {
     // The client retried its DisableKey, and the retry was applied a second time.
-    assert!(!fits(&[
+    assert!(!is_linearisable(&[
         done(Disable, 10, 50),
-        saw(Describe, 20, 21, Disabled),
+        saw_state(Describe, 20, 21, Disabled),
         done(Enable, 22, 23),
-        saw(Describe, 24, 25, Enabled),
-        saw(Describe, 60, 61, Disabled),
+        saw_state(Describe, 24, 25, Enabled),
+        saw_state(Describe, 60, 61, Disabled),
     ]));
 }
 
 #[test]
 fn write_with_unknown_outcome_takes_effect_at_most_once() {
-    let disabling = lost(Disable, 10);
-    assert!(fits(&[disabling.clone(), done(Encrypt, 20, 21), saw(Encrypt, 30, 31, Disabled)]));
-    assert!(fits(&[disabling.clone(), done(Encrypt, 20, 21), done(Encrypt, 30, 31)]));
-    assert!(!fits(&[saw(Encrypt, 8, 9, Disabled), disabling.clone()]), "before it was sent");
+    let disabling = unknown_outcome(Disable, 10);
+    assert!(is_linearisable(&[
+        disabling.clone(),
+        done(Encrypt, 20, 21),
+        saw_state(Encrypt, 30, 31, Disabled)
+    ]));
+    assert!(is_linearisable(&[disabling.clone(), done(Encrypt, 20, 21), done(Encrypt, 30, 31)]));
+    assert!(
+        !is_linearisable(&[saw_state(Encrypt, 8, 9, Disabled), disabling.clone()]),
+        "before it was sent"
+    );
     let mut twice = vec![
         disabling,
-        saw(Describe, 20, 21, Disabled),
+        saw_state(Describe, 20, 21, Disabled),
         done(Enable, 22, 23),
-        saw(Describe, 24, 25, Disabled),
+        saw_state(Describe, 24, 25, Disabled),
     ];
-    assert!(!fits(&twice));
-    twice.push(lost(Disable, 11));
-    assert!(fits(&twice), "there were two");
+    assert!(!is_linearisable(&twice));
+    twice.push(unknown_outcome(Disable, 11));
+    assert!(is_linearisable(&twice), "there were two");
 }
 
 #[test]
@@ -97,7 +115,7 @@ fn search_gives_up_above_the_in_flight_limit() {
         (0..=MAX_IN_FLIGHT as u64).map(|number| done(Enable, 10 + number, 1000)).collect();
     let verdict = check(&history(&all));
     assert!(verdict.violations[0].contains("not decided"), "{verdict:?}");
-    assert!(fits(&all[..MAX_IN_FLIGHT]));
+    assert!(is_linearisable(&all[..MAX_IN_FLIGHT]));
 }
 
 /// Decides linearisability by trying every possible order.
@@ -127,9 +145,9 @@ fn random_operation(rng: &mut Rng) -> Operation {
     let returned = invoked + rng.u64(..6);
     let state = if rng.bool() { Enabled } else { Disabled };
     match kind {
-        Describe => saw(kind, invoked, returned, state),
-        Encrypt if rng.bool() => saw(kind, invoked, returned, Disabled),
-        kind if kind.effect().is_some() && rng.u8(..3) == 0 => lost(kind, invoked),
+        Describe => saw_state(kind, invoked, returned, state),
+        Encrypt if rng.bool() => saw_state(kind, invoked, returned, Disabled),
+        kind if kind.effect().is_some() && rng.u8(..3) == 0 => unknown_outcome(kind, invoked),
         kind => done(kind, invoked, returned),
     }
 }
@@ -150,7 +168,7 @@ fn checker_agrees_with_brute_force() {
 }
 
 /// Returns a correct history of 16 clients: each operation takes effect at a single instant.
-fn true_history(rng: &mut Rng, operations: usize) -> Vec<Operation> {
+fn correct_history(rng: &mut Rng, operations: usize) -> Vec<Operation> {
     let mut clients = [100; 16];
     let (mut state, mut all) = (Enabled, Vec::new());
     for moment in (0..operations as u64).map(|number| 110 + number * 10) {
@@ -165,9 +183,9 @@ fn true_history(rng: &mut Rng, operations: usize) -> Vec<Operation> {
             state = kind.effect().unwrap_or(state);
         }
         all.push(match kind {
-            kind if is_lost => lost(kind, invoked),
+            kind if is_lost => unknown_outcome(kind, invoked),
             Encrypt | Decrypt if state == Enabled => done(kind, invoked, returned),
-            Encrypt | Decrypt | Describe => saw(kind, invoked, returned, state),
+            Encrypt | Decrypt | Describe => saw_state(kind, invoked, returned, state),
             kind => done(kind, invoked, returned),
         });
     }
@@ -177,7 +195,7 @@ fn true_history(rng: &mut Rng, operations: usize) -> Vec<Operation> {
 #[test]
 fn histories_of_a_correct_register_are_accepted() {
     for seed in 0..10 {
-        let history = true_history(&mut Rng::with_seed(seed), 500);
+        let history = correct_history(&mut Rng::with_seed(seed), 500);
         let verdict = check(&history);
         assert_eq!(verdict.violations, Vec::<String>::new(), "seed {seed}");
     }

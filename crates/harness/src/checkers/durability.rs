@@ -7,13 +7,13 @@ use crate::history::{KeyState, Observed, Operation};
 
 /// Compares the final state that each node reports with the acknowledged mutations. The
 /// `final_reads` must have been invoked after every operation in `history` had returned.
-pub fn check(history: &[Operation], last: &[Operation], nodes: usize) -> Verdict {
+pub fn check(history: &[Operation], final_reads: &[Operation], nodes: usize) -> Verdict {
     let mut keys = BTreeMap::<&str, KeyHistory>::new();
     for operation in history {
         keys.entry(&operation.key).or_default().record(operation);
     }
     let mut observed = BTreeMap::<(&str, usize), KeyState>::new();
-    for reading in last {
+    for reading in final_reads {
         if let Observed::State(state) = reading.observed {
             observed.insert((&reading.key, reading.node), state);
         }
@@ -25,14 +25,16 @@ pub fn check(history: &[Operation], last: &[Operation], nodes: usize) -> Verdict
         }
         let states: Vec<_> = (0..nodes).map(|node| observed.get(&(key, node)).copied()).collect();
         for (node, state) in states.iter().enumerate() {
-            let lost = state.and_then(|state| key_history.contradicts(state));
-            verdict.judge(state.is_some() && lost.is_none(), || match lost {
+            let lost = state.and_then(|state| key_history.lost_mutation(state));
+            verdict.check_case(state.is_some() && lost.is_none(), || match lost {
                 Some(what) => format!("node {node} has lost {what} of {key}"),
                 None => format!("node {node} tells nothing about {key}"),
             });
         }
         let distinct: BTreeSet<_> = states.iter().collect();
-        verdict.judge(distinct.len() == 1, || format!("the nodes differ about {key}: {states:?}"));
+        verdict.check_case(distinct.len() == 1, || {
+            format!("the nodes differ about {key}: {states:?}")
+        });
     }
     verdict
 }
@@ -49,9 +51,9 @@ struct KeyHistory {
 #[derive(Default)]
 struct LastMutations {
     /// The latest time at which a mutation of this kind can have taken effect.
-    possible: Option<u64>,
+    latest_possible_effect: Option<u64>,
     /// The latest invocation time of an acknowledged mutation of this kind.
-    certain: Option<u64>,
+    latest_acked_invocation: Option<u64>,
 }
 
 impl KeyHistory {
@@ -61,28 +63,30 @@ impl KeyHistory {
             Some(KeyState::Disabled) => &mut self.disabling,
             _ => return,
         };
-        last.possible = last.possible.max(Some(operation.latest_effect_time()));
+        last.latest_possible_effect =
+            last.latest_possible_effect.max(Some(operation.latest_effect_time()));
         if operation.effect().is_some() {
-            last.certain = last.certain.max(Some(operation.invoked));
+            last.latest_acked_invocation =
+                last.latest_acked_invocation.max(Some(operation.invoked));
             self.acknowledged = true;
         }
     }
 
     /// Returns the acknowledged mutation that must have been lost if the key ended in `state`.
-    fn contradicts(&self, state: KeyState) -> Option<&'static str> {
+    fn lost_mutation(&self, state: KeyState) -> Option<&'static str> {
         let (this, other, what) = match state {
             KeyState::Absent => return Some("the creation"),
             KeyState::Enabled => (&self.enabling, &self.disabling, "a DisableKey"),
             KeyState::Disabled => (&self.disabling, &self.enabling, "an EnableKey"),
         };
         // A mutation is lost if all mutations to `state` preceded an acknowledged opposite one.
-        (this.possible < other.certain).then_some(what)
+        (this.latest_possible_effect < other.latest_acked_invocation).then_some(what)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::example::{done, history, lost, saw};
+    use super::super::example::{done, history, saw_state, unknown_outcome};
     use super::*;
     use crate::history::Kind::{Create, Describe, Disable, Enable};
 
@@ -92,7 +96,7 @@ mod tests {
     }
 
     fn observed(node: usize, state: KeyState) -> Operation {
-        Operation { node, ..saw(Describe, 1000, 1001, state) }
+        Operation { node, ..saw_state(Describe, 1000, 1001, state) }
     }
 
     #[test]
@@ -112,7 +116,7 @@ mod tests {
     #[test]
     fn concurrent_or_indeterminate_writes_allow_either_state() {
         let overlapping = [done(Disable, 10, 30), done(Enable, 20, 40)];
-        let unknown = [lost(Disable, 10), done(Enable, 20, 40)];
+        let unknown = [unknown_outcome(Disable, 10), done(Enable, 20, 40)];
         for end in [KeyState::Enabled, KeyState::Disabled] {
             assert!(violations(&overlapping, end).is_empty());
             assert!(violations(&unknown, end).is_empty());
@@ -121,7 +125,7 @@ mod tests {
 
     #[test]
     fn all_nodes_must_report_the_same_state() {
-        let operations = history(&[lost(Disable, 10)]);
+        let operations = history(&[unknown_outcome(Disable, 10)]);
         let (enabled, disabled) = (observed(0, KeyState::Enabled), observed(1, KeyState::Disabled));
         assert_eq!(check(&operations, &[enabled.clone(), disabled], 2).violations.len(), 1);
         let silent = check(&operations, &[enabled], 2).violations;
@@ -130,7 +134,7 @@ mod tests {
 
     #[test]
     fn an_unacknowledged_create_may_be_lost() {
-        let verdict = check(&[lost(Create, 10)], &[], 2);
+        let verdict = check(&[unknown_outcome(Create, 10)], &[], 2);
         assert_eq!(verdict, Verdict::default());
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn reject_custom_key_store(call: &Call<'_>) -> Result<(), Error> {
 }
 
 /// Checks the custom key store parameters of CreateKey.
-pub(super) fn check_new(
+pub(super) fn check_create_key_parameters(
     call: &Call<'_>,
     input: &kms::CreateKeyRequest,
     origin: Origin,

@@ -11,8 +11,8 @@ use keystead_hsm::Failure;
 use keystead_types::{AccountId, UnixMillis};
 
 use super::backends::Hsm;
+use super::client::KeyStoreClient;
 use super::fault::Fault;
-use super::link::Link;
 use crate::clock;
 
 /// The maximum number of wrong PINs per account and token within `WINDOW_MS`. The node's own logins
@@ -22,7 +22,7 @@ const WINDOW_MS: u64 = 3_600_000;
 
 /// Why a login with an unverified PIN is attempted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TrialReason {
+pub enum AttemptReason {
     /// The store is being connected. Only the leader connects stores.
     Connect,
     /// New settings are being checked, for example when a store moves to another token. Any node
@@ -48,17 +48,17 @@ struct WrongPins {
 pub(super) struct PinAttempt {
     pub hsm: Hsm,
     pub account: AccountId,
-    pub reason: TrialReason,
-    pub link: Link,
+    pub reason: AttemptReason,
+    pub client: KeyStoreClient,
     /// Whether another account has a connected store or keys on the token.
     pub is_shared: bool,
     /// A new client of a connected store on the same token. Its login resets the failure counter.
-    pub connected: Option<Link>,
+    pub reset_client: Option<KeyStoreClient>,
 }
 
 impl PinLimiter {
     /// Logs in if the account is within its limits. Attempts on one token run one at a time.
-    pub(super) async fn log_in(&self, attempt: PinAttempt) -> Result<Link, Fault> {
+    pub(super) async fn log_in(&self, attempt: PinAttempt) -> Result<KeyStoreClient, Fault> {
         let token = {
             let mut tokens = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             tokens.entry(attempt.hsm.token.label.clone()).or_default().clone()
@@ -71,52 +71,52 @@ impl PinLimiter {
 }
 
 impl PinAttempt {
-    async fn run(self, accounts: &mut Accounts) -> Result<Link, Fault> {
-        if self.link.has_wrong_pin() {
+    async fn run(self, accounts: &mut Accounts) -> Result<KeyStoreClient, Fault> {
+        if self.client.has_wrong_pin() {
             return Err(Failure::WrongPin.into());
         }
         let wrong = accounts.entry(self.account).or_default();
         let now = clock::now();
         wrong.recent.retain(|at| at.0.abs_diff(now.0) < WINDOW_MS);
         if wrong.recent.len() >= MAX_WRONG_PINS {
-            return Err(self.refused(Fault::TooManyPins));
+            return Err(self.log_rejection(Fault::TooManyPins));
         }
-        if wrong.since_login >= self.unchecked_tries() {
-            let counts = self.hsm.counts_wrong_pins().await;
-            if counts.inspect_err(|fault| fault.log(self.link.store_id()))? {
-                return Err(self.refused(Fault::PinsCounted));
+        if wrong.since_login >= self.max_unchecked_failures() {
+            let counts = self.hsm.reports_failed_login().await;
+            if counts.inspect_err(|fault| fault.log(self.client.store_id()))? {
+                return Err(self.log_rejection(Fault::FailedLoginReported));
             }
         }
-        let result = self.link.log_in().await;
+        let result = self.client.log_in().await;
         let mut logged_in = result.is_ok();
         if matches!(result, Err(Fault::Hsm(Failure::WrongPin))) {
             wrong.recent.push(now);
             wrong.since_login += 1;
-            logged_in = self.reset_count().await;
+            logged_in = self.reset_failure_counter().await;
         }
         if logged_in {
             accounts.values_mut().for_each(|wrong| wrong.since_login = 0);
         }
-        result.map(|()| self.link)
+        result.map(|()| self.client)
     }
 
     /// Returns how many failed logins the account may make before the token's failure flag is
     /// checked. After that, the account may try only while the flag is clear.
-    fn unchecked_tries(&self) -> usize {
+    fn max_unchecked_failures(&self) -> usize {
         match (self.is_shared, self.reason) {
             (false, _) => MAX_WRONG_PINS,
-            (true, TrialReason::Connect) => 1,
-            (true, TrialReason::NewSettings) => 0,
+            (true, AttemptReason::Connect) => 1,
+            (true, AttemptReason::NewSettings) => 0,
         }
     }
 
-    async fn reset_count(&self) -> bool {
-        let Some(connected) = &self.connected else { return false };
-        connected.log_in().await.is_ok()
+    async fn reset_failure_counter(&self) -> bool {
+        let Some(reset_client) = &self.reset_client else { return false };
+        reset_client.log_in().await.is_ok()
     }
 
-    fn refused(&self, fault: Fault) -> Fault {
-        fault.log(self.link.store_id());
+    fn log_rejection(&self, fault: Fault) -> Fault {
+        fault.log(self.client.store_id());
         fault
     }
 }

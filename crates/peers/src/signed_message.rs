@@ -10,44 +10,48 @@ use super::wire::{Answer, Between, Delivery, Greeting, Question, Receipt, Signed
 use crate::Exchange;
 
 /// A type of protocol message that is sent with a signature.
-pub(super) trait Statement: prost::Message + Default {
+pub(super) trait SignedMessage: prost::Message + Default {
     /// The label that makes a signature valid for this message type only.
     const LABEL: &'static str;
 
-    fn between(&self) -> Option<&Between>;
+    fn addressing(&self) -> Option<&Between>;
 }
 
-macro_rules! statements {
+macro_rules! impl_signed_message {
     ($($kind:ident: $label:literal),+) => {
-        $(impl Statement for $kind {
+        $(impl SignedMessage for $kind {
             const LABEL: &'static str = $label;
 
-            fn between(&self) -> Option<&Between> {
+            fn addressing(&self) -> Option<&Between> {
                 self.between.as_ref()
             }
         })+
     };
 }
 
-statements!(
+impl_signed_message!(
     Greeting: "greeting", Welcome: "welcome", Delivery: "delivery", Receipt: "receipt",
     Question: "question", Answer: "answer"
 );
 
 impl Exchange {
     /// Returns the sender and recipient ids for a message from this Region to `peer`.
-    pub(super) fn between(&self, view: &View, peer: &RegionPeer) -> Result<Between, ExchangeError> {
+    pub(super) fn addressing(
+        &self,
+        view: &View,
+        peer: &RegionPeer,
+    ) -> Result<Between, ExchangeError> {
         let from = view.cluster_id().ok_or(ExchangeError::NoIdentity)?;
         Ok(Between { from: from.bytes().to_vec(), to: peer.cluster.bytes().to_vec() })
     }
 
     /// Signs a message with this Region's identity.
-    pub(super) fn sign<S: Statement>(
+    pub(super) fn sign<S: SignedMessage>(
         &self,
         view: &View,
         statement: &S,
     ) -> Result<Signed, ExchangeError> {
-        let from = statement.between().map(|between| between.from.clone()).unwrap_or_default();
+        let from = statement.addressing().map(|between| between.from.clone()).unwrap_or_default();
         let statement = statement.encode_to_vec();
         let signature = self
             .region_identity(view)?
@@ -57,7 +61,7 @@ impl Exchange {
     }
 
     /// Verifies and decodes a signed message to this Region. Returns the sender and the message.
-    pub(super) fn read_statement<S: Statement>(
+    pub(super) fn verify_message<S: SignedMessage>(
         &self,
         view: &View,
         signed: &Signed,
@@ -66,12 +70,12 @@ impl Exchange {
         let peer = view.region_peers().find(is_from).ok_or(ExchangeError::UnknownPeer)?;
         let keys = RegionKeys::parse(&peer.identity).map_err(|_| ExchangeError::Crypto)?;
         keys.verify(S::LABEL, &signed.statement, &signed.signature)
-            .map_err(|_| ExchangeError::Statement)?;
-        let statement = S::decode(&*signed.statement).map_err(|_| ExchangeError::Statement)?;
+            .map_err(|_| ExchangeError::InvalidMessage)?;
+        let statement = S::decode(&*signed.statement).map_err(|_| ExchangeError::InvalidMessage)?;
         let own = view.cluster_id().ok_or(ExchangeError::NoIdentity)?;
-        let between = statement.between().ok_or(ExchangeError::Statement)?;
+        let between = statement.addressing().ok_or(ExchangeError::InvalidMessage)?;
         if between.from != signed.from || between.to != own.bytes() {
-            return Err(ExchangeError::Statement);
+            return Err(ExchangeError::InvalidMessage);
         }
         Ok((Arc::clone(peer), statement))
     }

@@ -26,7 +26,7 @@ const ACCOUNT: &str = "000000000000";
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Two connected Regions, `here` and `there`.
-pub(super) struct World {
+pub(super) struct TwoRegions {
     pub(super) here: Arc<RegionServer>,
     pub(super) there: Arc<RegionServer>,
     /// The exchange of each Region.
@@ -38,10 +38,10 @@ pub(super) struct World {
 
 /// All signed messages that were sent, in order.
 #[derive(Default)]
-pub(super) struct Transcript(Mutex<Vec<(Kind, Signed)>>);
+pub(super) struct Transcript(Mutex<Vec<(MessageKind, Signed)>>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum MessageKind {
     Greeting,
     Welcome,
     Delivery,
@@ -51,11 +51,11 @@ pub(super) enum Kind {
 }
 
 impl Transcript {
-    pub(super) fn all(&self) -> Vec<(Kind, Signed)> {
+    pub(super) fn all(&self) -> Vec<(MessageKind, Signed)> {
         self.0.lock().unwrap().clone()
     }
 
-    fn note(&self, kind: Kind, signed: &Signed) {
+    fn record(&self, kind: MessageKind, signed: &Signed) {
         self.0.lock().unwrap().push((kind, signed.clone()));
     }
 }
@@ -63,34 +63,34 @@ impl Transcript {
 /// A transport that forwards and records every signed message.
 pub(super) struct Recorder {
     pub(super) inner: LocalRegionTransport,
-    pub(super) heard: Arc<Transcript>,
+    pub(super) transcript: Arc<Transcript>,
 }
 
 #[async_trait::async_trait]
 impl RegionTransport for Recorder {
     async fn greet(&self, peer: &RegionPeer, greeting: Signed) -> Result<Signed, ExchangeError> {
-        self.heard.note(Kind::Greeting, &greeting);
+        self.transcript.record(MessageKind::Greeting, &greeting);
         let welcome = self.inner.greet(peer, greeting).await?;
-        self.heard.note(Kind::Welcome, &welcome);
+        self.transcript.record(MessageKind::Welcome, &welcome);
         Ok(welcome)
     }
 
     async fn deliver(&self, peer: &RegionPeer, delivery: Signed) -> Result<Signed, ExchangeError> {
-        self.heard.note(Kind::Delivery, &delivery);
+        self.transcript.record(MessageKind::Delivery, &delivery);
         let receipt = self.inner.deliver(peer, delivery).await?;
-        self.heard.note(Kind::Receipt, &receipt);
+        self.transcript.record(MessageKind::Receipt, &receipt);
         Ok(receipt)
     }
 
     async fn ask(&self, peer: &RegionPeer, question: Signed) -> Result<Signed, ExchangeError> {
-        self.heard.note(Kind::Question, &question);
+        self.transcript.record(MessageKind::Question, &question);
         let answer = self.inner.ask(peer, question).await?;
-        self.heard.note(Kind::Answer, &answer);
+        self.transcript.record(MessageKind::Answer, &answer);
         Ok(answer)
     }
 }
 
-pub(super) fn trail() -> Arc<AuditTrail> {
+pub(super) fn null_audit_trail() -> Arc<AuditTrail> {
     Arc::new(AuditTrail::file("/dev/null".as_ref()).unwrap())
 }
 
@@ -108,14 +108,15 @@ pub(super) async fn region(name: &str) -> Arc<RegionServer> {
     region
 }
 
-impl World {
+impl TwoRegions {
     /// Creates two Regions. `transport` wraps the local transport of each. The Regions send nothing
     /// until the test starts their exchanges.
     pub(super) async fn new(
         transport: impl Fn(LocalRegionTransport) -> Arc<dyn RegionTransport>,
     ) -> Self {
         let (here, there) = (region(HERE).await, region(THERE).await);
-        let exchanges = [&here, &there].map(|region| Exchange::new(Arc::clone(region), trail()));
+        let exchanges =
+            [&here, &there].map(|region| Exchange::new(Arc::clone(region), null_audit_trail()));
         for exchange in &exchanges {
             // Set this transport first, because `connect` does not replace an existing one.
             exchange.set_transport(transport(LocalRegionTransport::new(&exchanges)));

@@ -12,7 +12,7 @@ use keystead_crypto::random;
 use keystead_crypto::region::Receiver;
 use keystead_crypto::seal::{self, SealedRoot};
 use keystead_raft::peer::join::{
-    self, Admission, Applicant, AskError, Greeting, JoinHost, Secret, root_message_binding,
+    self, Admission, Applicant, Greeting, JoinHost, JoinRequestError, Secret, root_message_binding,
 };
 use keystead_raft::peer::{PeerListener, addresses};
 use keystead_raft::{Format, RocksStore};
@@ -28,11 +28,11 @@ use crate::seals::AutomaticSeals;
 use crate::ticket::Ticket;
 
 /// How often the seed nodes are polled.
-const INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why a node could not join.
 #[derive(Debug, thiserror::Error)]
-pub enum AssembleError {
+pub enum DiscoveryError {
     #[error("no seed accepted this node: {0}")]
     NoSeed(String),
     #[error("the join token belongs to another cluster")]
@@ -41,7 +41,7 @@ pub enum AssembleError {
     OtherRegion { found: Region, wanted: Region },
     /// A request to a member failed.
     #[error(transparent)]
-    Ask(#[from] AskError),
+    Ask(#[from] JoinRequestError),
     /// The directory could not be formatted.
     #[error(transparent)]
     Boot(#[from] RegionError),
@@ -54,7 +54,7 @@ pub enum AssembleError {
 }
 
 /// The settings with which a node with an empty data directory finds or creates its cluster.
-pub struct Assembly<'a> {
+pub struct ClusterDiscovery<'a> {
     pub region: &'a Region,
     pub data_dir: &'a Path,
     pub seals: &'a AutomaticSeals,
@@ -76,7 +76,7 @@ enum SearchResult {
     Pending(String),
 }
 
-impl Assembly<'_> {
+impl ClusterDiscovery<'_> {
     /// Waits until this node has joined a cluster (`true`) or must create one (`false`). Meanwhile,
     /// the node answers discovery requests from other new nodes.
     ///
@@ -85,13 +85,13 @@ impl Assembly<'_> {
     pub fn wait(
         &self,
         listener: PeerListener,
-    ) -> BoxFuture<'_, (PeerListener, Result<bool, AssembleError>)> {
+    ) -> BoxFuture<'_, (PeerListener, Result<bool, DiscoveryError>)> {
         Box::pin(async move {
             let life = match random::bytes() {
                 Ok(bytes) => u64::from_be_bytes(bytes),
                 Err(error) => return (listener, Err(RegionError::from(error).into())),
             };
-            let host = Arc::new(NewHost { name: self.name.to_owned(), life });
+            let host = Arc::new(NonMemberHost { name: self.name.to_owned(), life });
             let mut outcome = Ok(false);
             let search = async { outcome = self.search(life).await };
             let listener = listener.greet(self.ticket.secret.clone(), host, search).await;
@@ -99,25 +99,25 @@ impl Assembly<'_> {
         })
     }
 
-    async fn search(&self, life: u64) -> Result<bool, AssembleError> {
+    async fn search(&self, life: u64) -> Result<bool, DiscoveryError> {
         let mut last_logged = String::new();
         loop {
             let why = match self.query_seeds(life).await {
                 Ok(SearchResult::Joined) => return Ok(true),
                 Ok(SearchResult::Bootstrap) => return Ok(false),
                 Ok(SearchResult::Pending(why)) => why,
-                Err(error @ AssembleError::Ask(_)) => error.to_string(),
+                Err(error @ DiscoveryError::Ask(_)) => error.to_string(),
                 Err(error) => return Err(error),
             };
             if last_logged != why {
                 tracing::info!(%why, "waiting for a cluster to join");
                 last_logged = why;
             }
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn query_seeds(&self, life: u64) -> Result<SearchResult, AssembleError> {
+    async fn query_seeds(&self, life: u64) -> Result<SearchResult, DiscoveryError> {
         let mut new = BTreeMap::from([(self.name.to_owned(), life)]);
         let (mut refused, mut duplicate_name) = (None, None);
         for seed in &addresses(self.seeds).await {
@@ -127,7 +127,7 @@ impl Assembly<'_> {
                     match join_through(region, data_dir, seals, seed, ticket).await {
                         Ok(()) => return Ok(SearchResult::Joined),
                         // This member may be cut off from its cluster, so try the other seeds.
-                        Err(AssembleError::Ask(error)) => refused = Some(error),
+                        Err(DiscoveryError::Ask(error)) => refused = Some(error),
                         Err(error) => return Err(error),
                     }
                 }
@@ -137,7 +137,7 @@ impl Assembly<'_> {
                     }
                     new.insert(name, life);
                 }
-                Err(error @ AskError::Unproven) => refused = Some(error),
+                Err(error @ JoinRequestError::SecretMismatch) => refused = Some(error),
                 Err(error) => tracing::debug!(%error, %seed, "a seed gave no answer"),
             }
         }
@@ -165,13 +165,15 @@ pub fn find_member_seed<'a>(
 ) -> BoxFuture<'a, Option<String>> {
     Box::pin(async move {
         // Without a ticket, send a dummy secret. A member reveals itself by rejecting it.
-        let other = Secret::of_token(Vec::new(), &[0; 32]);
+        let other = Secret::from_token(Vec::new(), &[0; 32]);
         let secret = ticket.map_or(&other, |ticket| &ticket.secret);
         let seeds = addresses(seeds).await;
         let asked = seeds.iter().map(|seed| async move {
             let answer = join::greet(seed, secret).await;
-            let member =
-                matches!(answer, Ok(Greeting { member: true, .. }) | Err(AskError::Unproven));
+            let member = matches!(
+                answer,
+                Ok(Greeting { member: true, .. }) | Err(JoinRequestError::SecretMismatch)
+            );
             member.then(|| seed.clone())
         });
         join_all(asked).await.into_iter().flatten().next()
@@ -181,14 +183,14 @@ pub fn find_member_seed<'a>(
 /// Joins the cluster through one of `seeds`, and formats the empty data directory as a member's.
 ///
 /// # Errors
-/// See [`AssembleError`]. Either everything was written, or nothing.
+/// See [`DiscoveryError`]. Either everything was written, or nothing.
 pub fn join<'a>(
     region: &'a Region,
     data_dir: &'a Path,
     seals: &'a AutomaticSeals,
     seeds: &'a [String],
     ticket: &'a Ticket,
-) -> BoxFuture<'a, Result<(), AssembleError>> {
+) -> BoxFuture<'a, Result<(), DiscoveryError>> {
     Box::pin(async move {
         // Collect every error: if one seed consumes the token and then fails, later seeds only
         // report that the token is used.
@@ -197,7 +199,7 @@ pub fn join<'a>(
             let why = match join::greet(seed, &ticket.secret).await {
                 Ok(Greeting { member: true, .. }) => {
                     match join_through(region, data_dir, seals, seed, ticket).await {
-                        Err(AssembleError::Ask(error)) => error.to_string(),
+                        Err(DiscoveryError::Ask(error)) => error.to_string(),
                         joined => return joined,
                     }
                 }
@@ -209,7 +211,7 @@ pub fn join<'a>(
         if refusals.is_empty() {
             refusals.push("none was named".to_owned());
         }
-        Err(AssembleError::NoSeed(refusals.join("; ")))
+        Err(DiscoveryError::NoSeed(refusals.join("; ")))
     })
 }
 
@@ -219,12 +221,12 @@ async fn join_through(
     seals: &AutomaticSeals,
     seed: &str,
     ticket: &Ticket,
-) -> Result<(), AssembleError> {
+) -> Result<(), DiscoveryError> {
     let node = NodeId(u64::from_be_bytes(random::bytes().map_err(RegionError::from)?));
     let credentials = Credentials::generate(node)?;
     let public_key = credentials.public_key().to_vec();
     let Ticket { secret, .. } = ticket;
-    if !secret.is_of_token() {
+    if !secret.is_token() {
         let applicant = Applicant { node, public_key, letter_keys: Vec::new() };
         let admission = join::ask(seed, secret, applicant).await?;
         return format_as_member(region, data_dir, seals, &credentials, admission);
@@ -234,14 +236,14 @@ async fn join_through(
     let applicant = Applicant { node, public_key, letter_keys };
     let mut admission = join::ask(seed, secret, applicant).await?;
     if !token::matches_authority(ticket, &admission.authority) {
-        return Err(AssembleError::OtherCluster);
+        return Err(DiscoveryError::OtherCluster);
     }
     let cluster = admission.realm.cluster;
     let root = receiver.open(&root_message_binding(cluster, node), &admission.letter);
     let root = root.and_then(|root| RootKey::decode(&root));
-    let root = root.map_err(|_| AskError::NoAnswer("its letter cannot be read".into()))?;
+    let root = root.map_err(|_| JoinRequestError::NoAnswer("its letter cannot be read".into()))?;
     // The node may share no seal with the other members, so add its own seals to the cluster.
-    let own = seals.open_or_make(&admission.roots, true).collect::<Result<Vec<_>, _>>();
+    let own = seals.open_or_create(&admission.roots, true).collect::<Result<Vec<_>, _>>();
     for seal in own.map_err(RegionError::from)? {
         if admission.roots.iter().any(|known| seal.matches(known)) {
             continue;
@@ -260,11 +262,11 @@ fn format_as_member(
     seals: &AutomaticSeals,
     credentials: &Credentials,
     admission: Admission,
-) -> Result<(), AssembleError> {
+) -> Result<(), DiscoveryError> {
     let node = credentials.node();
     if admission.region != *region {
         let (found, wanted) = (admission.region, region.clone());
-        return Err(AssembleError::OtherRegion { found, wanted });
+        return Err(DiscoveryError::OtherRegion { found, wanted });
     }
     let format = Format {
         cluster_id: admission.realm.cluster,
@@ -302,25 +304,25 @@ pub struct IssuedAdmission {
 /// Formats an empty data directory as a new member's, using an admission issued in advance.
 ///
 /// # Errors
-/// See [`AssembleError`].
-pub fn admit_self(
+/// See [`DiscoveryError`].
+pub fn join_with_admission(
     region: &Region,
     data_dir: &Path,
     seals: &AutomaticSeals,
     issued: IssuedAdmission,
-) -> Result<(), AssembleError> {
+) -> Result<(), DiscoveryError> {
     let credentials = Credentials::load(issued.node, &issued.key)?;
     format_as_member(region, data_dir, seals, &credentials, issued.admission)
 }
 
 /// Answers join protocol requests on a node that is not a member yet.
-struct NewHost {
+struct NonMemberHost {
     name: String,
     life: u64,
 }
 
 #[tonic::async_trait]
-impl JoinHost for NewHost {
+impl JoinHost for NonMemberHost {
     fn greet(&self) -> Greeting {
         Greeting { name: self.name.clone(), member: false, life: self.life }
     }

@@ -2,32 +2,36 @@
 
 use serde_json::Value;
 
-use super::{Answer, Case, GivenGrant, Who};
+use super::{Answer, Case, TestCaller, TestGrant};
 
 const OWNER: &str = "111122223333";
 const KEY: &str = "arn:aws:kms:us-east-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
 
 /// Leaks a string, because cases hold static strings. The leak is harmless in a test.
-fn keep(text: &str) -> &'static str {
+fn leak(text: &str) -> &'static str {
     text.to_owned().leak()
 }
 
 /// Returns a JSON string as a static string.
 pub fn text(value: &Value) -> &'static str {
-    keep(value.as_str().expect("a string"))
+    leak(value.as_str().expect("a string"))
 }
 
 /// Parses `111122223333:user/alice`, `111122223333:role/app/session`, a service, or `anonymous`.
-fn who(name: &str) -> Who {
+fn parse_caller(name: &str) -> TestCaller {
     let Some((account, resource)) = name.split_once(':') else {
-        return if name == "anonymous" { Who::Nobody } else { Who::Service(keep(name)) };
+        return if name == "anonymous" {
+            TestCaller::Anonymous
+        } else {
+            TestCaller::Service(leak(name))
+        };
     };
-    let account = keep(account);
+    let account = leak(account);
     match resource.split('/').collect::<Vec<_>>().as_slice() {
-        ["root"] => Who::Root(account),
-        ["user", name] => Who::User(account, keep(name)),
-        ["role", name] => Who::Role(account, keep(name)),
-        ["role", name, session] => Who::Session(account, keep(name), keep(session)),
+        ["root"] => TestCaller::Root(account),
+        ["user", name] => TestCaller::User(account, leak(name)),
+        ["role", name] => TestCaller::Role(account, leak(name)),
+        ["role", name, session] => TestCaller::Session(account, leak(name), leak(session)),
         _ => panic!("{name}"),
     }
 }
@@ -46,8 +50,8 @@ fn pairs(value: &Value) -> Option<Vec<(&'static str, &'static str)>> {
     Some(pairs.iter().map(|pair| (text(&pair[0]), text(&pair[1]))).collect())
 }
 
-fn grant(value: &Value) -> GivenGrant {
-    GivenGrant {
+fn grant(value: &Value) -> TestGrant {
+    TestGrant {
         grantee: text(&value["grantee"]).to_owned(),
         operations: list(&value["operations"]).iter().map(text).collect(),
         equals: pairs(&value["equals"]),
@@ -62,7 +66,7 @@ pub fn case(file: &Value, decision: &Value) -> Case {
     let values = |value| list(value).iter().map(|value| text(value).to_owned()).collect();
     Case {
         trust: false,
-        who: who(text(&decision["who"])),
+        who: parse_caller(text(&decision["who"])),
         unique_id: decision.get("unique_id").map(text),
         action: text(&decision["action"]),
         resource: decision.get("resource").map_or(KEY, text),

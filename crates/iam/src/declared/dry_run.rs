@@ -16,13 +16,13 @@ pub(super) fn order_steps(
     view: &View,
     mut steps: Vec<Step>,
 ) -> Result<(Vec<Step>, View), String> {
-    let mut trial = Trial { region, index: view.applied(), view: view.clone() };
+    let mut dry_run = DryRun { region, index: view.applied(), view: view.clone() };
     let mut taken = Vec::with_capacity(steps.len());
     while !steps.is_empty() {
         let (mut left, mut problem) = (Vec::new(), None);
         let before = steps.len();
         for step in steps {
-            match trial.take(&step) {
+            match dry_run.try_step(&step) {
                 Ok(()) => taken.push(step),
                 Err(why) => {
                     problem.get_or_insert_with(|| format!("{step}: {why}"));
@@ -35,29 +35,31 @@ pub(super) fn order_steps(
         }
         steps = left;
     }
-    Ok((taken, trial.view))
+    Ok((taken, dry_run.view))
 }
 
-struct Trial<'a> {
+struct DryRun<'a> {
     region: &'a RegionServer,
     view: View,
     index: u64,
 }
 
-impl Trial<'_> {
+impl DryRun<'_> {
     /// Applies a step, or returns why it was rejected.
-    fn take(&mut self, step: &Step) -> Result<(), String> {
+    fn try_step(&mut self, step: &Step) -> Result<(), String> {
         let operation = self.operation(step)?;
         self.index += 1;
         let mut request_id = [0; 32];
         request_id[..8].copy_from_slice(&self.index.to_be_bytes());
-        let command = operation.by_operator(String::new(), request_id, u64::MAX);
+        let command = operation.into_operator_command(String::new(), request_id, u64::MAX);
         if command.version > self.view.cluster_version() {
             return Err("not all members of the cluster understand it yet".into());
         }
         let applied = apply(&mut self.view, self.index, &command);
         match applied.map_err(|error| error.to_string())?.outcome.result {
-            Some(outcome::Result::Rejected(rejected)) => Err(refused(step, rejected.reason())),
+            Some(outcome::Result::Rejected(rejected)) => {
+                Err(rejection_message(step, rejected.reason()))
+            }
             _ => Ok(()),
         }
     }
@@ -84,9 +86,9 @@ impl Trial<'_> {
 }
 
 /// Returns the message for operators when the state machine rejects a step.
-pub(super) fn refused(step: &Step, reason: proto::Reason) -> String {
+pub(super) fn rejection_message(step: &Step, reason: proto::Reason) -> String {
     match &step.action {
         Action::CreateAccount => reason.to_string(),
-        Action::Request(request) => request.refused(reason).message().to_owned(),
+        Action::Request(request) => request.rejection_error(reason).message().to_owned(),
     }
 }

@@ -27,13 +27,13 @@ pub fn label(view: &View, store_id: &str, key: KeyId) -> String {
     format!("keystead/{store_id}/{key}/{}", view.incarnation().0)
 }
 
-pub struct Link {
+pub struct KeyStoreClient {
     /// The revision of the store at the time this client was created.
     pub(super) revision: u64,
     store_id: String,
     kind: Kind,
     permits: Semaphore,
-    logged: Mutex<Option<Instant>>,
+    last_logged: Mutex<Option<Instant>>,
 }
 
 enum Kind {
@@ -41,7 +41,7 @@ enum Kind {
     Hsm(Box<Pool>),
 }
 
-impl Link {
+impl KeyStoreClient {
     pub(super) fn new(
         backends: &Backends,
         store: &KeyStore,
@@ -64,14 +64,14 @@ impl Link {
             store_id,
             kind,
             permits: Semaphore::new(MAX_IN_FLIGHT),
-            logged: Mutex::default(),
+            last_logged: Mutex::default(),
         })
     }
 
     /// Checks that the store accepts the credential, and is healthy.
-    pub async fn check(&self, cause: RequestMetadata) -> Result<(), Fault> {
+    pub async fn check(&self, request_metadata: RequestMetadata) -> Result<(), Fault> {
         match &self.kind {
-            Kind::Proxy(proxy) => self.call("proxy", proxy.check_health(cause)).await,
+            Kind::Proxy(proxy) => self.call("proxy", proxy.check_health(request_metadata)).await,
             Kind::Hsm(_) => self.log_in().await,
         }
     }
@@ -91,9 +91,13 @@ impl Link {
     }
 
     /// Checks an external key, or creates a key in the HSM.
-    pub async fn prepare_key(&self, key: &str, cause: RequestMetadata) -> Result<(), Fault> {
+    pub async fn prepare_key(
+        &self,
+        key: &str,
+        request_metadata: RequestMetadata,
+    ) -> Result<(), Fault> {
         match &self.kind {
-            Kind::Proxy(proxy) => self.call("proxy", proxy.check_key(key, cause)).await,
+            Kind::Proxy(proxy) => self.call("proxy", proxy.check_key(key, request_metadata)).await,
             Kind::Hsm(_) => self.call_hsm(Request::Generate { key: key.into() }).await.map(drop),
         }
     }
@@ -111,10 +115,10 @@ impl Link {
         key: &str,
         plaintext: Vec<u8>,
         aad: &[u8],
-        cause: RequestMetadata,
+        request_metadata: RequestMetadata,
     ) -> Result<OuterLayer, Fault> {
         if let Kind::Proxy(proxy) = &self.kind {
-            return self.call("proxy", proxy.encrypt(key, plaintext, aad, cause)).await;
+            return self.call("proxy", proxy.encrypt(key, plaintext, aad, request_metadata)).await;
         }
         let length = plaintext.len();
         let encrypted =
@@ -132,10 +136,10 @@ impl Link {
         key: &str,
         outer: OuterLayer,
         aad: &[u8],
-        cause: RequestMetadata,
+        request_metadata: RequestMetadata,
     ) -> Result<Vec<u8>, Fault> {
         if let Kind::Proxy(proxy) = &self.kind {
-            return self.call("proxy", proxy.decrypt(key, outer, aad, cause)).await;
+            return self.call("proxy", proxy.decrypt(key, outer, aad, request_metadata)).await;
         }
         let encrypted = [&outer.iv[..], &outer.ciphertext, &outer.tag].concat();
         self.call_hsm(Request::Decrypt { key: key.into(), encrypted, aad: aad.into() }).await
@@ -168,9 +172,9 @@ impl Link {
         let result = call.await;
         metrics::key_store_call(kind, result.is_ok());
         result.inspect_err(|fault| {
-            let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
-            if logged.is_none_or(|at| at.elapsed() >= LOG_EVERY) {
-                *logged = Some(Instant::now());
+            let mut last_logged = self.last_logged.lock().unwrap_or_else(PoisonError::into_inner);
+            if last_logged.is_none_or(|at| at.elapsed() >= LOG_EVERY) {
+                *last_logged = Some(Instant::now());
                 fault.log(&self.store_id);
             }
         })

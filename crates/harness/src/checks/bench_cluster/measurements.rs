@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::load::{LoadRun, Percentiles};
-use super::{Options, Side, WriteRoute};
+use super::{Options, System, WriteRoute};
 use crate::checks::Outcome;
 use crate::checks::bench::median;
 
@@ -14,9 +14,9 @@ pub(super) struct Measurements {
     /// `fdatasync` latencies, in milliseconds.
     syncs: Vec<f64>,
     /// The read barrier latency of the leader and of a follower when idle, in milliseconds.
-    barrier: Option<(f64, f64)>,
+    read_barrier_ms: Option<(f64, f64)>,
     /// Mutations per second.
-    rates: BTreeMap<(Side, WriteRoute), Vec<f64>>,
+    rates: BTreeMap<(System, WriteRoute), Vec<f64>>,
     /// Encrypt latencies without writers (`false`) and with writers (`true`).
     latencies: BTreeMap<bool, Vec<Latency>>,
 }
@@ -36,12 +36,12 @@ impl Measurements {
     }
 
     /// Records the read barrier latencies.
-    pub(super) fn barrier(&mut self, leader: f64, follower: f64) {
-        self.barrier = Some((leader, follower));
+    pub(super) fn record_read_barrier(&mut self, leader: f64, follower: f64) {
+        self.read_barrier_ms = Some((leader, follower));
     }
 
     /// Records a rate in mutations per second.
-    pub(super) fn rate(&mut self, side: Side, route: WriteRoute, rate: f64) {
+    pub(super) fn rate(&mut self, side: System, route: WriteRoute, rate: f64) {
         self.rates.entry((side, route)).or_default().push(rate);
     }
 
@@ -51,17 +51,17 @@ impl Measurements {
     }
 
     /// Formats the medians over all rounds, and the medians of the per-round ratios.
-    pub(super) fn figures(&self, options: &Options, etcd: Option<&str>) -> String {
+    pub(super) fn summary(&self, options: &Options, etcd: Option<&str>) -> String {
         let Options { writers, connections, rounds, seconds, .. } = options;
         let mut parts = vec![format!(
             "mutations per second with {writers} writers, medians of {rounds} rounds of {seconds} \
              s, etcd {}",
             etcd.unwrap_or("not measured")
         )];
-        parts.extend(WriteRoute::ALL.map(|route| self.route(route)));
+        parts.extend(WriteRoute::ALL.map(|route| self.format_route(route)));
         let sync = median(self.syncs.iter().copied());
         parts.push(format!("fdatasync of 4 KiB p50 {sync:.2} ms"));
-        if let Some((leader, follower)) = self.barrier {
+        if let Some((leader, follower)) = self.read_barrier_ms {
             parts.push(format!(
                 "barrier at p50, idle: leader {leader:.3} ms, follower {follower:.3} ms, which is \
                  {:.2} round trips",
@@ -78,7 +78,7 @@ impl Measurements {
     }
 
     /// Adds a violation for each ratio that is below its minimum.
-    pub(super) fn judge(&self, options: &Options, outcome: &mut Outcome) {
+    pub(super) fn report_violations(&self, options: &Options, outcome: &mut Outcome) {
         for (route, least) in
             [(WriteRoute::Leader, options.least_leader), (WriteRoute::All, options.least_all)]
         {
@@ -93,9 +93,9 @@ impl Measurements {
         }
     }
 
-    fn route(&self, route: WriteRoute) -> String {
+    fn format_route(&self, route: WriteRoute) -> String {
         let mut parts = Vec::new();
-        for side in [Side::Keystead, Side::Etcd] {
+        for side in [System::Keystead, System::Etcd] {
             if let Some(rates) = self.rates.get(&(side, route)) {
                 parts.push(format!("{} {:.0}", side.name(), median(rates.iter().copied())));
             }
@@ -110,8 +110,8 @@ impl Measurements {
 
     /// Returns the median ratio of Keystead's rate on route `ours` to etcd's on route `theirs`.
     fn ratio(&self, ours: WriteRoute, theirs: WriteRoute) -> Option<f64> {
-        let ours = self.rates.get(&(Side::Keystead, ours))?;
-        let theirs = self.rates.get(&(Side::Etcd, theirs))?;
+        let ours = self.rates.get(&(System::Keystead, ours))?;
+        let theirs = self.rates.get(&(System::Etcd, theirs))?;
         Some(median(ours.iter().zip(theirs).map(|(ours, theirs)| ours / theirs)))
     }
 }
@@ -169,8 +169,8 @@ mod tests {
         let mut measured = Measurements::default();
         for route in [WriteRoute::Leader, WriteRoute::All] {
             for (ours, theirs) in ours.into_iter().zip(theirs) {
-                measured.rate(Side::Keystead, route, ours);
-                measured.rate(Side::Etcd, route, theirs);
+                measured.rate(System::Keystead, route, ours);
+                measured.rate(System::Etcd, route, theirs);
             }
         }
         measured
@@ -178,16 +178,16 @@ mod tests {
 
     fn violations(measured: &Measurements) -> usize {
         let mut outcome = Outcome::default();
-        measured.judge(&options(), &mut outcome);
+        measured.report_violations(&options(), &mut outcome);
         outcome.violations.len()
     }
 
     #[test]
     fn reported_ratio_is_the_median_of_per_round_ratios() {
         let measured = measured([100.0, 90.0, 20.0], [200.0, 100.0, 10.0]);
-        let figures = measured.figures(&options(), Some("3"));
+        let summary = measured.summary(&options(), Some("3"));
         let text = "through the leader: Keystead 90, etcd 100, ratio 0.90;";
-        assert!(figures.contains(text), "{figures}");
+        assert!(summary.contains(text), "{summary}");
     }
 
     #[test]
@@ -201,10 +201,10 @@ mod tests {
     #[test]
     fn no_ratio_is_reported_if_only_one_system_is_measured() {
         let mut measured = Measurements::default();
-        measured.rate(Side::Etcd, WriteRoute::All, 7.0);
+        measured.rate(System::Etcd, WriteRoute::All, 7.0);
         assert_eq!(violations(&measured), 0);
-        let figures = measured.figures(&options(), None);
-        assert!(figures.contains("through all three: etcd 7;"), "{figures}");
-        assert!(!figures.contains("ratio"), "{figures}");
+        let summary = measured.summary(&options(), None);
+        assert!(summary.contains("through all three: etcd 7;"), "{summary}");
+        assert!(!summary.contains("ratio"), "{summary}");
     }
 }
