@@ -13,7 +13,7 @@ KEY_TABLE = (ROOT / "crates/policy/src/keys.rs").read_text()
 # Name and type. A name that ends in ":" or "/" needs a suffix.
 CONDITION_KEYS = [
     (name, kind or "String")
-    for name, kind in re.findall(r'(?:one|many)\("([^"]+)"(?:, (\w+))?\)', KEY_TABLE)
+    for name, kind in re.findall(r'_valued\(\s*"([^"]+)"(?:,\s*(\w+))?,?\s*\)', KEY_TABLE)
 ] + [("issuer.test:sub", "String"), ("issuer.test/a:aud", "String"), ("kms:Unknown", "String")]
 # The keys that have a value when the state decides whether a key policy locks its author out.
 KEYS_WITH_VALUES = [
