@@ -25,7 +25,11 @@ CLOCKED = {"ParametersValidTo"}
 
 @pytest.fixture(scope="module")
 def own(node):
-    return Account(node)
+    """An account with more keys than the row of ListKeys asks for, whichever test runs first."""
+    account = Account(node)
+    for _ in range(ROWS["ListKeys"].alone["Limit"] + 1):
+        account.key()
+    return account
 
 
 def required_members():
