@@ -11,9 +11,9 @@ use keystead_server::sigv4;
 use keystead_types::UnixMillis;
 use serde_json::Value;
 
-use crate::aws_credentials::Credentials;
-use crate::exchange::{MAX_RESPONSE_BYTES, ServiceError, exchange, form, text};
 use crate::web_identity;
+use crate::aws_credentials::Credentials;
+use crate::exchange::{MAX_RESPONSE_BYTES, ServiceError, send, form, text};
 
 /// An endpoint, a Region and credentials, found in the same way as AWS tools find them.
 pub struct Client {
@@ -46,7 +46,8 @@ impl Client {
     /// Calls a KMS operation on a new connection.
     pub async fn call(&self, operation: &str, input: &Value) -> Result<Value> {
         let request = self.kms_request(operation, serde_json::to_vec(input)?)?;
-        self.parse_response(exchange(&self.endpoint, request).await?)
+        let response = send(&self.endpoint, request).await?;
+        self.parse_response((response.status().as_u16(), response.into_body()))
     }
 
     /// Calls a KMS operation on a pooled connection, without a timeout.

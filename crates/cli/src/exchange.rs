@@ -1,22 +1,19 @@
-//! An HTTP client that behaves like AWS tools.
+//! Sends requests to endpoints and trusts CAs as AWS tools do, and explains failures to users.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
-use http::{Request, Response, Uri};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper_util::rt::TokioIo;
-use keystead_net::pem;
+use http::uri::Scheme;
+use http::{Request, Response, Uri, header};
+use http_body_util::Full;
+use keystead_net::client::{self, RequestError};
+use keystead_net::{pem, roots};
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum size of a response. No operation returns this much.
@@ -42,57 +39,44 @@ impl std::fmt::Display for ServiceError {
 
 impl std::error::Error for ServiceError {}
 
-/// Sends a request and returns the status and the body of the response.
-pub async fn exchange(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<(u16, Bytes)> {
-    let response = response_to(endpoint, request).await?;
-    Ok((response.status().as_u16(), response.into_body()))
+/// Sends a request once to the host of `endpoint`. An endpoint without a scheme uses plain HTTP.
+pub async fn send(endpoint: &Uri, mut request: Request<Full<Bytes>>) -> Result<Response<Bytes>> {
+    let authority = endpoint.authority().context("the endpoint has no host")?;
+    let (scheme, tls) = match is_https(endpoint) {
+        true => (Scheme::HTTPS, tls_config()?),
+        false => (Scheme::HTTP, roots::client_config(RootCertStore::empty())?),
+    };
+    let mut url = request.uri().clone().into_parts();
+    (url.scheme, url.authority) = (Some(scheme), Some(authority.clone()));
+    *request.uri_mut() = url.try_into()?;
+    // hyper would leave out a default port, which a signature may cover.
+    request.headers_mut().insert(header::HOST, authority.as_str().parse()?);
+    let sending = async {
+        let response = client::send_once(tls, request).await?;
+        let response = client::read_body(response, MAX_RESPONSE_BYTES).await;
+        response.map_err(|why| RequestError::Response(format!("the answer cannot be read: {why}")))
+    };
+    let Ok(response) = tokio::time::timeout(TIMEOUT, sending).await else {
+        return Err(anyhow!("no answer from {endpoint} within {TIMEOUT:?}"));
+    };
+    response.map_err(|error| explain(endpoint, error))
 }
 
-/// Sends a request and returns the whole response.
-pub async fn response_to(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<Response<Bytes>> {
-    tokio::time::timeout(TIMEOUT, send_without_timeout(endpoint, request))
-        .await
-        .map_err(|_| anyhow!("no answer from {endpoint} within {TIMEOUT:?}"))?
-}
-
-async fn send_without_timeout(
-    endpoint: &Uri,
-    request: Request<Full<Bytes>>,
-) -> Result<Response<Bytes>> {
-    if is_https(endpoint) {
-        send(connect_tls(endpoint, tls_config()?).await?, request).await
-    } else {
-        send(connect(endpoint).await?, request).await.with_context(|| {
-            format!("call {endpoint}; if the server has a certificate, use https://")
-        })
+/// Adds the endpoint and a hint to the cause of a failure.
+pub fn explain(endpoint: &Uri, error: RequestError) -> anyhow::Error {
+    match error {
+        RequestError::Connect(why) => anyhow!(why).context(format!("connect to {endpoint}")),
+        RequestError::Handshake(why) => anyhow!(why).context(format!(
+            "TLS handshake with {endpoint} (AWS_CA_BUNDLE names the file of a private CA)"
+        )),
+        RequestError::Response(why) if is_https(endpoint) => anyhow!(why),
+        RequestError::Response(why) => anyhow!(why)
+            .context(format!("call {endpoint}; if the server has a certificate, use https://")),
     }
 }
 
 pub fn is_https(endpoint: &Uri) -> bool {
     endpoint.scheme_str() == Some("https")
-}
-
-fn host(endpoint: &Uri) -> Result<&str> {
-    Ok(endpoint.host().context("the endpoint has no host")?.trim_matches(['[', ']']))
-}
-
-async fn connect(endpoint: &Uri) -> Result<TcpStream> {
-    let port = endpoint.port_u16().unwrap_or(if is_https(endpoint) { 443 } else { 80 });
-    let stream = TcpStream::connect((host(endpoint)?, port)).await;
-    let stream = stream.with_context(|| format!("connect to {endpoint}"))?;
-    stream.set_nodelay(true)?;
-    Ok(stream)
-}
-
-pub async fn connect_tls(
-    endpoint: &Uri,
-    tls: rustls::ClientConfig,
-) -> Result<TlsStream<TcpStream>> {
-    let name = ServerName::try_from(host(endpoint)?.to_owned())?;
-    let connected = TlsConnector::from(Arc::new(tls)).connect(name, connect(endpoint).await?).await;
-    connected.with_context(|| {
-        format!("TLS handshake with {endpoint} (AWS_CA_BUNDLE names the file of a private CA)")
-    })
 }
 
 /// Encodes fields as a form body.
@@ -117,42 +101,21 @@ pub fn text<'a>(value: &'a Value, name: &str) -> &'a str {
     value[name].as_str().unwrap_or_default()
 }
 
-async fn send<S>(stream: S, request: Request<Full<Bytes>>) -> Result<Response<Bytes>>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    let connection = tokio::spawn(connection);
-    let (head, body) = sender.send_request(request).await?.into_parts();
-    let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
-    connection.abort();
-    let body = body.map_err(|error| anyhow!("the answer cannot be read: {error}"))?;
-    Ok(Response::from_parts(head, body.to_bytes()))
+/// Returns a TLS configuration that trusts the CAs in `AWS_CA_BUNDLE`, or else the system's.
+pub fn tls_config() -> Result<ClientConfig> {
+    let bundle = std::env::var_os("AWS_CA_BUNDLE").map(|path| read_bundle(Path::new(&path)));
+    Ok(roots::client_config(bundle.transpose()?.unwrap_or_else(roots::from_system))?)
 }
 
-/// Returns a TLS configuration that trusts the CAs in `AWS_CA_BUNDLE`, or else the system's.
-pub fn tls_config() -> Result<rustls::ClientConfig> {
-    let mut roots = rustls::RootCertStore::empty();
-    match std::env::var_os("AWS_CA_BUNDLE") {
-        Some(path) => {
-            let path = Path::new(&path);
-            let failed = || format!("read AWS_CA_BUNDLE {}", path.display());
-            for certificate in CertificateDer::pem_file_iter(path).with_context(failed)? {
-                let certificate = certificate.map_err(|error| anyhow!(pem::describe_error(&error)));
-                roots.add(certificate.with_context(failed)?)?;
-            }
-            ensure!(!roots.is_empty(), "AWS_CA_BUNDLE {} has no certificate", path.display());
-        }
-        None => {
-            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        }
+fn read_bundle(path: &Path) -> Result<RootCertStore> {
+    let failed = || format!("read AWS_CA_BUNDLE {}", path.display());
+    let mut roots = RootCertStore::empty();
+    for certificate in CertificateDer::pem_file_iter(path).with_context(failed)? {
+        let certificate = certificate.map_err(|error| anyhow!(pem::describe_error(&error)));
+        roots.add(certificate.with_context(failed)?)?;
     }
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    Ok(rustls::ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
-        .with_no_client_auth())
+    ensure!(!roots.is_empty(), "AWS_CA_BUNDLE {} has no certificate", path.display());
+    Ok(roots)
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use http_body_util::Full;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use crate::exchange::{ServiceError, form, response_to};
+use crate::exchange::{ServiceError, form, send};
 
 const SESSION_NAME: &str = "keystead";
 
@@ -55,9 +55,7 @@ impl RoleArguments {
     /// Assumes the role with a token. Returns credentials in the format of `credential_process`.
     pub async fn assume(&self, token: &str) -> Result<Value> {
         let endpoint = &self.endpoint;
-        let authority = endpoint.authority().context("the endpoint has no host")?;
         let request = Request::post("/")
-            .header("host", authority.as_str())
             .header("content-type", "application/x-www-form-urlencoded; charset=utf-8")
             .body(Full::new(Bytes::from(self.form(token))))?;
         credentials(endpoint, &call_sts(endpoint, request).await?)
@@ -79,7 +77,7 @@ impl RoleArguments {
 
 /// Sends a request to STS. An error response becomes a [`ServiceError`].
 pub async fn call_sts(endpoint: &Uri, request: Request<Full<Bytes>>) -> Result<Response<Bytes>> {
-    let response = response_to(endpoint, request).await?;
+    let response = send(endpoint, request).await?;
     let status = response.status().as_u16();
     if status == 200 {
         return Ok(response);

@@ -10,3 +10,8 @@ pub fn root_cause(error: &dyn Error) -> Option<String> {
     }
     Some(cause.to_string())
 }
+
+/// Returns the message of the innermost source of `error`, or else its own.
+pub fn describe(error: &dyn Error) -> String {
+    root_cause(error).unwrap_or_else(|| error.to_string())
+}

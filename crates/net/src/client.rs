@@ -1,25 +1,35 @@
-//! An HTTP/1.1 client with a connection pool. It follows no redirects and uses no proxy.
+//! The HTTP/1.1 client for calls to other services. It follows no redirects and uses no proxy.
+//! Callers set the timeouts.
 
 use std::error::Error;
 use std::io;
 use std::time::Duration;
 
-use http::Request;
+use http::{Request, Response, Uri};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use hyper::body::Bytes;
+use hyper::body::{Bytes, Incoming};
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::{self, Client};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
+use tower::{BoxError, ServiceExt};
 
-use crate::cause::root_cause;
+use crate::cause::describe;
 
 /// The idle timeout of pooled connections, shorter than that of load balancers and firewalls.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The reason why a request got no valid response.
+/// The step at which a request on a new connection failed, with the root cause.
+#[derive(Debug)]
+pub enum RequestError {
+    Connect(String),
+    Handshake(String),
+    Response(String),
+}
+
+/// The reason why a request on a pooled connection got no valid response.
 #[derive(Debug, thiserror::Error)]
 pub enum SendError {
     #[error("{0}")]
@@ -36,16 +46,13 @@ pub struct PooledClient(Client<HttpsConnector<HttpConnector>, Full<Bytes>>);
 impl PooledClient {
     /// Creates a client. If `name` is set, certificates must match it instead of the URL's host.
     pub fn new(tls: ClientConfig, name: Option<ServerName<'static>>) -> Self {
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
         let mut connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();
         if let Some(name) = name {
             connector = connector.with_server_name_resolver(FixedServerNameResolver::new(name));
         }
         let mut builder = Client::builder(TokioExecutor::new());
         builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE_TIMEOUT);
-        Self(builder.build(connector.enable_http1().wrap_connector(tcp)))
+        Self(builder.build(connector.enable_http1().wrap_connector(tcp())))
     }
 
     /// Sends an idempotent request, and returns the status and at most `limit` bytes of body. It
@@ -59,12 +66,62 @@ impl PooledClient {
             Err(error) if !error.is_connect() => self.0.request(request).await,
             first => first,
         };
-        let (head, body) = response.map_err(|error| classify(&error))?.into_parts();
-        match Limited::new(body, limit).collect().await {
-            Ok(body) => Ok((head.status.as_u16(), body.to_bytes())),
+        let response = response.map_err(|error| classify(&error))?;
+        match read_body(response, limit).await {
+            Ok(response) => Ok((response.status().as_u16(), response.into_body())),
             Err(error) if error.is::<LengthLimitError>() => Err(SendError::Malformed),
             Err(error) => Err(SendError::Unreachable(error.to_string())),
         }
+    }
+}
+
+/// Sends a request on a new connection, and never repeats it.
+pub async fn send_once(
+    tls: ClientConfig,
+    request: Request<Full<Bytes>>,
+) -> Result<Response<Incoming>, RequestError> {
+    let client =
+        Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector(tls));
+    client.request(request).await.map_err(|error| match error.source() {
+        Some(cause) if error.is_connect() => connect_error(cause),
+        _ => RequestError::Response(describe(&error)),
+    })
+}
+
+/// Reads the body of a response. Fails if it has more than `limit` bytes.
+pub async fn read_body(
+    response: Response<Incoming>,
+    limit: usize,
+) -> Result<Response<Bytes>, BoxError> {
+    let (head, body) = response.into_parts();
+    Ok(Response::from_parts(head, Limited::new(body, limit).collect().await?.to_bytes()))
+}
+
+/// Opens a connection for a caller that uses another protocol than HTTP/1.1.
+pub async fn connect(
+    tls: ClientConfig,
+    url: Uri,
+) -> Result<impl hyper::rt::Read + hyper::rt::Write + Unpin + Send, RequestError> {
+    connector(tls).oneshot(url).await.map_err(|error| connect_error(&*error))
+}
+
+/// Returns a connector for `http` and `https` URLs.
+pub fn connector(tls: ClientConfig) -> HttpsConnector<HttpConnector> {
+    (tcp(), tls).into()
+}
+
+fn tcp() -> HttpConnector {
+    let mut tcp = HttpConnector::new();
+    tcp.enforce_http(false);
+    tcp.set_nodelay(true);
+    tcp
+}
+
+fn connect_error(error: &(dyn Error + 'static)) -> RequestError {
+    // hyper-rustls returns an `io::Error` for the handshake. The TCP connector has its own type.
+    match error.is::<io::Error>() {
+        true => RequestError::Handshake(describe(error)),
+        false => RequestError::Connect(describe(error)),
     }
 }
 
@@ -83,5 +140,5 @@ fn classify(error: &legacy::Error) -> SendError {
             None => cause.source(),
         };
     }
-    SendError::Unreachable(root_cause(error).unwrap_or_else(|| error.to_string()))
+    SendError::Unreachable(describe(error))
 }

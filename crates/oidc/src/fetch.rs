@@ -1,18 +1,13 @@
 //! Fetches small documents from issuers: one GET, no redirects, bounded in size and time.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderValue, Request, StatusCode, Uri, header};
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper_util::rt::TokioIo;
+use http_body_util::Full;
+use keystead_net::client::{self, RequestError};
 use keystead_types::Issuer;
 use rustls::ClientConfig;
-use rustls_pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
 
 use super::json::Json;
 
@@ -28,10 +23,10 @@ const MEDIA_TYPES: &str = "application/json, application/jwk-set+json";
 pub(super) enum FetchError {
     #[error("cannot fetch keys from {0}: must be an https URL, or http on the loopback address")]
     Url(String),
-    #[error("cannot connect")]
-    Connect(#[source] std::io::Error),
-    #[error("the answer cannot be read")]
-    Http(#[source] hyper::Error),
+    #[error("cannot connect: {0}")]
+    Connect(String),
+    #[error("the answer cannot be read: {0}")]
+    Http(String),
     #[error("the answer has status {0}")]
     Status(StatusCode),
     #[error("the answer is too large, or was cut off")]
@@ -67,7 +62,7 @@ pub(super) fn key_url(text: &str) -> Result<Uri, FetchError> {
 /// Reads the URL of an issuer's keys from its discovery document (OIDC Discovery, section 4).
 pub(super) async fn discover(
     issuer: &Issuer,
-    tls: &Arc<ClientConfig>,
+    tls: &ClientConfig,
     token: Option<&str>,
 ) -> Result<Uri, FetchError> {
     let url = issuer.url();
@@ -97,25 +92,12 @@ pub(super) fn is_same_origin(url: &Uri, issuer: &Issuer) -> bool {
 /// Fetches the document at a URL, and sends `token` as a bearer token if there is one.
 pub(super) async fn get(
     url: &Uri,
-    tls: &Arc<ClientConfig>,
-    token: Option<&str>,
-) -> Result<Bytes, FetchError> {
-    let document = tokio::time::timeout(TIMEOUT, exchange(url, tls, token));
-    document.await.map_err(|_| FetchError::Timeout)?
-}
-
-async fn exchange(
-    url: &Uri,
-    tls: &Arc<ClientConfig>,
+    tls: &ClientConfig,
     token: Option<&str>,
 ) -> Result<Bytes, FetchError> {
     let bad = || FetchError::Url(url.to_string());
     let authority = url.authority().ok_or_else(bad)?;
-    let host = authority.host().trim_matches(['[', ']']);
-    let secure = url.scheme_str() == Some("https");
-    let port = authority.port_u16().unwrap_or(if secure { 443 } else { 80 });
-    let path = url.path_and_query().map_or("/", http::uri::PathAndQuery::as_str);
-    let mut request = Request::get(path)
+    let mut request = Request::get(url)
         .header(header::HOST, authority.as_str())
         .header(header::ACCEPT, MEDIA_TYPES)
         .header(header::USER_AGENT, "keystead");
@@ -124,36 +106,19 @@ async fn exchange(
         value.set_sensitive(true);
         request = request.header(header::AUTHORIZATION, value);
     }
-    let request = request.body(Empty::<Bytes>::new()).map_err(|_| bad())?;
-    let stream = TcpStream::connect((host, port)).await.map_err(FetchError::Connect)?;
-    if !secure {
-        return send(stream, request).await;
-    }
-    let name = ServerName::try_from(host.to_owned()).map_err(|_| bad())?;
-    let stream = TlsConnector::from(tls.clone()).connect(name, stream).await;
-    send(stream.map_err(FetchError::Connect)?, request).await
-}
-
-async fn send<S>(stream: S, request: Request<Empty<Bytes>>) -> Result<Bytes, FetchError>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
-    let (mut sender, connection) = handshake.map_err(FetchError::Http)?;
-    let answer = async {
-        let response = sender.send_request(request).await.map_err(FetchError::Http)?;
+    let request = request.body(Full::default()).map_err(|_| bad())?;
+    let fetching = async {
+        let response = client::send_once(tls.clone(), request).await.map_err(|error| match error {
+            RequestError::Connect(why) | RequestError::Handshake(why) => FetchError::Connect(why),
+            RequestError::Response(why) => FetchError::Http(why),
+        })?;
         if response.status() != StatusCode::OK {
             return Err(FetchError::Status(response.status()));
         }
-        let body = Limited::new(response.into_body(), MAX_DOCUMENT_BYTES).collect().await;
-        body.map(|body| body.to_bytes()).map_err(|_| FetchError::Body)
+        let response = client::read_body(response, MAX_DOCUMENT_BYTES).await;
+        Ok(response.map_err(|_| FetchError::Body)?.into_body())
     };
-    tokio::pin!(answer);
-    tokio::select! {
-        answer = &mut answer => answer,
-        // The connection may close as soon as the response has arrived.
-        _ = connection => answer.await,
-    }
+    tokio::time::timeout(TIMEOUT, fetching).await.map_err(|_| FetchError::Timeout)?
 }
 
 #[cfg(test)]

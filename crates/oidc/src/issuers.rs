@@ -393,6 +393,7 @@ impl Issuers {
         fetch_config: &FetchConfig,
         store: &dyn JwksStore,
     ) -> Result<Option<FetchedKeys>, String> {
+        let (tls, failed) = (&fetch_config.tls, |error: fetch::FetchError| error.to_string());
         let (document, stamp) = match &fetch_config.location {
             KeyLocation::File(path) => match self.read(issuer, path).await? {
                 Some((document, stamp)) => (document, Some(stamp)),
@@ -400,20 +401,16 @@ impl Issuers {
             },
             KeyLocation::Url(url) => {
                 let token = fetch_config.token().await?;
-                (
-                    fetch::get(url, &fetch_config.tls, token.as_ref().map(|token| token.as_str()))
-                        .await
-                        .map_err(error_with_source)?,
-                    None,
-                )
+                let token = token.as_ref().map(|token| token.as_str());
+                (fetch::get(url, tls, token).await.map_err(failed)?, None)
             }
             KeyLocation::Discovery => {
                 let token = fetch_config.token().await?;
-                let (tls, token) = (&fetch_config.tls, token.as_ref().map(|token| token.as_str()));
-                let url = fetch::discover(issuer, tls, token).await.map_err(error_with_source)?;
+                let token = token.as_ref().map(|token| token.as_str());
+                let url = fetch::discover(issuer, tls, token).await.map_err(failed)?;
                 // Send the bearer token only to the issuer's origin, not to any other key server.
                 let token = token.filter(|_| fetch::is_same_origin(&url, issuer));
-                (fetch::get(&url, tls, token).await.map_err(error_with_source)?, None)
+                (fetch::get(&url, tls, token).await.map_err(failed)?, None)
             }
         };
         let keys = KeySet::read(&document);
@@ -441,13 +438,5 @@ impl Issuers {
         }
         let document = tokio::fs::read(path).await.map_err(failed)?;
         Ok(Some((document.into(), stamp)))
-    }
-}
-
-/// Formats an error with its source.
-fn error_with_source(error: fetch::FetchError) -> String {
-    match std::error::Error::source(&error) {
-        Some(source) => format!("{error}: {source}"),
-        None => error.to_string(),
     }
 }

@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
-use hyper_rustls::HttpsConnectorBuilder;
-use keystead_net::cause::root_cause;
-use keystead_net::roots;
-use opentelemetry_http::hyper::HyperClient;
+use keystead_net::{roots, client};
+use keystead_net::cause::describe;
 use opentelemetry_http::{HttpClient, HttpError};
+use opentelemetry_http::hyper::HyperClient;
 use tokio::runtime::Handle;
 
 /// The timeout for sending one batch to the collector.
@@ -53,8 +52,7 @@ impl Collector {
         let from_file =
             |path| roots::from_file(path).ok_or(CollectorError::Authorities(path.into()));
         let roots = ca.map(from_file).transpose()?.unwrap_or_else(roots::from_system);
-        let connector = HttpsConnectorBuilder::new().with_tls_config(roots::client_config(roots)?);
-        let connector = connector.https_or_http().enable_http1().build();
+        let connector = client::connector(roots::client_config(roots)?);
         Ok(Self {
             client: Arc::new(HyperClient::new(connector, TIMEOUT, None)),
             headers: headers.map(read_headers).transpose()?.unwrap_or_default(),
@@ -73,7 +71,7 @@ impl HttpClient for Collector {
         let failure = match &response {
             Ok(response) if response.status().is_success() => None,
             Ok(response) => Some(format!("status {}", response.status())),
-            Err(error) => root_cause(&**error).or_else(|| Some(error.to_string())),
+            Err(error) => Some(describe(&**error)),
         };
         match (self.is_failing.swap(failure.is_some(), Ordering::Relaxed), failure) {
             (false, Some(error)) => tracing::warn!(

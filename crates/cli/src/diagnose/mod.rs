@@ -10,16 +10,16 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use clap::Args;
-use http::{Request, Uri, header};
+use http::{Request, Uri};
 use http_body_util::Full;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use crate::config::{Config, Redacted};
-use crate::exchange::exchange;
 use crate::output;
+use crate::config::{Config, Redacted};
+use crate::exchange::send;
 use crate::server::ConfigArguments;
-use program::{TIMEOUT, output_of};
+use program::{within_timeout, output_of};
 
 /// Arguments of `keystead diagnose`.
 #[derive(Args)]
@@ -97,11 +97,8 @@ async fn command_json(command: &str, data_dir: &Path) -> Result<Value> {
 /// Fetches a page from the operations port, and returns its lines without comments.
 async fn fetch_page(address: SocketAddr, path: &str) -> Result<Value> {
     let endpoint: Uri = format!("http://{address}").parse()?;
-    let request = Request::get(path).header(header::HOST, address.to_string());
-    let answer = tokio::time::timeout(TIMEOUT, exchange(&endpoint, request.body(Full::default())?));
-    let (_, body) =
-        answer.await.ok().with_context(|| format!("no answer within {TIMEOUT:?}"))??;
-    let text = String::from_utf8_lossy(&body);
+    let page = within_timeout(send(&endpoint, Request::get(path).body(Full::default())?)).await??;
+    let text = String::from_utf8_lossy(page.body());
     Ok(text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect())
 }
 

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use anyhow::{Result, anyhow};
 use http::Uri;
 use hyper::client::conn::http2;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::TokioExecutor;
 use keystead_api::{Message, Wire};
-use keystead_net::cause::root_cause;
-use keystead_net::tls;
+use keystead_net::{tls, client};
+use keystead_net::cause::describe;
 use keystead_types::Region;
 use rustls::sign::SingleCertAndKey;
 use tokio::task::JoinSet;
@@ -21,7 +21,7 @@ use tonic_prost::ProstCodec;
 use tonic_types::StatusExt;
 
 use crate::client::Client;
-use crate::exchange::{ServiceError, connect_tls, tls_config};
+use crate::exchange::{ServiceError, explain, tls_config};
 
 pub enum Identity {
     /// An access key, found as AWS tools find it. `region` is set if `--key` is an ARN.
@@ -60,11 +60,10 @@ async fn call_grpc<I: Message, O: Message>(
     config.alpn_protocols = vec![b"h2".to_vec()];
     // In TLS 1.3, the rejection of a client certificate arrives only after the handshake.
     let broken = |error: &(dyn std::error::Error + 'static)| {
-        let cause = root_cause(error).unwrap_or_else(|| error.to_string());
-        let chain = chain.display();
+        let (cause, chain) = (describe(error), chain.display());
         anyhow!("the connection broke ({cause}); check that {chain} is valid and from a client_ca")
     };
-    let stream = TokioIo::new(connect_tls(node, config).await?);
+    let stream = client::connect(config, node.clone()).await.map_err(|error| explain(node, error))?;
     let handshake = http2::handshake(TokioExecutor::new(), stream).await;
     let (mut sender, connection) = handshake.map_err(|error| broken(&error))?;
     let mut ends_with_the_call = JoinSet::new();

@@ -12,7 +12,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-use crate::exchange::{exchange, form, text};
+use crate::exchange::{send, form, text};
 use crate::output::escaped;
 
 const DEVICE_CODE_GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:device_code";
@@ -43,9 +43,9 @@ impl Issuer {
     pub async fn discover(url: &str) -> Result<Self> {
         let at = format!("{}/.well-known/openid-configuration", url.trim_end_matches('/'));
         let at = parse_secure_url(&at)?;
-        let request = Request::get(path(&at)).header("host", host(&at)?);
-        let request = request.header("accept", "application/json").body(Full::default())?;
-        let (status, body) = exchange(&at, request).await?;
+        let request = Request::get(&at).header("accept", "application/json");
+        let response = send(&at, request.body(Full::default())?).await?;
+        let (status, body) = (response.status().as_u16(), response.into_body());
         ensure!(
             status == 200,
             "{at} answered with status {status}; check that {url} is the issuer URL"
@@ -139,14 +139,13 @@ async fn post<'a>(
     at: &Uri,
     parameters: impl Iterator<Item = (&'a str, &'a str)>,
 ) -> Result<(u16, Value)> {
-    let request = Request::post(path(at))
-        .header("host", host(at)?)
+    let request = Request::post(at)
         .header("accept", "application/json")
         .header("content-type", "application/x-www-form-urlencoded")
         .body(Full::new(Bytes::from(form(parameters))))?;
-    let (status, body) = exchange(at, request).await?;
+    let response = send(at, request).await?;
     // Some error responses are web pages instead of JSON.
-    Ok((status, serde_json::from_slice(&body).unwrap_or_default()))
+    Ok((response.status().as_u16(), serde_json::from_slice(response.body()).unwrap_or_default()))
 }
 
 /// Parses a URL that is safe for secrets: https, or http on the loopback address.
@@ -155,14 +154,6 @@ fn parse_secure_url(url: &str) -> Result<Uri> {
         Some(url) => Ok(url),
         None => bail!("{:?} must be an https URL, or http on the loopback address", escaped(url)),
     }
-}
-
-fn path(url: &Uri) -> &str {
-    url.path_and_query().map_or("/", http::uri::PathAndQuery::as_str)
-}
-
-fn host(url: &Uri) -> Result<&str> {
-    Ok(url.authority().context("the URL has no host")?.as_str())
 }
 
 fn required<'a>(answer: &'a Value, name: &str) -> Result<&'a str> {
