@@ -5,19 +5,22 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
-use http::uri::Scheme;
 use http::{Request, Response, Uri, header};
+use http::uri::Scheme;
 use http_body_util::Full;
-use keystead_net::client::{self, RequestError};
 use keystead_net::{pem, roots};
+use keystead_net::client::{self, RequestError};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use rustls::{ClientConfig, RootCertStore};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum size of a response. No operation returns this much.
 pub const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
+/// The characters to percent-encode: all but the unreserved ones of RFC 3986.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// An error response from the service.
 #[derive(Debug)]
@@ -81,19 +84,8 @@ pub fn is_https(endpoint: &Uri) -> bool {
 
 /// Encodes fields as a form body.
 pub fn form<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> String {
-    fields
-        .map(|(name, value)| format!("{name}={}", percent_encode(value)))
-        .collect::<Vec<_>>()
-        .join("&")
-}
-
-fn percent_encode(value: &str) -> String {
-    let unreserved = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
-    let text = |byte: u8| match unreserved(byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    value.bytes().map(text).collect()
+    let encode = |(name, value)| format!("{name}={}", utf8_percent_encode(value, RESERVED));
+    fields.map(encode).collect::<Vec<_>>().join("&")
 }
 
 /// Returns a string member of a JSON object, or an empty string.

@@ -8,6 +8,7 @@ use clap::Args;
 use http::{Request, Response, Uri};
 use http_body_util::Full;
 use serde_json::{Value, json};
+use xmlparser::{ElementEnd, Reference, Stream, Token, Tokenizer};
 use zeroize::Zeroizing;
 
 use crate::exchange::{ServiceError, form, send};
@@ -108,14 +109,32 @@ pub fn credentials(endpoint: &Uri, response: &Response<Bytes>) -> Result<Value> 
     }))
 }
 
-/// Returns the text of the first element named `name`. These STS elements have no attributes.
+/// Returns the text of the first element named `name`.
 fn element(xml: &str, name: &str) -> Option<String> {
-    let (_, rest) = xml.split_once(&format!("<{name}>"))?;
-    let (text, _) = rest.split_once(&format!("</{name}>"))?;
-    let entities =
-        [("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\""), ("&apos;", "'"), ("&amp;", "&")];
-    let plain = entities.iter().fold(text.to_owned(), |text, (from, to)| text.replace(from, to));
-    Some(plain)
+    let mut tokens = Tokenizer::from(xml).map_while(Result::ok);
+    tokens.find(|token| matches!(token, Token::ElementStart { local, .. } if *local == name))?;
+    let mut content = String::new();
+    loop {
+        match tokens.next()? {
+            Token::Text { text } => content.extend(unescape(text.as_str())),
+            Token::ElementEnd { end: ElementEnd::Close(..), .. } => return Some(content),
+            Token::ElementEnd { end: ElementEnd::Empty, .. } => return None,
+            _ => {}
+        }
+    }
+}
+
+/// Replaces references such as `&lt;` by their characters.
+fn unescape(mut text: &str) -> impl Iterator<Item = char> {
+    std::iter::from_fn(move || {
+        let mut stream = Stream::from(text);
+        let (character, length) = match stream.try_consume_reference() {
+            Some(Reference::Char(character)) => (character, stream.pos()),
+            _ => text.chars().next().map(|character| (character, character.len_utf8()))?,
+        };
+        text = &text[length..];
+        Some(character)
+    })
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use bytes::Bytes;
 use http::HeaderValue;
+use keystead_api::query::encode_document;
 
 use crate::client::{AccessKey, Client, Reply, Target};
 use crate::kms::{ApiResponse, INVOCATION_ID, ServiceError};
@@ -90,17 +91,7 @@ fn result(reply: &Reply) -> Result<String, ServiceError> {
 fn form(service: Service, action: &str, parameters: &[(&str, &str)]) -> Bytes {
     let mut form = format!("Action={action}&Version={}", service.version());
     for (name, value) in parameters {
-        let _ = write!(form, "&{name}=");
-        for byte in value.bytes() {
-            match byte {
-                b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => {
-                    form.push(byte.into());
-                }
-                _ => {
-                    let _ = write!(form, "%{byte:02X}");
-                }
-            }
-        }
+        let _ = write!(form, "&{name}={}", encode_document(value));
     }
     form.into()
 }

@@ -2,7 +2,8 @@
 
 use keystead_types::UnixMillis;
 use time::format_description::well_known::Rfc2822;
-use time::{Date, Month, OffsetDateTime, PrimitiveDateTime, Time};
+use time::macros::format_description;
+use time::{OffsetDateTime, PrimitiveDateTime};
 
 /// The date of a request, and the header that it came from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,20 +58,9 @@ pub(super) fn format_basic(seconds: i64) -> String {
 }
 
 fn parse_basic(text: &str) -> Option<OffsetDateTime> {
-    let bytes = text.as_bytes();
-    if bytes.len() != 16 || bytes[8] != b'T' || bytes[15] != b'Z' {
-        return None;
-    }
-    let number = |from: usize, to: usize| {
-        bytes[from..to].iter().try_fold(0u16, |sum, byte| {
-            byte.is_ascii_digit().then(|| sum * 10 + u16::from(byte - b'0'))
-        })
-    };
-    let small = |from: usize| number(from, from + 2).and_then(|value| u8::try_from(value).ok());
-    let month = Month::try_from(small(4)?).ok()?;
-    let date = Date::from_calendar_date(i32::from(number(0, 4)?), month, small(6)?).ok()?;
-    let time = Time::from_hms(small(9)?, small(11)?, small(13)?).ok()?;
-    Some(PrimitiveDateTime::new(date, time).assume_utc())
+    let format = format_description!("[year][month][day]T[hour][minute][second]Z");
+    // The length excludes a sign before the year, which the format would accept.
+    Some(PrimitiveDateTime::parse(text, format).ok().filter(|_| text.len() == 16)?.assume_utc())
 }
 
 #[cfg(test)]
