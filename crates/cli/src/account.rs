@@ -2,7 +2,8 @@
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
-use keystead_server::admin::{AdminClient, proto};
+use keystead_admin_api::proto;
+use keystead_admin_api::client::AdminClient;
 use keystead_types::{AccountId, UnixMillis};
 use serde_json::{Value, json};
 

@@ -6,19 +6,18 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
-use keystead_server::accounts::{self, NewAccount};
-use keystead_server::admin::proto::{
-    ApplyDeclaredRequest, PlanDeclaredRequest, PlanDeclaredResponse, PlannedStep, StepKind,
-};
-use keystead_server::admin::{AdminClient, AdminClientError};
-use keystead_server::boot::{DataLocation, Setup};
-use keystead_server::declared::{self, DeclaredState};
-use keystead_server::process::Seal;
-use keystead_server::{AuditTrail, RegionServer};
+use keystead_admin_api::client::{AdminClient, AdminClientError};
+use keystead_admin_api::proto::{ApplyDeclaredRequest, PlanDeclaredRequest, PlanDeclaredResponse, PlannedStep, StepKind, DeclaredState};
+use keystead_crypto::seal::Seal;
+use keystead_iam::declared;
+use keystead_lifecycle::boot::{DataLocation, Setup};
+use keystead_region::accounts::{self, NewAccount};
+use keystead_region::audit::AuditTrail;
+use keystead_region::region::RegionServer;
 use keystead_types::{AccountId, Region};
 
-use crate::account::show_access_key;
 use crate::declared as file;
+use crate::account::show_access_key;
 use crate::output::{line, text};
 use crate::secret::eprint_line;
 use crate::status::NodeArguments;

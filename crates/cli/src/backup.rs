@@ -8,25 +8,24 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand};
-use keystead_server::admin::{AdminClient, DataDirectoryLock, ResponseStream, proto};
-use keystead_server::backup::Backup;
-use keystead_server::boot::{self, DataLocation};
+use keystead_admin_api::proto;
+use keystead_admin_api::client::{AdminClient, ResponseStream};
+use keystead_crypto::seal::{Seal, SealedRoot};
+use keystead_lifecycle::backup::Backup;
+use keystead_lifecycle::boot::{self, DataLocation};
+use keystead_lifecycle::recovery::{Recovered, RecoverySource};
 use keystead_server::corrected_statements;
-use keystead_server::process::Seal;
-use keystead_server::process::seal::SealedRoot;
-use keystead_server::recovery::{Recovered, RecoverySource};
+use keystead_server::admin::DataDirectoryLock;
 use keystead_types::{UnixMillis, lower_hex};
 use serde_json::json;
 
+use crate::{logging, serve};
 use crate::config::Config;
-use crate::explain::{
-    CORRECTED_COLUMNS, CORRECTED_HEADING, corrected_statement_row, print_section,
-};
+use crate::explain::{CORRECTED_COLUMNS, CORRECTED_HEADING, corrected_statement_row, print_section};
 use crate::output::{self, Output, line};
 use crate::region::RegionArguments;
 use crate::secret::{SecretArguments, confirmed, eprint_line};
 use crate::server::{ConfigArguments, ensure_join_secret, member};
-use crate::{logging, serve};
 
 /// The timeout of a test restore. The node makes no other backup while one runs.
 const REHEARSAL_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -232,7 +231,7 @@ async fn rehearse(arguments: &ConfigArguments, path: &Path) -> Result<()> {
         std::process::exit(1);
     });
     let samples = path.with_extension("samples");
-    let used = keystead_server::rehearse(path, &samples, &scratch, &config.seals).await;
+    let used = keystead_lifecycle::rehearsal::rehearse(path, &samples, &scratch, &config.seals).await;
     fs::remove_dir_all(&scratch).with_context(|| format!("remove {}", scratch.display()))?;
     match used? {
         0 => line(&format!("{} can be restored.", path.display())),
@@ -295,7 +294,7 @@ fn compare(opening: &OpeningArguments, paths: [&Path; 2], shown: Output) -> Resu
         found.map(|(_, view, _)| view)
     };
     let (first, second) = (read(first, paths[0])?, read(second, paths[1])?);
-    let row = |found: keystead_server::Difference| {
+    let row = |found: keystead_state::Difference| {
         let difference = match (found.in_first, found.in_second) {
             (true, true) => "differs",
             (true, false) => "only in first",

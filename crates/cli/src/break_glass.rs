@@ -2,8 +2,9 @@
 
 use anyhow::Result;
 use clap::Subcommand;
-use keystead_server::admin::proto::break_glass_request::What;
-use keystead_server::admin::{AdminClient, proto};
+use keystead_admin_api::proto;
+use keystead_admin_api::client::AdminClient;
+use keystead_admin_api::proto::break_glass_request::What;
 use keystead_types::AccountId;
 
 use crate::account::show_access_key;

@@ -8,23 +8,25 @@ use anyhow::{Context, Result, bail};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
-use keystead_server::accounts::{self, NewAccount};
-use keystead_server::admin::{AdminClient, proto};
-use keystead_server::boot::{self, DataLocation};
-use keystead_server::peer::join::Admission;
-use keystead_server::peer::{GrpcTransport, Realm};
-use keystead_server::process::seal::{SealedRoot, passphrase, shares};
-use keystead_server::{RegionServer, cluster};
+use keystead_admin_api::proto;
+use keystead_admin_api::client::AdminClient;
+use keystead_crypto::seal::{SealedRoot, passphrase, shares};
+use keystead_lifecycle::cluster;
+use keystead_lifecycle::boot::{self, DataLocation};
+use keystead_raft::peer::{GrpcTransport, Realm};
+use keystead_raft::peer::join::Admission;
+use keystead_region::accounts::{self, NewAccount};
+use keystead_region::region::RegionServer;
 use keystead_types::{AccountId, Incarnation, NodeId};
 use serde_json::{Value, json};
 
+use crate::{apply, backup, declared, logging, repair, seal, serve};
 use crate::account::show_access_key;
 use crate::config::{Config, duration};
 use crate::output::{self, Output, line};
-use crate::secret::eprint_line;
+use crate::secret::{self, eprint_line};
 use crate::server::{ConfigArguments, ensure_join_secret, open_audit, setup, ticket};
 use crate::status::NodeArguments;
-use crate::{apply, backup, declared, logging, repair, seal, secret, serve};
 
 /// `keystead cluster`
 #[derive(Subcommand)]

@@ -7,7 +7,8 @@ use std::process::Command;
 
 use anyhow::Result;
 use clap::Subcommand;
-use keystead_server::{AutomaticSeals, IssuerConfig, Issuers};
+use keystead_lifecycle::seals::AutomaticSeals;
+use keystead_oidc::{IssuerConfig, Issuers};
 use keystead_telemetry::Otlp;
 
 use crate::config::Config;

@@ -2,7 +2,8 @@
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
-use keystead_server::admin::{AdminClient, proto};
+use keystead_admin_api::proto;
+use keystead_admin_api::client::AdminClient;
 use keystead_types::{AccountId, UnixMillis};
 use serde_json::{Value, json};
 

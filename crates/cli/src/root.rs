@@ -2,7 +2,8 @@
 
 use anyhow::{Result, bail};
 use clap::Subcommand;
-use keystead_server::admin::{AdminClient, AdminClientError, proto};
+use keystead_admin_api::proto;
+use keystead_admin_api::client::{AdminClient, AdminClientError};
 use keystead_types::UnixMillis;
 use serde_json::json;
 use zeroize::Zeroizing;

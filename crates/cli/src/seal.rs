@@ -7,16 +7,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
-use keystead_server::admin::proto::add_seal_request::Kind;
-use keystead_server::admin::{AdminClient, AdminClientError, proto};
-use keystead_server::process::seal::shares::Share;
+use keystead_admin_api::proto;
+use keystead_admin_api::client::{AdminClient, AdminClientError};
+use keystead_admin_api::proto::add_seal_request::Kind;
+use keystead_crypto::seal::shares::Share;
 use serde_json::{Value, json};
 
 use crate::output::{self, Output, line};
 use crate::region::RegionArguments;
-use crate::secret::{
-    SecretArguments, ask, ask_new_passphrase, ask_optional, confirmed, eprint_line,
-};
+use crate::secret::{SecretArguments, ask, ask_new_passphrase, ask_optional, confirmed, eprint_line};
 use crate::status::NodeArguments;
 
 /// How long `keystead unseal` waits for the node to start.

@@ -5,9 +5,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
-use keystead_server::process::Seal;
-use keystead_server::process::seal::{self, SealedRoot};
-use keystead_server::{AutomaticSeals, SecretError, Secrets};
+use keystead_crypto::seal::{self, Seal, SealedRoot};
+use keystead_lifecycle::seals::{AutomaticSeals, SecretError, Secrets};
 use keystead_types::ClusterId;
 use zeroize::Zeroizing;
 

@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use futures::future::select_all;
-use keystead_net::listener::Service;
-use keystead_server::regions::Exchange;
-use keystead_server::{
-    AuditTrail, Front, Listener, OperationsPort, Readiness, RegionServer, background_tasks,
-    metrics, report_last_uses,
-};
+use keystead_lifecycle::scheduler::report_last_uses;
+use keystead_net::listener::{Service, Listener};
+use keystead_peers::Exchange;
+use keystead_region::metrics;
+use keystead_region::audit::AuditTrail;
+use keystead_region::region::RegionServer;
+use keystead_server::{Front, OperationsPort, Readiness, background_tasks};
 use keystead_telemetry::{Exporters, Metrics};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -24,7 +25,7 @@ const DRAIN_DELAY: Duration = Duration::from_millis(300);
 
 /// Hardens the process to protect the secrets in its memory. Failures are only logged.
 pub fn harden() {
-    for failure in keystead_server::process::harden_process() {
+    for failure in keystead_crypto::memory::harden_process() {
         tracing::warn!(%failure, "this process could not be hardened");
     }
 }

@@ -12,25 +12,28 @@ use anyhow::{Context, Result, bail};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::Args;
+use keystead_crypto::random;
+use keystead_crypto::seal::{SealedRoot, file, Seal};
+use keystead_lifecycle::backup::Schedule;
+use keystead_lifecycle::boot::{self, DataLocation, Setup};
+use keystead_lifecycle::cluster::{self, ClusterDiscovery, MemberHost, Ticket};
+use keystead_lifecycle::seals::{OpenedSeal, UnsealGate, run_seals};
+use keystead_net::listener::Listener;
+use keystead_net::tls::TlsIdentity;
+use keystead_net::workloads::Workload;
+use keystead_oidc::Issuers;
+use keystead_peers::{Exchange, GrpcRegionTransport, RegionListener};
+use keystead_raft::{Member, MinFree};
+use keystead_raft::peer::{GrpcTransport, PeerListener};
+use keystead_region::audit::AuditTrail;
+use keystead_server::{Front, FrontOptions, Readiness, serve_sealed_until};
 use keystead_server::admin::{AdminListener, AdminSocket, OperatorTls};
-use keystead_server::backup::Schedule;
-use keystead_server::boot::{self, DataLocation, Setup};
-use keystead_server::cluster::{self, ClusterDiscovery, MemberHost, Ticket};
-use keystead_server::peer::{GrpcTransport, PeerListener};
-use keystead_server::process::seal::{SealedRoot, file};
-use keystead_server::process::{Seal, random};
-use keystead_server::regions::{Exchange, GrpcRegionTransport, RegionListener};
-use keystead_server::tls::TlsIdentity;
-use keystead_server::{
-    AuditTrail, Front, FrontOptions, Issuers, Listener, Member, MinFree, OpenedSeal, Readiness,
-    UnsealGate, Workload, run_seals, serve_sealed_until,
-};
 use keystead_telemetry::Exporters;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::config::{BackupConfig, Config, LOCAL_FILE, SYSTEM_FILE, path_exists};
 use crate::{logging, serve};
+use crate::config::{BackupConfig, Config, LOCAL_FILE, SYSTEM_FILE, path_exists};
 
 /// Arguments that name a configuration.
 #[derive(Args)]

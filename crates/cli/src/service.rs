@@ -2,7 +2,8 @@
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
-use keystead_server::admin::{AdminClient, proto};
+use keystead_admin_api::proto;
+use keystead_admin_api::client::AdminClient;
 use keystead_types::{ServiceName, UnixMillis};
 use serde_json::json;
 

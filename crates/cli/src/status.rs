@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::Args;
-use keystead_server::admin::proto::{RegionStatus, Role, StatusResponse};
-use keystead_server::admin::{AdminClient, AdminSocket, RemoteNode};
+use keystead_admin_api::client::{AdminClient, RemoteNode};
+use keystead_admin_api::proto::{RegionStatus, Role, StatusResponse};
+use keystead_server::admin::AdminSocket;
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 

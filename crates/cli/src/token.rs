@@ -6,12 +6,12 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use clap::Args;
 use http::Response;
-use keystead_server::token_proof;
+use keystead_access::token_proof;
 
+use crate::{output, web_identity};
 use crate::client::Client;
 use crate::exchange::text;
 use crate::secret::eprint_line;
-use crate::{output, web_identity};
 
 /// The timeout for asking a node whether the token needs a proof.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -2,7 +2,8 @@
 
 use anyhow::Result;
 use clap::Args;
-use keystead_server::admin::{AdminClient, proto};
+use keystead_admin_api::proto;
+use keystead_admin_api::client::AdminClient;
 use serde_json::json;
 
 use crate::output;

@@ -1,7 +1,8 @@
 //! `[[client_ca]]`: the CAs of gRPC callers, and the accounts that each CA may authenticate.
 
 use anyhow::{Context, Result, bail};
-use keystead_server::{ClientAuthority, Workload};
+use keystead_net::client_certificate::ClientAuthority;
+use keystead_net::workloads::Workload;
 use keystead_types::{AccountId, IamArn};
 use toml::{Table, Value};
 

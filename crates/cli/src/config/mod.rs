@@ -21,13 +21,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use keystead_server::backup::CopyDestination;
-use keystead_server::{
-    AutomaticSeals, ClientAuthority, IssuerConfig, ProxyOptions, Quotas, Reads, Security,
-    secure_url,
-};
+use keystead_lifecycle::backup::CopyDestination;
+use keystead_lifecycle::seals::AutomaticSeals;
+use keystead_net::client_certificate::ClientAuthority;
+use keystead_net::proxies::ProxyOptions;
+use keystead_oidc::{IssuerConfig, secure_url};
+use keystead_raft::Reads;
+use keystead_region::quotas::Quotas;
+use keystead_region::security::Security;
 use keystead_telemetry::Otlp;
 use keystead_types::{AccountId, Region};
+
 use read::{Reader, expand_home, from_environment, misspelt_variables, size};
 use settings::{KEYS, LISTS};
 
@@ -169,7 +173,7 @@ impl Config {
         let certificates = self.tls.iter().chain(self.admin.as_ref().map(|admin| &admin.tls));
         for (certificate, _) in certificates {
             warnings.extend(
-                keystead_server::tls::certificate_warnings(certificate).into_iter().flatten(),
+                keystead_net::tls::certificate_warnings(certificate).into_iter().flatten(),
             );
         }
         let unsafe_settings = self.security.unsafe_settings();

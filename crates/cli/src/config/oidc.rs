@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
-use keystead_server::{IssuerConfig, KeySource};
+use keystead_oidc::{IssuerConfig, KeySource};
 use keystead_types::Issuer;
 use toml::Table;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use http::Uri;
-use keystead_server::secure_url;
+use keystead_oidc::secure_url;
 use keystead_telemetry::Otlp;
 
 use super::read::{Reader, duration};

@@ -1,7 +1,7 @@
 //! `[proxies]`: the proxies in front of a node.
 
 use anyhow::{Context, Result, ensure};
-use keystead_server::ProxyOptions;
+use keystead_net::proxies::ProxyOptions;
 
 use super::read::Reader;
 

@@ -3,7 +3,10 @@
 use std::collections::HashMap;
 
 use anyhow::{Context, Result, bail, ensure};
-use keystead_server::{Class, MAX_KEY_POLICY_BYTES, Quotas, Rates, RequestQuotas, ResourceQuotas};
+use keystead_policy::MAX_KEY_POLICY_BYTES;
+use keystead_region::quotas::Quotas;
+use keystead_region::throttle::{Class, Rates, RequestQuotas};
+use keystead_state::Quotas as ResourceQuotas;
 use toml::{Table, Value};
 
 use super::read::Reader;

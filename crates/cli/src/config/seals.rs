@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 use anyhow::{Result, anyhow, ensure};
-use keystead_server::{AutomaticSeals, KmsKey, Pkcs11Key, secure_url};
+use keystead_hsm::Pkcs11Key;
+use keystead_lifecycle::seals::{AutomaticSeals, KmsKey};
+use keystead_oidc::secure_url;
 
 use super::read::Reader;
 

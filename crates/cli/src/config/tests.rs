@@ -1,4 +1,4 @@
-use keystead_server::KeySource;
+use keystead_oidc::KeySource;
 
 use super::*;
 

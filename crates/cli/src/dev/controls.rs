@@ -10,7 +10,8 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use keystead_net::listener::{Body, ResponseFuture, Service};
-use keystead_server::{Front, RecentRecords, is_from_page};
+use keystead_region::audit::RecentRecords;
+use keystead_server::{Front, is_from_page};
 use rustls::ServerConnection;
 use serde::Deserialize;
 

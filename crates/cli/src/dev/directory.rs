@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
-use keystead_server::boot::DATABASE;
+use keystead_lifecycle::boot::DATABASE;
 use keystead_types::Region;
 
 /// The name of the seal file in a Region's directory.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use keystead_api::{ErrorCode, iam_operations, operations, sts_operations};
-use keystead_server::faults::{Fault, Faults};
+use keystead_region::faults::{Fault, Faults};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

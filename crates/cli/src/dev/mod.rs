@@ -14,14 +14,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use keystead_server::Listener;
-use keystead_server::accounts::NewAccount;
+use keystead_net::listener::Listener;
+use keystead_region::accounts::NewAccount;
 use keystead_server::admin::AdminSocket;
 use keystead_types::Region;
 
+use crate::{declared, logging, serve};
 use crate::config::ExternalConfig;
 use crate::output::line;
-use crate::{declared, logging, serve};
 use regions::{DevConfig, DevNode};
 use seed::Seed;
 

@@ -5,20 +5,22 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use keystead_server::accounts::{self, NewAccount};
-use keystead_server::boot::{self, DataLocation, NewKey, Setup};
-use keystead_server::declared::DeclaredState;
-use keystead_server::faults::Faults;
-use keystead_server::process::seal::{self, Seal};
-use keystead_server::regions::{Exchange, LocalRegionTransport};
-use keystead_server::{AuditTrail, Front, FrontOptions, Readiness, RecentRecords, RegionServer};
+use keystead_admin_api::proto::DeclaredState;
+use keystead_crypto::seal::{self, Seal};
+use keystead_lifecycle::boot::{self, DataLocation, NewKey, Setup};
+use keystead_peers::{Exchange, LocalRegionTransport};
+use keystead_region::accounts::{self, NewAccount};
+use keystead_region::audit::{AuditTrail, RecentRecords};
+use keystead_region::faults::Faults;
+use keystead_region::region::RegionServer;
+use keystead_server::{Front, FrontOptions, Readiness};
 use keystead_types::Region;
 use tokio::sync::{Mutex, watch};
 
-use super::directory::SEAL_FILE;
 use crate::apply;
 use crate::config::ExternalConfig;
 use crate::serve::{self, Running};
+use super::directory::SEAL_FILE;
 
 /// The node's initial state. The files are read once, so each reset gives the same state.
 pub struct DevConfig {

@@ -105,7 +105,7 @@ fn key(text: &str) -> Result<String> {
 }
 
 fn endpoint(text: &str) -> Result<Uri> {
-    keystead_server::secure_url(text.trim())
+    keystead_oidc::secure_url(text.trim())
         .context("expected https://HOST:PORT; http:// works only on the loopback address")
 }
 

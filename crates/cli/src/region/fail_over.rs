@@ -2,14 +2,15 @@
 
 use anyhow::{Result, bail};
 use clap::Args;
-use keystead_server::admin::{AdminClient, proto};
+use keystead_admin_api::proto;
+use keystead_admin_api::client::AdminClient;
 use keystead_types::{Region, UnixMillis};
 use proto::region_incident::What;
 use serde_json::{Value, json};
 
-use super::RegionArguments;
 use crate::output::{self, Output, line};
 use crate::secret::{confirmed, require_terminal};
+use super::RegionArguments;
 
 /// Arguments of `keystead region fail-over`.
 #[derive(Args)]

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock};
 
 use anyhow::{Context, Result, bail, ensure};
-use keystead_server::clock;
-use keystead_server::sigv4::{self, ExpectedScope, SigningKey};
+use keystead_region::clock;
+use keystead_region::sigv4::{self, ExpectedScope, SigningKey};
 use zeroize::Zeroizing;
 
 /// An access key id and a secret. During a rotation, the same id may appear with two secrets.

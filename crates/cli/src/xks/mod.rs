@@ -16,12 +16,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use keystead_server::Listener;
-use keystead_server::tls::TlsIdentity;
+use keystead_net::listener::Listener;
+use keystead_net::tls::TlsIdentity;
 use keystead_types::{KeyArn, KeyId};
 
-use crate::output::line;
 use crate::{logging, serve};
+use crate::output::line;
 
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 

@@ -8,7 +8,7 @@ use clap::Args;
 use keystead_crypto::keyring::Keyring;
 use keystead_crypto::material::MaterialBinding;
 use keystead_crypto::seal::{self, Seal};
-use keystead_server::boot::{DataLocation, Setup};
+use keystead_lifecycle::boot::{DataLocation, Setup};
 use keystead_state::{Key, View};
 use keystead_types::Region;
 

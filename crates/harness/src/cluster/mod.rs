@@ -2,8 +2,8 @@
 
 mod network;
 
-use std::ffi::OsString;
 use std::fs;
+use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,16 +11,18 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use fastrand::Rng;
+use keystead_admin_api::proto;
+use keystead_admin_api::client::AdminClient;
 use keystead_api::Wire;
-use keystead_server::admin::{AdminClient, AdminSocket, proto};
+use keystead_server::admin::AdminSocket;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use self::network::name;
 use crate::client::{AccessKey, Target};
 use crate::node::{self, ACCOUNT, REGION};
 use crate::process::Process;
 use crate::tls::{Authority, Identity, Tls};
+use self::network::name;
 
 pub use self::network::Network;
 

@@ -35,8 +35,6 @@ use tonic::transport::Server;
 use crate::readiness::Readiness;
 
 pub use certificate::OperatorTls;
-pub use keystead_admin_api::client::{AdminClient, AdminClientError, RemoteNode, ResponseStream};
-pub use keystead_admin_api::proto;
 pub use listener::AdminListener;
 
 /// The number of connections that may wait to be accepted.

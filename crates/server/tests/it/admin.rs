@@ -1,8 +1,6 @@
 //! Tests the admin socket with its client.
 #![allow(clippy::unwrap_used)]
 
-use keystead_region::accounts;
-use keystead_region::accounts::NewAccount;
 use std::future::pending;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixListener;
@@ -10,11 +8,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use keystead_admin_api::client::{AdminClient, AdminClientError};
 use keystead_admin_api::proto::Role;
-use keystead_server::admin::{AdminClient, AdminClientError, AdminSocket, AdminSocketError};
-use keystead_server::boot::{DataLocation, Setup};
-use keystead_server::process::Seal;
-use keystead_server::{AuditTrail, Readiness, RegionServer};
+use keystead_crypto::seal::Seal;
+use keystead_lifecycle::boot::{DataLocation, Setup};
+use keystead_region::accounts::{self, NewAccount};
+use keystead_region::audit::AuditTrail;
+use keystead_region::region::RegionServer;
+use keystead_server::Readiness;
+use keystead_server::admin::{AdminSocket, AdminSocketError};
 use serde_json::Value;
 use tempfile::TempDir;
 

@@ -5,12 +5,9 @@
 
 mod suite;
 
-use http::header::HeaderValue;
-use http::{HeaderMap, header};
-use keystead_server::sigv4::{
-    AmzDate, Authorization, Credentials, ExpectedScope, PathRule, Rejection, Request, SigningKey,
-    canonical_request, parse, sign, string_to_sign, verify,
-};
+use http::HeaderMap;
+use http::header::{self, HeaderValue};
+use keystead_region::sigv4::{AmzDate, Authorization, Credentials, ExpectedScope, PathRule, Rejection, Request, SigningKey, canonical_request, parse, sign, string_to_sign, verify};
 use keystead_types::UnixMillis;
 
 const SECRET: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";

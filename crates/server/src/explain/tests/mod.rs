@@ -5,6 +5,7 @@ mod world;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use keystead_crypto::seal::Seal;
 use keystead_lifecycle::boot::{DataLocation, Setup};
 use keystead_policy::{Attached, Caller, Context, Grant, Policies, Query, Rules, Verdict, decide};
 use keystead_state::proto::command::Operation;
@@ -13,7 +14,6 @@ use keystead_types::Principal;
 use world::{ACCOUNTS, REGION, Rng, SERVICE, TestState};
 
 use super::*;
-use crate::process::Seal;
 
 const STATES: u64 = 1000;
 
