@@ -4,6 +4,7 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use keystead_admin_api::proto;
 use keystead_admin_api::client::AdminClient;
+use keystead_region::accounts::NewAccount;
 use keystead_types::{AccountId, UnixMillis};
 use serde_json::{Value, json};
 
@@ -121,6 +122,12 @@ pub async fn run(command: AccountCommand) -> Result<()> {
             output::print_rows(output, "Accounts", &["AccountId", "Status", "Created"], rows)
         }
     }
+}
+
+/// Prints the root access keys of accounts that this process created.
+pub fn show_new_accounts(accounts: &[NewAccount]) -> Result<()> {
+    let show = |new: &NewAccount| show_access_key(new.account, new.access_key_id.as_str(), &new.secret);
+    accounts.iter().try_for_each(show)
 }
 
 /// Prints the access key of a new account's root.

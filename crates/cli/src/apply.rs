@@ -1,22 +1,14 @@
 //! `keystead apply`: makes a Region's accounts and IAM entities match a file.
 
 use std::io::{IsTerminal, Write};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use keystead_admin_api::client::{AdminClient, AdminClientError};
 use keystead_admin_api::proto::{ApplyDeclaredRequest, PlanDeclaredRequest, PlanDeclaredResponse, PlannedStep, StepKind, DeclaredState};
-use keystead_crypto::seal::Seal;
-use keystead_iam::declared;
-use keystead_lifecycle::boot::{DataLocation, Setup};
-use keystead_region::accounts::{self, NewAccount};
-use keystead_region::audit::AuditTrail;
-use keystead_region::region::RegionServer;
-use keystead_types::{AccountId, Region};
+use keystead_config::declared;
 
-use crate::declared as file;
 use crate::account::show_access_key;
 use crate::output::{line, text};
 use crate::secret::eprint_line;
@@ -54,7 +46,7 @@ const MASS_DELETION_DIVISOR: usize = 4;
 
 /// Runs `keystead apply`.
 pub async fn run(arguments: ApplyArguments) -> Result<()> {
-    let state = file::read(&arguments.file)?;
+    let state = declared::read(&arguments.file)?;
     let mut client = arguments.node.connect().await?;
     let mut plan = arguments.request_plan(&mut client, &state).await?;
     loop {
@@ -230,31 +222,4 @@ async fn prompt(question: String) -> Result<String> {
         std::io::stdin().read_line(&mut answer).map(|_| answer)
     });
     Ok(answer.await??.trim().to_owned())
-}
-
-/// Checks declared state on an in-memory cluster with the same first account, so that an invalid
-/// file is rejected before the real cluster is created.
-pub async fn dry_run(region: &Region, first: AccountId, state: &DeclaredState) -> Result<()> {
-    let seals = [Seal::in_memory()?];
-    let server = Setup::alone(region, &DataLocation::Memory, &seals).open_or_initialise().await?;
-    let server = Arc::new(server);
-    accounts::ensure_account(&server, &NewAccount::generate(first)?).await?;
-    let checked = declared::check(&server, state).await;
-    server.node().shutdown().await?;
-    Ok(checked?)
-}
-
-/// Applies declared state to a Region that has just been started, and shows the access keys of the
-/// accounts that it creates.
-pub async fn at_start(
-    region: &Arc<RegionServer>,
-    audit: &Arc<AuditTrail>,
-    state: &DeclaredState,
-    path: &Path,
-) -> Result<()> {
-    let applied = declared::apply_at_start(region, audit, state).await;
-    for new in applied.with_context(|| format!("apply {}", path.display()))? {
-        show_access_key(new.account, new.access_key_id.as_str(), &new.secret)?;
-    }
-    Ok(())
 }

@@ -10,22 +10,23 @@ use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand};
 use keystead_admin_api::proto;
 use keystead_admin_api::client::{AdminClient, ResponseStream};
+use keystead_config::Config;
 use keystead_crypto::seal::{Seal, SealedRoot};
 use keystead_lifecycle::backup::Backup;
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::recovery::{Recovered, RecoverySource};
+use keystead_node::setup::{ensure_join_secret, member};
 use keystead_server::corrected_statements;
 use keystead_server::admin::DataDirectoryLock;
 use keystead_types::{UnixMillis, lower_hex};
 use serde_json::json;
 
-use crate::{logging, serve};
-use crate::config::Config;
+use crate::logging;
 use crate::explain::{CORRECTED_COLUMNS, CORRECTED_HEADING, corrected_statement_row, print_section};
 use crate::output::{self, Output, line};
 use crate::region::RegionArguments;
-use crate::secret::{SecretArguments, confirmed, eprint_line};
-use crate::server::{ConfigArguments, ensure_join_secret, member};
+use crate::secret::{SecretArguments, confirmed, eprint_line, harden};
+use crate::server::ConfigArguments;
 
 /// The timeout of a test restore. The node makes no other backup while one runs.
 const REHEARSAL_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -217,7 +218,7 @@ async fn show_schedule(region: &RegionArguments, shown: Output) -> Result<()> {
 
 async fn rehearse(arguments: &ConfigArguments, path: &Path) -> Result<()> {
     logging::install(false);
-    serve::harden();
+    harden();
     let config = Config::load(arguments.path())?;
     let scratch = path.with_added_extension("rehearsal");
     // Removes the leftovers of an interrupted rehearsal.
@@ -253,7 +254,7 @@ fn open_with_seal(
     path: &Path,
 ) -> Result<(Backup<BufReader<File>>, Seal)> {
     logging::install(false);
-    serve::harden();
+    harden();
     let config = Config::load(opening.config.path())?;
     let backup = open(path)?;
     let about = backup.about();
@@ -339,7 +340,7 @@ fn check_policies(opening: &OpeningArguments, path: &Path, shown: Output) -> Res
 
 async fn restore(opening: &OpeningArguments, path: &Path, yes: bool) -> Result<()> {
     logging::install(false);
-    serve::harden();
+    harden();
     let config = Config::load(opening.config.path())?;
     fs::create_dir_all(&config.data_dir)?;
     let _hold = DataDirectoryLock::take(&config.data_dir)?;
@@ -367,7 +368,7 @@ async fn restore(opening: &OpeningArguments, path: &Path, yes: bool) -> Result<(
 /// Runs `keystead cluster recover`.
 pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
     logging::install(false);
-    serve::harden();
+    harden();
     let RecoverArguments { opening, yes } = arguments;
     let config = Config::load(opening.config.path())?;
     let _hold = DataDirectoryLock::take(&config.data_dir)?;

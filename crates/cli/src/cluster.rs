@@ -10,9 +10,12 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use keystead_admin_api::proto;
 use keystead_admin_api::client::AdminClient;
+use keystead_config::{Config, duration};
 use keystead_crypto::seal::{SealedRoot, passphrase, shares};
 use keystead_lifecycle::cluster;
 use keystead_lifecycle::boot::{self, DataLocation};
+use keystead_node::{declared, serve};
+use keystead_node::setup::{ensure_join_secret, open_audit, setup, ticket};
 use keystead_raft::peer::{GrpcTransport, Realm};
 use keystead_raft::peer::join::Admission;
 use keystead_region::accounts::{self, NewAccount};
@@ -20,12 +23,11 @@ use keystead_region::region::RegionServer;
 use keystead_types::{AccountId, Incarnation, NodeId};
 use serde_json::{Value, json};
 
-use crate::{apply, backup, declared, logging, repair, seal, serve};
-use crate::account::show_access_key;
-use crate::config::{Config, duration};
+use crate::{backup, logging, repair, seal};
+use crate::account::show_new_accounts;
 use crate::output::{self, Output, line};
-use crate::secret::{self, eprint_line};
-use crate::server::{ConfigArguments, ensure_join_secret, open_audit, setup, ticket};
+use crate::secret::{self, eprint_line, harden};
+use crate::server::ConfigArguments;
 use crate::status::NodeArguments;
 
 /// `keystead cluster`
@@ -182,12 +184,12 @@ async fn init(
     new: NewSeals,
 ) -> Result<()> {
     logging::install(false);
-    serve::harden();
+    harden();
     let config = Config::load(arguments.path())?;
     let declared = match declared {
         Some(path) => {
-            let state = declared::read(path)?;
-            let tried = apply::dry_run(&config.region, account, &state).await;
+            let state = keystead_config::declared::read(path)?;
+            let tried = declared::dry_run(&config.region, account, &state).await;
             tried.with_context(|| format!("apply {}", path.display()))?;
             Some((path, state, open_audit(&config)?))
         }
@@ -229,7 +231,7 @@ async fn init(
     let founding = async {
         bootstrap(&config, &regions[0], account).await?;
         let Some((path, state, audit)) = &declared else { return Ok(()) };
-        apply::at_start(&regions[0], audit, state, path).await?;
+        show_new_accounts(&declared::apply(&regions[0], audit, state, path).await?)?;
         line(&format!("Applied {}.", path.display()))
     };
     let outcome = founding.await;
@@ -267,12 +269,12 @@ async fn bootstrap(config: &Config, server: &RegionServer, account: AccountId) -
         eprint_line("the data is lost; with it, anyone can read the data.");
     }
     eprint_line("");
-    show_access_key(account, new.access_key_id.as_str(), &new.secret)
+    show_new_accounts(&[new])
 }
 
 async fn join(arguments: JoinArguments) -> Result<()> {
     logging::install(false);
-    serve::harden();
+    harden();
     let config = Config::load(arguments.config.path())?;
     if boot::read_format(&DataLocation::Folder(config.data_dir.clone()))?.is_some() {
         bail!("{} already belongs to a cluster; nothing was changed", config.data_dir.display());

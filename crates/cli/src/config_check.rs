@@ -7,14 +7,15 @@ use std::process::Command;
 
 use anyhow::Result;
 use clap::Subcommand;
+use keystead_config::Config;
 use keystead_lifecycle::seals::AutomaticSeals;
+use keystead_node::setup::{operator_tls, ticket, tls};
 use keystead_oidc::{IssuerConfig, Issuers};
 use keystead_telemetry::Otlp;
 
-use crate::config::Config;
 use crate::output::line;
 use crate::secret::eprint_line;
-use crate::server::{ConfigArguments, operator_tls, ticket, tls};
+use crate::server::ConfigArguments;
 
 /// `keystead config`
 #[derive(Subcommand)]

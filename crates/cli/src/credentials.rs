@@ -4,9 +4,33 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::Args;
+use http::Uri;
+use keystead_aws_client::sts::{Role, SESSION_NAME};
 
 use crate::output;
-use crate::web_identity::RoleArguments;
+
+/// A role to assume.
+#[derive(Args)]
+pub struct RoleArguments {
+    /// ARN of the role to assume.
+    #[arg(long, env = "AWS_ROLE_ARN", value_name = "ARN")]
+    role_arn: String,
+    /// Endpoint of the service.
+    #[arg(long, env = "AWS_ENDPOINT_URL_STS", value_name = "URL")]
+    endpoint: Uri,
+    /// Role session name.
+    #[arg(long, env = "AWS_ROLE_SESSION_NAME", default_value = SESSION_NAME, value_name = "NAME")]
+    session_name: String,
+    /// Duration of the credentials in seconds.
+    #[arg(long, value_name = "SECONDS")]
+    duration: Option<u32>,
+}
+
+impl From<RoleArguments> for Role {
+    fn from(RoleArguments { role_arn, endpoint, session_name, duration }: RoleArguments) -> Self {
+        Self { role_arn, endpoint, session_name, duration }
+    }
+}
 
 /// Arguments of `keystead credentials`.
 #[derive(Args)]
@@ -20,5 +44,5 @@ pub struct CredentialsArguments {
 
 /// Runs `keystead credentials`.
 pub async fn run(arguments: CredentialsArguments) -> Result<()> {
-    output::object(true, &arguments.role.assume_with_file(&arguments.token_file).await?)
+    output::object(true, &Role::from(arguments.role).assume_with_file(&arguments.token_file).await?)
 }

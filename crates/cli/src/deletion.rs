@@ -4,11 +4,10 @@ use std::io::Write;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, bail};
+use keystead_aws_client::{Client, ServiceError};
 use keystead_types::UnixMillis;
 use serde_json::{Map, Value};
 
-use crate::client::Client;
-use crate::exchange::ServiceError;
 use crate::output;
 
 /// A key that was used within this time is probably still needed.

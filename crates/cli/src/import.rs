@@ -10,6 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
+use keystead_aws_client::{Client, text};
 use keystead_crypto::OperationError;
 use keystead_crypto::import::{self, WrappingAlgorithm};
 use keystead_crypto::material::{KeyMaterial, MaterialError};
@@ -21,8 +22,6 @@ use rustls::pki_types::pem::PemObject;
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use crate::client::Client;
-use crate::exchange::text;
 use crate::output;
 
 /// The size limit of the input, which is more than any single key needs.

@@ -6,13 +6,12 @@ use anyhow::{Context, Result, bail};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
+use keystead_aws_client::{Client, text};
 use serde_json::{Map, Value, json};
 
-use crate::client::Client;
-use crate::erasure::{self, ErasureArguments};
-use crate::exchange::text;
-use crate::output::{self, Output};
 use crate::{deletion, import, withdraw};
+use crate::erasure::{self, ErasureArguments};
+use crate::output::{self, Output};
 
 /// Arguments of `keystead key`.
 #[derive(Args)]

@@ -2,20 +2,15 @@
 
 mod account;
 mod apply;
-mod aws_credentials;
 mod backup;
 mod break_glass;
-mod client;
 mod cluster;
-mod config;
 mod config_check;
 mod credentials;
-mod declared;
 mod deletion;
 mod dev;
 mod diagnose;
 mod erasure;
-mod exchange;
 mod explain;
 mod import;
 mod key;
@@ -24,19 +19,15 @@ mod logging;
 mod login;
 mod manual;
 mod output;
-mod profile;
-mod redact;
 mod region;
 mod repair;
 mod root;
 mod seal;
 mod secret;
-mod serve;
 mod server;
 mod service;
 mod status;
 mod token;
-mod web_identity;
 mod withdraw;
 mod xks;
 
@@ -44,6 +35,8 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use keystead_aws_client::ServiceError;
+use keystead_config::redact;
 use keystead_server::build_info;
 use rustix::fs::Mode;
 
@@ -150,7 +143,7 @@ pub fn run(commit: &'static str) -> ExitCode {
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     // Only a node starts an HSM worker, so this command is not in the help or the completions.
     if std::env::args_os().nth(1).is_some_and(|first| first == keystead_hsm::WORKER_COMMAND) {
-        serve::harden();
+        secret::harden();
         return keystead_hsm::serve().map_or(exit::FAILED.into(), |()| ExitCode::SUCCESS);
     }
     redact::hide_arguments();
@@ -242,6 +235,6 @@ fn format_with_causes(error: &anyhow::Error) -> String {
 fn report(error: &anyhow::Error, failed: u8) -> ExitCode {
     // If standard error is closed, the exit code still reports the failure.
     let _ = writeln!(std::io::stderr(), "keystead: {}", redact::text(&format_with_causes(error)));
-    let refused = error.downcast_ref::<exchange::ServiceError>().is_some();
+    let refused = error.downcast_ref::<ServiceError>().is_some();
     ExitCode::from(if refused { exit::REFUSED } else { failed })
 }

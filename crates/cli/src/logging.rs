@@ -3,10 +3,9 @@
 use std::io::IsTerminal;
 use std::sync::Mutex;
 
+use keystead_config::redact;
 use tracing_appender::non_blocking::{NonBlocking, WorkerGuard};
 use tracing_subscriber::EnvFilter;
-
-use crate::redact;
 
 /// The default filter. It mutes openraft's errors about its stopped core when a node shuts down.
 const FILTER: &str =

@@ -1,10 +1,11 @@
-//! Passphrases and shares: from the terminal, from standard input, or from files.
+//! Reads passphrases and shares from the terminal, standard input or files, and protects them.
 
 use std::io::{BufRead, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
+use keystead_config::redact;
 use keystead_crypto::seal::{self, Seal, SealedRoot};
 use keystead_lifecycle::seals::{AutomaticSeals, SecretError, Secrets};
 use keystead_types::ClusterId;
@@ -90,10 +91,17 @@ impl SecretArguments {
     }
 }
 
+/// Hardens the process to protect the secrets in its memory. Failures are only logged.
+pub fn harden() {
+    for failure in keystead_crypto::memory::harden_process() {
+        tracing::warn!(%failure, "this process could not be hardened");
+    }
+}
+
 /// Prints a redacted line for the operator to standard error, as standard output may be a file.
 pub fn eprint_line(text: &str) {
     // If standard error is closed, the failure cannot be reported.
-    let _ = writeln!(std::io::stderr(), "{}", crate::redact::text(text));
+    let _ = writeln!(std::io::stderr(), "{}", redact::text(text));
 }
 
 fn read_file(path: &Path) -> Result<Zeroizing<String>> {

@@ -6,11 +6,11 @@ use anyhow::Result;
 use clap::Args;
 use keystead_admin_api::client::{AdminClient, RemoteNode};
 use keystead_admin_api::proto::{RegionStatus, Role, StatusResponse};
+use keystead_config::{Config, LOCAL_FILE, SYSTEM_FILE, path_exists};
 use keystead_server::admin::AdminSocket;
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
-use crate::config::{Config, LOCAL_FILE, SYSTEM_FILE, path_exists};
 use crate::output::{self, Output};
 use crate::secret::eprint_line;
 

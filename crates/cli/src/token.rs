@@ -7,10 +7,9 @@ use bytes::Bytes;
 use clap::Args;
 use http::Response;
 use keystead_access::token_proof;
+use keystead_aws_client::{sts, Client, text};
 
-use crate::{output, web_identity};
-use crate::client::Client;
-use crate::exchange::text;
+use crate::output;
 use crate::secret::eprint_line;
 
 /// The timeout for asking a node whether the token needs a proof.
@@ -40,7 +39,7 @@ pub async fn run(arguments: TokenArguments) -> Result<()> {
     }
     let seconds = arguments.duration.to_string();
     let response = client.call_sts("GetSessionToken", &[("DurationSeconds", &seconds)]).await?;
-    let new = web_identity::credentials(client.endpoint(), &response)?;
+    let new = sts::credentials(client.endpoint(), &response)?;
     print(text(&new, "SessionToken"), text(&new, "SecretAccessKey"), wants_proof(&response))
 }
 

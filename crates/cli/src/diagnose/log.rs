@@ -6,12 +6,12 @@ use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use keystead_config::is_path;
+use keystead_config::redact::{self, REDACTED};
 use serde_json::Value;
 use tokio::process::Command;
 
 use super::program::output_of;
-use crate::config::is_path;
-use crate::redact::{self, REDACTED};
 
 const MAX_LINES: usize = 1000;
 

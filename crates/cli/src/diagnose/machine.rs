@@ -5,10 +5,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
+use keystead_config::Config;
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
-
-use crate::config::Config;
 
 /// The maximum number of files listed per directory.
 const MAX_FILES: usize = 200;

@@ -12,12 +12,12 @@ use anyhow::{Context, Result};
 use clap::Args;
 use http::{Request, Uri};
 use http_body_util::Full;
+use keystead_aws_client::transport::send;
+use keystead_config::{Config, Redacted};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
 use crate::output;
-use crate::config::{Config, Redacted};
-use crate::exchange::send;
 use crate::server::ConfigArguments;
 use program::{within_timeout, output_of};
 

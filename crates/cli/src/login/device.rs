@@ -8,11 +8,12 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use http::{Request, Uri};
 use http_body_util::Full;
+use keystead_aws_client::text;
+use keystead_aws_client::transport::{send, form};
 use serde_json::Value;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-use crate::exchange::{send, form, text};
 use crate::output::escaped;
 
 const DEVICE_CODE_GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:device_code";

@@ -6,12 +6,13 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use clap::Args;
-use device::Issuer;
+use keystead_aws_client::profile::Profile;
+use keystead_aws_client::sts::Role;
 use zeroize::Zeroizing;
 
 use crate::output;
-use crate::profile::Profile;
-use crate::web_identity::RoleArguments;
+use crate::credentials::RoleArguments;
+use device::Issuer;
 
 /// Arguments of `keystead login`.
 #[derive(Args)]
@@ -49,7 +50,7 @@ pub async fn run(arguments: LoginArguments) -> Result<()> {
     };
     let issuer = Issuer::discover(&arguments.issuer).await?;
     let token = issuer.sign_in(&arguments.client_id, secret, &arguments.scope).await?;
-    let credentials = arguments.role.assume(&token).await?;
+    let credentials = Role::from(arguments.role).assume(&token).await?;
     profile.put(&credentials)?;
     let until = credentials["Expiration"].as_str().unwrap_or_default();
     output::text(&format!("Profile {} is signed in until {until}.", arguments.profile))

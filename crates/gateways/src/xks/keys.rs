@@ -6,17 +6,14 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
+use keystead_aws_client::text;
 use keystead_crypto::{gcm, random};
-use keystead_xks::ErrorName::{
-    DependencyTimeoutException, InternalException, InvalidCiphertextException,
-    KeyNotFoundException, UnsupportedOperationException, ValidationException,
-};
 use keystead_xks::{self as xks, Blob, ErrorResponse, HealthStatus};
+use keystead_xks::ErrorName::{DependencyTimeoutException, InternalException, InvalidCiphertextException, KeyNotFoundException, UnsupportedOperationException, ValidationException};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::kms::{Kms, error_name};
-use crate::exchange::text;
 
 const HMAC_KEY_SPEC: &str = "HMAC_256";
 const DERIVATION_LABEL: &[u8] = b"keystead.v1.xks\0";

@@ -11,9 +11,9 @@ use keystead_region::sigv4;
 use keystead_types::UnixMillis;
 use serde_json::Value;
 
-use crate::web_identity;
-use crate::aws_credentials::Credentials;
-use crate::exchange::{MAX_RESPONSE_BYTES, ServiceError, send, form, text};
+use crate::sts;
+use crate::credentials::Credentials;
+use crate::transport::{MAX_RESPONSE_BYTES, ServiceError, send, form, text};
 
 /// An endpoint, a Region and credentials, found in the same way as AWS tools find them.
 pub struct Client {
@@ -98,7 +98,7 @@ impl Client {
         let body = form(common.into_iter().chain(fields.iter().copied()));
         let content = [("content-type", "application/x-www-form-urlencoded; charset=utf-8")];
         let request = self.signed_request("sts", &content, body.into_bytes())?;
-        web_identity::call_sts(&self.endpoint, request).await
+        sts::call_sts(&self.endpoint, request).await
     }
 
     fn kms_request(&self, operation: &str, body: Vec<u8>) -> Result<Request<Full<Bytes>>> {

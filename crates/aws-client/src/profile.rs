@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
-use crate::exchange::text;
+use crate::transport::text;
 
 /// The line below the header that marks a profile as written by `keystead login`.
 const LOGIN_MARKER: &str = "# written by keystead login";

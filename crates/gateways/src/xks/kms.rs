@@ -4,13 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use keystead_aws_client::{Client, ServiceError};
+use keystead_aws_client::transport::tls_config;
 use keystead_net::client::PooledClient;
 use keystead_xks::ErrorName;
 use serde_json::Value;
 use tokio::sync::Mutex;
-
-use crate::client::Client;
-use crate::exchange::{ServiceError, tls_config};
 
 /// Longer than AWS's 250 ms timeout, so that a slow call can finish and the next call can reuse its
 /// connection and credentials.

@@ -2,14 +2,18 @@
 //!
 //! `[tls] certificate` is `KEYSTEAD_TLS_CERTIFICATE`. An unknown key is rejected, and the error
 //! suggests the nearest valid name. Durations and sizes need units.
+#![forbid(unsafe_code)]
+#![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 mod client_ca;
+pub mod declared;
 mod external;
 mod oidc;
 mod otlp;
 mod proxies;
 mod quotas;
 mod read;
+pub mod redact;
 mod redacted;
 mod seals;
 mod settings;

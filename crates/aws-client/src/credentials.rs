@@ -7,9 +7,9 @@ use http::Uri;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-use crate::exchange::text;
 use crate::profile;
-use crate::web_identity::RoleArguments;
+use crate::sts::Role;
+use crate::transport::text;
 
 /// An access key and, for a session, its token.
 pub struct Credentials {
@@ -37,7 +37,7 @@ impl Credentials {
         if let Some((role_arn, file)) =
             non_empty_env_var("AWS_ROLE_ARN").zip(non_empty_env_var("AWS_WEB_IDENTITY_TOKEN_FILE"))
         {
-            let role = RoleArguments::from_environment(role_arn, endpoint.clone())?;
+            let role = Role::from_environment(role_arn, endpoint.clone())?;
             return Self::read(&role.assume_with_file(Path::new(&file)).await?);
         }
         let name =

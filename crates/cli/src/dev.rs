@@ -1,29 +1,20 @@
 //! `keystead dev`: a local development node that needs no setup and has well-known credentials.
 
-mod controls;
-mod directory;
-mod faults;
-mod local_kms;
-mod regions;
-mod seed;
-
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use keystead_net::listener::Listener;
+use keystead_config::{declared, ExternalConfig};
+use keystead_node::dev::{self, DevConfig, seed};
+use keystead_node::signals::Signals;
 use keystead_region::accounts::NewAccount;
-use keystead_server::admin::AdminSocket;
 use keystead_types::Region;
 
-use crate::{declared, logging, serve};
-use crate::config::ExternalConfig;
+use crate::logging;
+use crate::account::show_new_accounts;
 use crate::output::line;
-use regions::{DevConfig, DevNode};
-use seed::Seed;
+use crate::secret::harden;
 
 /// Arguments of `keystead dev`.
 #[derive(Args)]
@@ -62,33 +53,21 @@ pub struct DevArguments {
     config: Option<PathBuf>,
 }
 
-const OPERATIONS_ADDRESS: ([u8; 4], u16) = ([127, 0, 0, 1], 9472);
-
-const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
-
 /// Runs `keystead dev`.
 pub async fn run(arguments: DevArguments) -> Result<()> {
     logging::install(false);
-    let signals = serve::Signals::watch()?;
-    serve::harden();
+    let signals = Signals::watch()?;
+    harden();
     check_address(&arguments)?;
     if !arguments.ephemeral {
-        directory::refuse_server_directory(&arguments.data_dir, &arguments.regions)?;
+        dev::refuse_server_directory(&arguments.data_dir, &arguments.regions)?;
     }
     let address = arguments.listen;
-    let config = load_config(arguments)?;
-    let listener = Listener::bind(address, None).await?;
-    let node = Arc::new(DevNode::start(config).await?);
-    let outcome = serve_node(&node, listener, signals).await;
-    serve::shut_down(node.current().running.front.regions(), outcome).await
+    dev::run(load_config(arguments)?, address, signals, print_shell_exports).await
 }
 
 fn load_config(arguments: DevArguments) -> Result<DevConfig> {
-    let seed = match &arguments.seed {
-        Some(path) if local_kms::is_yaml(path) => Seed::read(path, local_kms::parse)?,
-        Some(path) => Seed::read(path, Seed::parse)?,
-        None => Seed::default(),
-    };
+    let seed = arguments.seed.as_deref().map(dev::read_seed).transpose()?.unwrap_or_default();
     let accounts = arguments.accounts.iter().chain(&seed.accounts);
     let accounts = accounts.map(seed::AccountSeed::to_new_account).collect::<Result<Vec<_>>>()?;
     let declared = arguments.apply.as_deref().map(declared::read).transpose()?;
@@ -99,35 +78,8 @@ fn load_config(arguments: DevArguments) -> Result<DevConfig> {
         accounts,
         declared: arguments.apply.zip(declared),
         external: ExternalConfig::load(arguments.config.as_deref()).context("read --config")?,
+        show_accounts: show_new_accounts,
     })
-}
-
-async fn serve_node(
-    node: &Arc<DevNode>,
-    listener: Listener,
-    signals: serve::Signals,
-) -> Result<()> {
-    if let Some(folder) = &node.config.folder {
-        let admin = AdminSocket::bind(&folder.join(AdminSocket::NAME)).await?;
-        let running = &node.current().running;
-        let (readiness, audit) = (running.readiness.clone(), running.front.audit().clone());
-        tokio::spawn(admin.serve(readiness, audit, Box::pin(std::future::pending())));
-    }
-    let readiness = node.readiness.subscribe();
-    let operations = serve::start_operations_listener(
-        SocketAddr::from(OPERATIONS_ADDRESS),
-        true,
-        readiness,
-        None,
-    )
-    .await?;
-    if let (Some(account), Some(region)) =
-        (node.config.accounts.first(), node.config.regions.first())
-    {
-        print_shell_exports(account, region, listener.address(), operations)?;
-    }
-    let (running, stopping) = (node.regions.subscribe(), tokio::sync::watch::Sender::new(false));
-    serve::until_stopped(listener, node.clone(), running, SHUTDOWN_GRACE, signals, stopping).await
 }
 
 fn check_address(arguments: &DevArguments) -> Result<()> {

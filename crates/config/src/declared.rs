@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail};
 use keystead_admin_api::proto::{DeclaredAccount, DeclaredGroup, DeclaredInlinePolicy, DeclaredPermissions, DeclaredPolicy, DeclaredProvider, DeclaredRole, DeclaredState, DeclaredUser};
 use serde::Deserialize;
 
-use crate::config::duration;
+use crate::read::duration;
 
 /// Reads a file and the policy documents that it names. Their paths are relative to the file.
 pub fn read(path: &Path) -> Result<DeclaredState> {

@@ -11,6 +11,8 @@ use http::Uri;
 use hyper::client::conn::http2;
 use hyper_util::rt::TokioExecutor;
 use keystead_api::{Message, Wire};
+use keystead_aws_client::{Client, ServiceError};
+use keystead_aws_client::transport::{explain, tls_config};
 use keystead_net::{tls, client};
 use keystead_net::cause::describe;
 use keystead_types::Region;
@@ -19,9 +21,6 @@ use tokio::task::JoinSet;
 use tonic::client::Grpc;
 use tonic_prost::ProstCodec;
 use tonic_types::StatusExt;
-
-use crate::client::Client;
-use crate::exchange::{ServiceError, explain, tls_config};
 
 pub enum Identity {
     /// An access key, found as AWS tools find it. `region` is set if `--key` is an ARN.

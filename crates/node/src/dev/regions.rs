@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use keystead_admin_api::proto::DeclaredState;
+use keystead_config::ExternalConfig;
 use keystead_crypto::seal::{self, Seal};
 use keystead_lifecycle::boot::{self, DataLocation, NewKey, Setup};
 use keystead_peers::{Exchange, LocalRegionTransport};
@@ -17,8 +18,7 @@ use keystead_server::{Front, FrontOptions, Readiness};
 use keystead_types::Region;
 use tokio::sync::{Mutex, watch};
 
-use crate::apply;
-use crate::config::ExternalConfig;
+use crate::declared;
 use crate::serve::{self, Running};
 use super::directory::SEAL_FILE;
 
@@ -31,6 +31,8 @@ pub struct DevConfig {
     pub keys: Vec<NewKey>,
     pub declared: Option<(PathBuf, DeclaredState)>,
     pub external: ExternalConfig,
+    /// Shows the access keys of the accounts that `declared` creates.
+    pub show_accounts: fn(&[NewAccount]) -> Result<()>,
 }
 
 /// The state that a reset replaces, so that earlier requests cannot affect the new Regions.
@@ -141,7 +143,7 @@ impl DevConfig {
             created.with_context(|| format!("seed key {}", key.id))?;
         }
         if let Some((path, state)) = &self.declared {
-            apply::at_start(region, audit, state, path).await?;
+            (self.show_accounts)(&declared::apply(region, audit, state, path).await?)?;
         }
         Ok(())
     }

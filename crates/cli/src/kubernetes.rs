@@ -1,11 +1,4 @@
 //! `keystead kubernetes kms`: the KMS v2 plugin of a Kubernetes API server.
-//!
-//! It is an ordinary client of the cluster, and keeps neither keys nor state.
-
-mod identity;
-mod nodes;
-mod plugin;
-mod socket;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,14 +7,15 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
 use http::Uri;
+use keystead_aws_client::transport::is_https;
+use keystead_config::duration;
+use keystead_gateways::kubernetes::{Identity, Nodes, Plugin, socket};
+use keystead_node::signals::{Signals, watch_sighup};
 use keystead_types::{AliasArn, AliasName, KeyArn, KeyId, Region};
 
-use crate::exchange::is_https;
+use crate::logging;
 use crate::output::line;
-use crate::{config, logging, serve};
-use identity::Identity;
-use nodes::Nodes;
-use plugin::Plugin;
+use crate::secret::harden;
 
 /// The commands of `keystead kubernetes`.
 #[derive(Subcommand)]
@@ -66,8 +60,8 @@ pub struct KmsArguments {
 /// Runs `keystead kubernetes`.
 pub async fn run(KubernetesCommand::Kms(arguments): KubernetesCommand) -> Result<()> {
     logging::install(true);
-    let (mut signals, _ignored) = (serve::Signals::watch()?, serve::watch_sighup()?);
-    serve::harden();
+    let (mut signals, _ignored) = (Signals::watch()?, watch_sighup()?);
+    harden();
     let identity = identity(&arguments)?;
     let KmsArguments { key, endpoints, socket, cluster, timeout, .. } = arguments;
     let plugin = Arc::new(Plugin::new(Nodes::new(endpoints, identity), key, cluster, timeout));
@@ -110,7 +104,7 @@ fn endpoint(text: &str) -> Result<Uri> {
 }
 
 fn timeout(text: &str) -> Result<Duration> {
-    let (timeout, allowed) = (config::duration(text)?, 100..=60_000);
+    let (timeout, allowed) = (duration(text)?, 100..=60_000);
     ensure!(allowed.contains(&timeout.as_millis()), "expected 100ms to 60s");
     Ok(timeout)
 }

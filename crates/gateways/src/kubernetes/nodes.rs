@@ -7,11 +7,11 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use http::Uri;
 use keystead_api::{ErrorCode, Message};
+use keystead_aws_client::ServiceError;
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
 use super::identity::Identity;
-use crate::exchange::ServiceError;
 
 /// The delay before a hedged request to the next node. The earlier attempt keeps running.
 const HEDGE_DELAY: Duration = Duration::from_millis(400);

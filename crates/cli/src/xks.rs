@@ -1,12 +1,4 @@
-//! `keystead xks`: an XKS proxy, so that keys held here protect data in AWS.
-//!
-//! AWS connects to the proxy, so it runs as a separate process and an ordinary client of the
-//! cluster. It holds no key material. Policies, key states and auditing apply to all its calls.
-
-mod credentials;
-mod front;
-mod keys;
-mod kms;
+//! `keystead xks`: an XKS proxy for external key stores in AWS.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,12 +8,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use keystead_gateways::xks::{Credentials, Keys, Kms, XksService};
 use keystead_net::listener::Listener;
 use keystead_net::tls::TlsIdentity;
+use keystead_node::signals::{Signals, watch_sighup};
 use keystead_types::{KeyArn, KeyId};
 
-use crate::{logging, serve};
+use crate::logging;
 use crate::output::line;
+use crate::secret::harden;
 
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
@@ -57,18 +52,18 @@ pub struct XksArguments {
 /// Runs `keystead xks`.
 pub async fn run(arguments: XksArguments, version: &'static str) -> Result<()> {
     logging::install(true);
-    let (mut signals, mut hangups) = (serve::Signals::watch()?, serve::watch_sighup()?);
-    serve::harden();
+    let (mut signals, mut hangups) = (Signals::watch()?, watch_sighup()?);
+    harden();
     let listener = Listener::bind(arguments.listen, tls(&arguments)?).await?;
     let mut names = BTreeMap::new();
     for (name, key) in arguments.keys {
         ensure!(names.insert(name.clone(), key).is_none(), "--key: the name {name} is used twice");
     }
-    let credentials = credentials::Credentials::load(arguments.credentials)?;
-    let kms = kms::Kms::new(arguments.endpoint_url).await?;
-    let keys = keys::Keys { names, kms, version };
+    let credentials = Credentials::load(arguments.credentials)?;
+    let kms = Kms::new(arguments.endpoint_url).await?;
+    let keys = Keys { names, kms, version };
     keys.check().await?;
-    let front = Arc::new(front::XksService { path: arguments.uri_path, credentials, keys });
+    let front = Arc::new(XksService { path: arguments.uri_path, credentials, keys });
     line(&format!("Serving the XKS proxy API on {}", listener.address()))?;
     let stop = async {
         loop {

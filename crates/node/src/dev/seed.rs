@@ -1,7 +1,5 @@
 //! The initial data of a development node: accounts, keys with fixed ids and material, and aliases.
 
-use std::path::Path;
-
 use anyhow::{Context, Result, anyhow, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -80,13 +78,6 @@ impl AccountSeed {
 }
 
 impl Seed {
-    /// Reads a seed file with the given parser.
-    pub fn read(path: &Path, parse: fn(&str) -> Result<Self>) -> Result<Self> {
-        let failed = || format!("read seed file {}", path.display());
-        let text = std::fs::read_to_string(path).with_context(failed)?;
-        parse(text.trim_start_matches('\u{feff}')).with_context(failed)
-    }
-
     /// Parses TOML.
     pub fn parse(text: &str) -> Result<Self> {
         toml::from_str(text).map_err(|error| {

@@ -11,24 +11,18 @@ use keystead_lifecycle::scheduler::report_last_uses;
 use keystead_net::listener::{Service, Listener};
 use keystead_peers::Exchange;
 use keystead_region::metrics;
-use keystead_region::audit::AuditTrail;
 use keystead_region::region::RegionServer;
 use keystead_server::{Front, OperationsPort, Readiness, background_tasks};
 use keystead_telemetry::{Exporters, Metrics};
 use tokio::net::TcpListener;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio_util::sync::DropGuard;
+
+use crate::signals::Signals;
 
 /// How long requests are still accepted after the node reports that it is not ready.
 const DRAIN_DELAY: Duration = Duration::from_millis(300);
-
-/// Hardens the process to protect the secrets in its memory. Failures are only logged.
-pub fn harden() {
-    for failure in keystead_crypto::memory::harden_process() {
-        tracing::warn!(%failure, "this process could not be hardened");
-    }
-}
 
 /// Starts the operations listener. With `any_port`, uses a free port if the address is in use.
 pub async fn start_operations_listener(
@@ -51,59 +45,6 @@ pub async fn start_operations_listener(
     tokio::spawn(port.clone().run_metrics_refresh());
     tokio::spawn(port.serve(listener));
     Ok(address)
-}
-
-/// The signals that stop the process.
-pub struct Signals {
-    terminate: Signal,
-    interrupt: Signal,
-    stop_request: Option<watch::Receiver<bool>>,
-}
-
-impl Signals {
-    /// Starts watching for the signals. Call this first, so that a signal during startup also leads
-    /// to a clean shutdown.
-    pub fn watch() -> Result<Self> {
-        let watch = |kind| signal(kind).context("watch for signals");
-        let (terminate, interrupt) = (SignalKind::terminate(), SignalKind::interrupt());
-        Ok(Self { terminate: watch(terminate)?, interrupt: watch(interrupt)?, stop_request: None })
-    }
-
-    /// Also treats a stop request on this channel as a signal.
-    pub fn with_stop_request(self, stop_request: watch::Receiver<bool>) -> Self {
-        Self { stop_request: Some(stop_request), ..self }
-    }
-
-    /// Waits for a signal or a shutdown request.
-    pub async fn received(&mut self) {
-        tokio::select! {
-            _ = self.terminate.recv() => {}
-            _ = self.interrupt.recv() => {}
-            () = stop_requested(self.stop_request.as_mut()) => {}
-        }
-    }
-}
-
-/// Reopens the audit file on every SIGHUP.
-pub async fn reopen_on_sighup(mut hangup: Signal, audit: Arc<AuditTrail>) {
-    while hangup.recv().await.is_some() {
-        match audit.reopen() {
-            Ok(()) => tracing::info!("SIGHUP: the audit file was opened again"),
-            Err(error) => tracing::error!(%error, "SIGHUP: the audit file cannot be opened"),
-        }
-    }
-}
-
-/// Starts watching for SIGHUP, which then no longer terminates the process.
-pub fn watch_sighup() -> Result<Signal> {
-    signal(SignalKind::hangup()).context("watch for signals")
-}
-
-async fn stop_requested(stop_request: Option<&mut watch::Receiver<bool>>) {
-    let given = async { stop_request?.wait_for(|given| *given).await.ok().map(|_| ()) };
-    if given.await.is_none() {
-        std::future::pending().await
-    }
 }
 
 /// Stops the nodes of these Regions, even if serving failed: a database that is still open at exit
@@ -159,7 +100,7 @@ async fn wait_for_failure<R: Borrow<Running>>(mut running: watch::Receiver<Arc<R
     }
 }
 
-/// Serves until SIGTERM or SIGINT, or until a node fails permanently. Then sets `stopping`, so that
+/// Serves until SIGTERM or SIGINT, or until a node fails permanently. Then drops `stopping`, so that
 /// the other listeners stop accepting connections too.
 pub async fn until_stopped<R: Borrow<Running> + Send + Sync>(
     listener: Listener,
@@ -167,7 +108,7 @@ pub async fn until_stopped<R: Borrow<Running> + Send + Sync>(
     running: watch::Receiver<Arc<R>>,
     grace: Duration,
     mut signals: Signals,
-    stopping: watch::Sender<bool>,
+    stopping: DropGuard,
 ) -> Result<()> {
     let current = || watch::Receiver::borrow(&running).clone();
     let mut reason = None;
@@ -186,7 +127,7 @@ pub async fn until_stopped<R: Borrow<Running> + Send + Sync>(
             region.node().hand_over().await;
         }
         tokio::time::sleep(DRAIN_DELAY).await;
-        stopping.send_replace(true);
+        drop(stopping);
     };
     listener.serve(service, Box::pin(stop), grace).await;
     R::borrow(&current()).front.finish(grace).await;

@@ -1,39 +1,31 @@
-//! Exchanges an OIDC token for a role's temporary credentials.
+//! Calls to STS, such as the exchange of an OIDC token for a role's temporary credentials.
 
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
-use clap::Args;
 use http::{Request, Response, Uri};
 use http_body_util::Full;
 use serde_json::{Value, json};
 use xmlparser::{ElementEnd, Reference, Stream, Token, Tokenizer};
 use zeroize::Zeroizing;
 
-use crate::exchange::{ServiceError, form, send};
+use crate::transport::{ServiceError, form, send};
 
-const SESSION_NAME: &str = "keystead";
+/// The default role session name.
+pub const SESSION_NAME: &str = "keystead";
 
-/// A role to assume.
-#[derive(Args)]
-pub struct RoleArguments {
-    /// ARN of the role to assume.
-    #[arg(long, env = "AWS_ROLE_ARN", value_name = "ARN")]
+/// A role to assume, and the STS endpoint to ask.
+pub struct Role {
     pub role_arn: String,
-    /// Endpoint of the service.
-    #[arg(long, env = "AWS_ENDPOINT_URL_STS", value_name = "URL")]
     pub endpoint: Uri,
-    /// Role session name.
-    #[arg(long, env = "AWS_ROLE_SESSION_NAME", default_value = SESSION_NAME, value_name = "NAME")]
     pub session_name: String,
-    /// Duration of the credentials in seconds.
-    #[arg(long, value_name = "SECONDS")]
+    /// The duration of the credentials in seconds.
     pub duration: Option<u32>,
 }
 
-impl RoleArguments {
-    /// Builds the arguments from the environment. `AWS_ENDPOINT_URL_STS` overrides `endpoint`.
+impl Role {
+    /// Reads the session name from the environment. `AWS_ENDPOINT_URL_STS` overrides `endpoint`.
     pub fn from_environment(role_arn: String, endpoint: Uri) -> Result<Self> {
         let named = std::env::var("AWS_ENDPOINT_URL_STS").ok();
         let endpoint = named.map_or(Ok(endpoint), |url| url.parse());

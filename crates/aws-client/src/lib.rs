@@ -1,0 +1,13 @@
+//! A client of KMS and STS for the commands and the gateways. It finds its endpoint and credentials
+//! as AWS tools do.
+#![forbid(unsafe_code)]
+#![allow(missing_docs, reason = "only the crates of this workspace use it")]
+
+mod client;
+mod credentials;
+pub mod profile;
+pub mod sts;
+pub mod transport;
+
+pub use client::Client;
+pub use transport::{ServiceError, text};

@@ -1,0 +1,14 @@
+//! An XKS proxy, so that keys held here protect data in AWS.
+//!
+//! AWS connects to the proxy, so it runs as a separate process and an ordinary client of the
+//! cluster. It holds no key material. Policies, key states and auditing apply to all its calls.
+
+mod credentials;
+mod front;
+mod keys;
+mod kms;
+
+pub use credentials::Credentials;
+pub use front::XksService;
+pub use keys::Keys;
+pub use kms::Kms;

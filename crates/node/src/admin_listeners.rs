@@ -1,0 +1,49 @@
+//! The admin socket and the listener for remote operators. Both open before the node is unsealed.
+
+use std::sync::Arc;
+
+use anyhow::Result;
+use keystead_config::Config;
+use keystead_region::audit::AuditTrail;
+use keystead_server::Readiness;
+use keystead_server::admin::{AdminListener, AdminSocket};
+use tokio::task::JoinHandle;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+pub(crate) struct AdminListeners {
+    pub(crate) operators_address: Option<std::net::SocketAddr>,
+    operators: Option<JoinHandle<()>>,
+    /// Stops the listener for remote operators when it is dropped.
+    stopping: DropGuard,
+}
+
+impl AdminListeners {
+    pub(crate) async fn open(
+        config: &Config,
+        operators: Option<AdminListener>,
+        readiness: &Arc<Readiness>,
+        audit: &Arc<AuditTrail>,
+    ) -> Result<Self> {
+        std::fs::create_dir_all(&config.data_dir)?;
+        let socket = AdminSocket::bind(&config.data_dir.join(AdminSocket::NAME)).await?;
+        // The socket serves until the process exits, so that operators can also observe a shutdown.
+        let (served, trail) = (readiness.clone(), audit.clone());
+        tokio::spawn(socket.serve(served, trail, Box::pin(std::future::pending())));
+        let stopping = CancellationToken::new();
+        let operators_address = operators.as_ref().map(AdminListener::address);
+        let operators = operators.map(|listener| {
+            let stop = Box::pin(stopping.clone().cancelled_owned());
+            tokio::spawn(listener.serve(readiness.clone(), audit.clone(), stop, config.shutdown_grace))
+        });
+        Ok(Self { operators_address, operators, stopping: stopping.drop_guard() })
+    }
+
+    /// Stops the listener for remote operators, and waits for its running calls.
+    pub(crate) async fn close(self) {
+        drop(self.stopping);
+        if let Some(operators) = self.operators {
+            // The task ends once it is stopped, and a panic in it has already been logged.
+            let _ = operators.await;
+        }
+    }
+}

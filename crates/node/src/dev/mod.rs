@@ -1,0 +1,70 @@
+//! A development node: it needs no setup, and may serve several Regions.
+
+mod controls;
+mod directory;
+mod faults;
+mod local_kms;
+mod regions;
+pub mod seed;
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Result, Context};
+use keystead_net::listener::Listener;
+use keystead_region::accounts::NewAccount;
+use keystead_server::admin::AdminSocket;
+use keystead_types::Region;
+use tokio_util::sync::CancellationToken;
+
+use crate::serve;
+use crate::signals::Signals;
+use regions::DevNode;
+use seed::Seed;
+
+pub use directory::refuse_server_directory;
+pub use regions::DevConfig;
+
+const OPERATIONS_ADDRESS: ([u8; 4], u16) = ([127, 0, 0, 1], 9472);
+
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
+
+/// Reads a seed file: TOML, or the YAML of local-kms.
+pub fn read_seed(path: &Path) -> Result<Seed> {
+    let parse = if local_kms::is_yaml(path) { local_kms::parse } else { Seed::parse };
+    let failed = || format!("read seed file {}", path.display());
+    let text = std::fs::read_to_string(path).with_context(failed)?;
+    parse(text.trim_start_matches('\u{feff}')).with_context(failed)
+}
+
+/// Runs a development node until it stops. Once the node is ready, `announce` gets the first
+/// account, the first Region, and the addresses for clients and for operations.
+pub async fn run(
+    config: DevConfig,
+    address: SocketAddr,
+    signals: Signals,
+    announce: fn(&NewAccount, &Region, SocketAddr, SocketAddr) -> Result<()>,
+) -> Result<()> {
+    let listener = Listener::bind(address, None).await?;
+    let node = Arc::new(DevNode::start(config).await?);
+    let serving = async {
+        let DevConfig { folder, accounts, regions, .. } = &node.config;
+        if let Some(folder) = folder {
+            let admin = AdminSocket::bind(&folder.join(AdminSocket::NAME)).await?;
+            let running = &node.current().running;
+            let (readiness, audit) = (running.readiness.clone(), running.front.audit().clone());
+            tokio::spawn(admin.serve(readiness, audit, Box::pin(std::future::pending())));
+        }
+        let (address, readiness) = (OPERATIONS_ADDRESS.into(), node.readiness.subscribe());
+        let operations = serve::start_operations_listener(address, true, readiness, None).await?;
+        if let Some((account, region)) = accounts.first().zip(regions.first()) {
+            announce(account, region, listener.address(), operations)?;
+        }
+        let (running, guard) = (node.regions.subscribe(), CancellationToken::new().drop_guard());
+        serve::until_stopped(listener, node.clone(), running, SHUTDOWN_GRACE, signals, guard).await
+    };
+    let outcome = serving.await;
+    serve::shut_down(node.current().running.front.regions(), outcome).await
+}

@@ -1,0 +1,12 @@
+//! Assembles a node from its configuration, runs it and stops it.
+#![forbid(unsafe_code)]
+#![allow(missing_docs, reason = "only the crates of this workspace use it")]
+
+mod admin_listeners;
+pub mod declared;
+pub mod dev;
+pub mod serve;
+pub mod server;
+pub mod setup;
+pub mod signals;
+mod start;

@@ -1,0 +1,139 @@
+//! Runs a production node.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use keystead_config::Config;
+use keystead_lifecycle::cluster;
+use keystead_lifecycle::seals::UnsealGate;
+use keystead_net::listener::Listener;
+use keystead_peers::RegionListener;
+use keystead_raft::peer::PeerListener;
+use keystead_region::audit::AuditTrail;
+use keystead_server::{Front, FrontOptions, Readiness};
+use keystead_server::admin::AdminListener;
+use keystead_telemetry::Exporters;
+use tokio::signal::unix::Signal;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use crate::admin_listeners::AdminListeners;
+use crate::serve::{self, Running};
+use crate::setup::{open_audit, operator_tls, tls};
+use crate::signals::{Signals, reopen_on_sighup};
+use crate::start::{StartedNode, StartingNode};
+
+/// Runs a node until it stops. Returns whether it stopped because an operator sealed it.
+pub async fn run(config: &Config, file: &Path, signals: Signals, hangups: Signal) -> Result<bool> {
+    for doubt in config.warnings() {
+        tracing::warn!(%doubt, "the configuration may have a mistake");
+    }
+    let gate =
+        Arc::new(UnsealGate::new(&config.data_dir, config.seals.clone(), &config.cluster.seeds));
+    let closing = gate.subscribe_to_sealing();
+    let audit = open_audit(config)?;
+    tokio::spawn(reopen_on_sighup(hangups, audit.clone()));
+    let exporters =
+        config.otlp.as_ref().map(|otlp| otlp.start(&config.name, config.region.as_str()));
+    let (exporters, signals) = (exporters.transpose()?, signals.with_stop_request(closing.clone()));
+    let ran =
+        run_node((config, file), signals, (gate, audit), exporters.as_ref()).await;
+    if let Some(exporters) = exporters {
+        exporters.stop().await;
+    }
+    ran.map(|()| *closing.borrow())
+}
+
+/// Runs a node until it receives a signal or fails.
+async fn run_node(
+    (config, config_file): (&Config, &Path),
+    mut signals: Signals,
+    (gate, audit): (Arc<UnsealGate>, Arc<AuditTrail>),
+    exporters: Option<&Exporters>,
+) -> Result<()> {
+    let clients =
+        Listener::bind(config.clients, tls(config)?).await?.with_proxies(config.proxies.clone());
+    let peers = match config.peers {
+        Some(address) => Some(bind_peers(address).await?),
+        None => None,
+    };
+    let operators = bind_operators(config).await?;
+    let readiness =
+        Arc::new(Readiness::starting().with_unsealer(gate.clone()).with_audit_trail(audit.clone()));
+    let (_, reported) = watch::channel(readiness.clone());
+    let operations =
+        serve::start_operations_listener(config.operations, false, reported, exporters).await?;
+
+    let starting = async {
+        let mut node = StartingNode::new(config, config_file, audit.clone(), peers)?;
+        let bootstraps = node.join_or_bootstrap().await?;
+        let admin = AdminListeners::open(config, operators, &readiness, &audit).await?;
+        let (clients, seals, received_root) = node.unseal(clients, &gate).await?;
+        let started = node.start((&seals, received_root), bootstraps).await?;
+        Ok::<_, anyhow::Error>((started, admin, clients))
+    };
+    let started = tokio::select! {
+        started = starting => started,
+        () = signals.received() => return Ok(()),
+    };
+    let (started, admin, clients) =
+        started.with_context(|| format!("start the node of {}", config.data_dir.display()))?;
+    let StartedNode { exchange, peers, region_listener } = started;
+    let regions = vec![exchange.region().clone()];
+    readiness.started(regions.clone());
+    tracing::info!(
+        region = %config.region,
+        clients = %clients.address(),
+        operators = admin.operators_address.map(tracing::field::display),
+        regions = region_listener.as_ref().map(RegionListener::address).map(tracing::field::display),
+        %operations,
+        "serving"
+    );
+    if peers.is_some() {
+        let (region, seeds) = (exchange.region().clone(), config.cluster.seeds.clone());
+        tokio::spawn(async move { cluster::enrol(&region, &seeds).await });
+    }
+    let options = FrontOptions { jwks_account: config.jwks_account, ..FrontOptions::default() };
+    let front = Front::new(regions.clone(), audit, readiness.clone(), options)
+        .with_proxies(config.proxies.clone());
+    let running = Running::start(front, vec![exchange], readiness);
+    let outcome = serve_all(config, running, (clients, admin, region_listener), signals).await;
+    serve::shut_down(&regions, outcome).await?;
+    tracing::info!("stopped");
+    Ok(())
+}
+
+/// Serves clients, operators and other Regions until the node stops.
+async fn serve_all(
+    config: &Config,
+    running: Running,
+    (clients, admin, regions): (Listener, AdminListeners, Option<RegionListener>),
+    signals: Signals,
+) -> Result<()> {
+    let front = running.front.clone();
+    let (_, running) = watch::channel(Arc::new(running));
+    let stopping = CancellationToken::new();
+    let regions = async {
+        let Some(listener) = regions else { return };
+        listener.serve(Box::pin(stopping.cancelled())).await;
+    };
+    let operators = async {
+        stopping.cancelled().await;
+        admin.close().await;
+    };
+    let (grace, guard) = (config.shutdown_grace, stopping.clone().drop_guard());
+    let clients = serve::until_stopped(clients, front, running, grace, signals, guard);
+    tokio::join!(clients, operators, regions).0
+}
+
+async fn bind_peers(address: std::net::SocketAddr) -> Result<PeerListener> {
+    PeerListener::bind(address).await.with_context(|| format!("listen on {address} for members"))
+}
+
+async fn bind_operators(config: &Config) -> Result<Option<AdminListener>> {
+    match (&config.admin, operator_tls(config)?) {
+        (Some(admin), Some(tls)) => Ok(Some(AdminListener::bind(admin.listen, tls).await?)),
+        _ => Ok(None),
+    }
+}

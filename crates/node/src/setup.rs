@@ -1,0 +1,86 @@
+//! Builds the parts of a node from its configuration. Commands such as `cluster init` use them too.
+
+use std::fs::OpenOptions;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use keystead_config::Config;
+use keystead_crypto::random;
+use keystead_crypto::seal::Seal;
+use keystead_lifecycle::boot::{DataLocation, Setup};
+use keystead_lifecycle::cluster::Ticket;
+use keystead_net::tls::TlsIdentity;
+use keystead_raft::{Member, MinFree};
+use keystead_raft::peer::{GrpcTransport, PeerListener};
+use keystead_region::audit::AuditTrail;
+use keystead_server::admin::OperatorTls;
+
+/// Opens the configured audit trail.
+pub fn open_audit(config: &Config) -> Result<Arc<AuditTrail>> {
+    let opened = AuditTrail::file(&config.audit);
+    let opened = opened.with_context(|| format!("open the audit trail {}", config.audit.display()));
+    opened.map(Arc::new)
+}
+
+/// Loads the TLS configuration of the admin listener for remote operators, if there is one.
+pub fn operator_tls(config: &Config) -> Result<Option<OperatorTls>> {
+    let Some(admin) = &config.admin else { return Ok(None) };
+    let (certificate, key) = &admin.tls;
+    let callers = &config.client_authorities;
+    let loaded = OperatorTls::load((certificate, key), &admin.client_ca, callers);
+    Ok(Some(loaded.context("set up the listener for operators")?))
+}
+
+pub fn tls(config: &Config) -> Result<Option<TlsIdentity>> {
+    let Some((chain, key)) = &config.tls else { return Ok(None) };
+    Ok(Some(TlsIdentity::load(chain, key, &config.client_authorities)?))
+}
+
+/// Creates the configured join secret if its file is missing: 256 random bits in base64, readable
+/// only by the owner.
+pub fn ensure_join_secret(config: &Config) -> Result<()> {
+    let path = config.cluster.join_secret.as_deref().filter(|path| !path.exists());
+    let Some(path) = path else { return Ok(()) };
+    let failed = || format!("make the join secret {}", path.display());
+    let secret = URL_SAFE_NO_PAD.encode(random::bytes::<32>()?);
+    let mut options = OpenOptions::new();
+    let mut file =
+        options.write(true).create_new(true).mode(0o600).open(path).with_context(failed)?;
+    writeln!(file, "{secret}").with_context(failed)
+}
+
+/// Reads a join secret or a join token from a file.
+pub fn ticket(path: &Path) -> Result<Ticket> {
+    let read = || format!("read the join secret {}", path.display());
+    let bytes = std::fs::read(path).with_context(read)?;
+    Ticket::read(&bytes).with_context(read)
+}
+
+/// Returns this node's name and the address at which other members reach it.
+pub fn member(config: &Config, listening: Option<&PeerListener>) -> Member {
+    let address = config.cluster.advertise.clone();
+    let listening = listening.map(|listener| listener.address().to_string());
+    Member { name: config.name.clone(), address: address.or(listening).unwrap_or_default() }
+}
+
+/// Builds the node's start parameters from the configuration.
+pub fn setup<'a>(
+    config: &'a Config,
+    place: &'a DataLocation,
+    seals: &'a [Seal],
+    transport: Arc<GrpcTransport>,
+    listening: Option<&PeerListener>,
+) -> Setup<'a> {
+    Setup {
+        min_free: config.min_free.map_or_else(MinFree::default, MinFree::Bytes),
+        member: member(config, listening),
+        transport,
+        reads: config.reads,
+        ..Setup::alone(&config.region, place, seals)
+    }
+}

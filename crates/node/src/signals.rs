@@ -1,0 +1,62 @@
+//! The signals that stop a process, and SIGHUP.
+
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use keystead_region::audit::AuditTrail;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::watch;
+
+/// The signals that stop the process.
+pub struct Signals {
+    terminate: Signal,
+    interrupt: Signal,
+    stop_request: Option<watch::Receiver<bool>>,
+}
+
+impl Signals {
+    /// Starts watching for the signals. Call this first, so that a signal during startup also leads
+    /// to a clean shutdown.
+    pub fn watch() -> Result<Self> {
+        let watch = |kind| signal(kind).context("watch for signals");
+        let (terminate, interrupt) = (SignalKind::terminate(), SignalKind::interrupt());
+        Ok(Self { terminate: watch(terminate)?, interrupt: watch(interrupt)?, stop_request: None })
+    }
+
+    /// Also treats a stop request on this channel as a signal.
+    pub fn with_stop_request(self, stop_request: watch::Receiver<bool>) -> Self {
+        Self { stop_request: Some(stop_request), ..self }
+    }
+
+    /// Waits for a signal or a shutdown request.
+    pub async fn received(&mut self) {
+        tokio::select! {
+            _ = self.terminate.recv() => {}
+            _ = self.interrupt.recv() => {}
+            () = stop_requested(self.stop_request.as_mut()) => {}
+        }
+    }
+}
+
+/// Reopens the audit file on every SIGHUP.
+pub async fn reopen_on_sighup(mut hangup: Signal, audit: Arc<AuditTrail>) {
+    while hangup.recv().await.is_some() {
+        match audit.reopen() {
+            Ok(()) => tracing::info!("SIGHUP: the audit file was opened again"),
+            Err(error) => tracing::error!(%error, "SIGHUP: the audit file cannot be opened"),
+        }
+    }
+}
+
+/// Starts watching for SIGHUP, which then no longer terminates the process.
+pub fn watch_sighup() -> Result<Signal> {
+    signal(SignalKind::hangup()).context("watch for signals")
+}
+
+async fn stop_requested(stop_request: Option<&mut watch::Receiver<bool>>) {
+    let given = async { stop_request?.wait_for(|given| *given).await.ok().map(|_| ()) };
+    if given.await.is_none() {
+        std::future::pending().await
+    }
+}
+

@@ -1,0 +1,200 @@
+//! The start of a production node: it finds its cluster, is unsealed, and opens its Region.
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, bail};
+use keystead_config::{BackupConfig, Config};
+use keystead_crypto::seal::{SealedRoot, file, Seal};
+use keystead_lifecycle::backup::Schedule;
+use keystead_lifecycle::boot::{self, DataLocation, Setup};
+use keystead_lifecycle::cluster::{self, ClusterDiscovery, MemberHost, Ticket};
+use keystead_lifecycle::seals::{OpenedSeal, UnsealGate, run_seals};
+use keystead_net::listener::Listener;
+use keystead_net::workloads::Workload;
+use keystead_oidc::Issuers;
+use keystead_peers::{Exchange, GrpcRegionTransport, RegionListener};
+use keystead_raft::peer::{GrpcTransport, PeerListener};
+use keystead_region::audit::AuditTrail;
+use keystead_server::serve_sealed_until;
+use tokio::task::JoinHandle;
+
+use crate::setup::{setup, ticket};
+
+/// A node during startup, before it takes part in the cluster.
+pub(crate) struct StartingNode<'a> {
+    config: &'a Config,
+    audit: Arc<AuditTrail>,
+    config_file: &'a Path,
+    place: DataLocation,
+    transport: Arc<GrpcTransport>,
+    peers: Option<PeerListener>,
+    /// The join secret or token, with which this node joins or admits new nodes.
+    ticket: Option<Ticket>,
+}
+
+pub(crate) struct StartedNode {
+    pub(crate) exchange: Arc<Exchange>,
+    pub(crate) peers: Option<JoinHandle<()>>,
+    pub(crate) region_listener: Option<RegionListener>,
+}
+
+impl<'a> StartingNode<'a> {
+    pub(crate) fn new(
+        config: &'a Config,
+        config_file: &'a Path,
+        audit: Arc<AuditTrail>,
+        peers: Option<PeerListener>,
+    ) -> Result<Self> {
+        let place = DataLocation::Folder(config.data_dir.clone());
+        let ticket = config.cluster.join_secret.as_deref().map(ticket).transpose()?;
+        let transport = Arc::new(GrpcTransport::new(&config.cluster.seeds));
+        Ok(Self { config, audit, config_file, place, transport, peers, ticket })
+    }
+
+    /// Ensures that the data directory belongs to a cluster. Returns whether this node must
+    /// bootstrap the cluster.
+    pub(crate) async fn join_or_bootstrap(&mut self) -> Result<bool> {
+        let config = self.config;
+        // After a crash during bootstrap, the data directory is already formatted. Resume then.
+        let bootstraps =
+            config.cluster.expect.is_some() && !cluster::has_identity(&config.data_dir);
+        if boot::read_format(&self.place)?.is_some() {
+            return Ok(bootstraps);
+        }
+        let Some(ticket) = self.ticket.as_ref().filter(|_| !config.cluster.seeds.is_empty()) else {
+            bail!(
+                "the data directory is empty; run `keystead cluster init` to create a cluster, or \
+                `keystead cluster join` to join one"
+            );
+        };
+        if !ticket.secret.is_token() {
+            let seals = config.seals.open_any(&[]);
+            seals.context(
+                "open the seal of the cluster; copy it from another member, or join with a token \
+                (`keystead cluster join`)",
+            )?;
+        }
+        let listener = self
+            .peers
+            .take()
+            .context("listen.peers is missing: the other members connect to it")?;
+        let assembly = ClusterDiscovery {
+            region: &config.region,
+            data_dir: &config.data_dir,
+            seals: &config.seals,
+            name: &config.name,
+            seeds: &config.cluster.seeds,
+            ticket,
+            expect: config.cluster.expect,
+        };
+        let (listener, joined) = assembly.wait(listener).await;
+        self.peers = Some(listener);
+        Ok(!joined?)
+    }
+
+    /// Waits for a seal that opens the root key, and meanwhile answers clients with a "sealed"
+    /// error. If there is no root key yet, returns all the seals that will wrap the new one.
+    pub(crate) async fn unseal(
+        &self,
+        clients: Listener,
+        gate: &UnsealGate,
+    ) -> Result<(Listener, Vec<Seal>, Option<SealedRoot>)> {
+        match boot::read_format(&self.place)? {
+            Some(format) => {
+                let (clients, opened) =
+                    serve_sealed_until(clients, gate.wait_until_unsealed(&format)).await;
+                let OpenedSeal { seal, root } = opened.context("open the root key")?;
+                Ok((clients, vec![seal], root))
+            }
+            None => {
+                let files = &self.config.seals.files;
+                files.iter().try_for_each(|path| file::open_for_new_seal(path).map(drop))?;
+                let seals =
+                    self.config.seals.open_or_create(&[], false).collect::<Result<_, _>>()?;
+                Ok((clients, seals, None))
+            }
+        }
+    }
+
+    pub(crate) async fn start(
+        self,
+        (seals, received_root): (&[Seal], Option<SealedRoot>),
+        bootstraps: bool,
+    ) -> Result<StartedNode> {
+        let Self { config, audit, config_file, place, transport, peers, ticket } = self;
+        let issuers = Issuers::new(&config.issuers)?;
+        let backends = config.external.backends(&config.region)?;
+        let attestation = config.external.attestation()?;
+        let setup = setup(config, &place, seals, transport.clone(), peers.as_ref());
+        let setup = Setup { received_root, ..setup };
+        let opened = if bootstraps { setup.open_or_initialise().await } else { setup.open().await };
+        let region = opened?
+            .with_use_interval(config.use_interval)
+            .with_erase_within(config.erase_within)
+            .with_quotas(config.quotas.clone())
+            .with_security(config.security)
+            .with_issuers(issuers)
+            .with_key_stores(backends)
+            .with_attestation(attestation)
+            .with_backups(backup_schedule(config, config_file))
+            .in_folder(&config.data_dir)
+            .with_workloads(workloads(config));
+        let region = Arc::new(if config.cluster.learner { region.as_learner() } else { region });
+        let exchange = Exchange::new(region.clone(), audit.clone());
+        let (opening, automatic) = (region.clone(), config.seals.clone());
+        tokio::spawn(run_seals(opening, automatic));
+        let node = region.clone();
+        let taking_part = async {
+            if peers.is_none() && config.regions.is_none() {
+                // A single node has no member certificate, so a CA rotation need not wait for it.
+                region.node().set_authority_step(u64::MAX);
+                return Ok(StartedNode { exchange, peers: None, region_listener: None });
+            }
+            let identity = Arc::new(cluster::ensure_identity(&region, &config.data_dir).await?);
+            transport.set_identity(identity.clone());
+            let seeds = &config.cluster.seeds;
+            cluster::check_for_rollback(&region, &identity, &config.data_dir, seeds).await?;
+            let (renewed, own, folder) =
+                (region.clone(), identity.clone(), config.data_dir.clone());
+            tokio::spawn(async move { cluster::run_renewals(&renewed, &own, &folder).await });
+            exchange.set_transport(Arc::new(GrpcRegionTransport::new(identity.clone())));
+            let region_listener = match config.regions {
+                Some(address) => {
+                    Some(RegionListener::bind(address, exchange.clone(), &identity).await?)
+                }
+                None => None,
+            };
+            let Some(listener) = peers else {
+                return Ok(StartedNode { exchange, peers: None, region_listener });
+            };
+            let audit = config.cluster.unseal_members.then_some(audit);
+            let host = MemberHost::new(region.clone(), config.name.clone()).with_unsealing(audit);
+            // A join token is single-use, so only a join secret is kept to admit other nodes.
+            let secret = ticket.map(|ticket| ticket.secret).filter(|secret| !secret.is_token());
+            let serving = listener.serve(identity, region.node().inbox(), (secret, Arc::new(host)));
+            Ok(StartedNode { exchange, peers: Some(tokio::spawn(serving)), region_listener })
+        };
+        let started: Result<StartedNode> = taking_part.await;
+        if started.is_err() {
+            // A database that is still open at exit may abort the process.
+            drop(node.node().shutdown().await);
+        }
+        started
+    }
+}
+
+/// Builds the backup schedule. `keystead backup rehearse` tests each backup.
+fn backup_schedule(config: &Config, file: &Path) -> Option<Schedule> {
+    let BackupConfig { folder, every, keep, copies } = config.backups.clone()?;
+    let arguments = ["backup", "rehearse", "--config"].map(OsString::from).into_iter();
+    let rehearsal = arguments.chain([file.into()]).collect();
+    Some(Schedule { folder, every, keep, copies, rehearsal })
+}
+
+/// Returns the SPIFFE workloads of all client CAs.
+fn workloads(config: &Config) -> Vec<Workload> {
+    let authorities = config.client_authorities.iter();
+    authorities.flat_map(|authority| authority.workloads.iter().cloned()).collect()
+}
