@@ -7,6 +7,7 @@ pub mod budget;
 pub mod cause;
 pub mod client;
 pub mod client_certificate;
+mod forward_writes;
 pub mod listener;
 mod metered;
 pub mod pem;
