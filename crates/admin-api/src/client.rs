@@ -187,37 +187,20 @@ impl AdminClient {
         Ok(Self { inner, root_of_trust: RootOfTrustClient::new(channel) })
     }
 
-    /// Returns the client of the `Admin` service.
-    ///
-    /// # Errors
-    /// Convert the result of each call with [`AdminClient::into_message`].
+    /// Returns the client of the `Admin` service. See [`IntoMessage`] for its results.
     pub fn api(&mut self) -> &mut proto::admin_client::AdminClient<Channel> {
         &mut self.inner
     }
 
     /// Returns the client of the `RootOfTrust` service, for seals and backups.
-    ///
-    /// # Errors
-    /// Convert the result of each call with [`AdminClient::into_message`].
     pub fn root_of_trust(&mut self) -> &mut RootOfTrustClient<Channel> {
         &mut self.root_of_trust
-    }
-
-    /// Returns the message of a response, or converts its gRPC status to an error.
-    ///
-    /// # Errors
-    /// [`AdminClientError::Outdated`], [`AdminClientError::Refused`], or
-    /// [`AdminClientError::NoAnswer`].
-    pub fn into_message<T>(
-        answer: Result<tonic::Response<T>, tonic::Status>,
-    ) -> Result<T, AdminClientError> {
-        Ok(answer.map_err(|status| status_to_error(&status))?.into_inner())
     }
 
     /// Returns the next message of a streaming response.
     ///
     /// # Errors
-    /// See [`AdminClient::into_message`].
+    /// See [`IntoMessage::into_message`].
     pub async fn next<T>(answers: &mut ResponseStream<T>) -> Result<Option<T>, AdminClientError> {
         answers.message().await.map_err(|status| status_to_error(&status))
     }
@@ -225,9 +208,25 @@ impl AdminClient {
     /// Returns the status of the node and its Regions.
     ///
     /// # Errors
-    /// See [`AdminClient::into_message`].
+    /// See [`IntoMessage::into_message`].
     pub async fn status(&mut self) -> Result<proto::StatusResponse, AdminClientError> {
-        Self::into_message(self.inner.status(proto::StatusRequest {}).await)
+        self.inner.status(proto::StatusRequest {}).await.into_message()
+    }
+}
+
+/// The result of an admin call.
+pub trait IntoMessage<T> {
+    /// Returns the message of the response, or converts its gRPC status to an error.
+    ///
+    /// # Errors
+    /// [`AdminClientError::Outdated`], [`AdminClientError::Refused`], or
+    /// [`AdminClientError::NoAnswer`].
+    fn into_message(self) -> Result<T, AdminClientError>;
+}
+
+impl<T> IntoMessage<T> for Result<tonic::Response<T>, tonic::Status> {
+    fn into_message(self) -> Result<T, AdminClientError> {
+        Ok(self.map_err(|status| status_to_error(&status))?.into_inner())
     }
 }
 

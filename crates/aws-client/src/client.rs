@@ -1,6 +1,6 @@
 //! A client of the AWS JSON API: signs with Signature Version 4, as any SDK does.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
@@ -133,12 +133,16 @@ impl Client {
             secret_access_key: &self.credentials.secret_access_key,
             session_token: self.credentials.session_token.as_ref().map(|token| token.as_str()),
         };
-        let since = SystemTime::now().duration_since(UNIX_EPOCH)?;
-        let now = UnixMillis(u64::try_from(since.as_millis())?);
-        let signed = sigv4::sign(&signing, &credentials, &self.region, service, now)?;
+        let signed = sigv4::sign(&signing, &credentials, &self.region, service, now())?;
         headers.extend(signed);
         let mut request = Request::post("/").body(Full::new(Bytes::from(body)))?;
         *request.headers_mut() = headers;
         Ok(request)
     }
+}
+
+/// Returns the time of this machine.
+pub fn now() -> UnixMillis {
+    let elapsed = UNIX_EPOCH.elapsed().unwrap_or_default();
+    UnixMillis(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX))
 }

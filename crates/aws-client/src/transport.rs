@@ -23,24 +23,18 @@ pub const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// An error response from the service.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{code}{}{message}", if message.is_empty() { "" } else { ": " })]
 pub struct ServiceError {
     /// The AWS error code.
     pub code: String,
     pub message: String,
 }
 
-impl std::fmt::Display for ServiceError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        if self.message.is_empty() {
-            write!(f, "{}", self.code)
-        } else {
-            write!(f, "{}: {}", self.code, self.message)
-        }
-    }
+/// Returns the AWS error code, if the error is a response from the service.
+pub fn error_code(error: &anyhow::Error) -> Option<&str> {
+    error.downcast_ref::<ServiceError>().map(|error| error.code.as_str())
 }
-
-impl std::error::Error for ServiceError {}
 
 /// Sends a request once to the host of `endpoint`. An endpoint without a scheme uses plain HTTP.
 pub async fn send(endpoint: &Uri, mut request: Request<Full<Bytes>>) -> Result<Response<Bytes>> {

@@ -3,14 +3,14 @@
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use keystead_admin_api::proto;
-use keystead_admin_api::client::AdminClient;
+use keystead_admin_api::client::IntoMessage;
 use keystead_region::accounts::NewAccount;
 use keystead_types::{AccountId, UnixMillis};
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::output::{self, Output, line};
+use crate::arguments::{NodeArguments, ShowNodeArguments};
+use crate::output::{self, line};
 use crate::secret::eprint_line;
-use crate::status::NodeArguments;
 
 /// `keystead account`
 #[derive(Subcommand)]
@@ -24,13 +24,7 @@ pub enum AccountCommand {
     /// Revoke all sessions issued so far of a user, a role or the root.
     RevokeSessions(RevokeArguments),
     /// List the accounts.
-    List {
-        #[command(flatten)]
-        node: NodeArguments,
-        /// Output format.
-        #[arg(long, value_enum, default_value_t = Output::Table)]
-        output: Output,
-    },
+    List(ShowNodeArguments),
 }
 
 /// A node, and an account of it.
@@ -70,7 +64,7 @@ impl RevokeArguments {
         let chained = self.chained;
         let request = proto::RevokeSessionsRequest { region, account, of, reached_too: chained };
         let answer = self.node.connect().await?.api().revoke_sessions(request).await;
-        let reached = AdminClient::into_message(answer)?.reached;
+        let reached = answer.into_message()?.reached;
         if reached.is_empty() {
             return Ok(());
         }
@@ -88,8 +82,7 @@ impl AccountArguments {
     async fn suspend(self, suspended: bool) -> Result<()> {
         let (region, account) = (String::new(), self.account.to_string());
         let request = proto::SetAccountSuspendedRequest { region, account, suspended };
-        let answer = self.node.connect().await?.api().set_account_suspended(request).await;
-        AdminClient::into_message(answer)?;
+        self.node.connect().await?.api().set_account_suspended(request).await.into_message()?;
         Ok(())
     }
 }
@@ -100,26 +93,22 @@ pub async fn run(command: AccountCommand) -> Result<()> {
     match command {
         AccountCommand::Create(AccountArguments { node, account }) => {
             let request = proto::CreateAccountRequest { region, account: account.to_string() };
-            let answer = node.connect().await?.api().create_account(request).await;
-            let made = AdminClient::into_message(answer)?;
+            let made = node.connect().await?.api().create_account(request).await.into_message()?;
             show_access_key(account, &made.access_key_id, &made.secret_access_key)
         }
         AccountCommand::Suspend(arguments) => arguments.suspend(true).await,
         AccountCommand::Resume(arguments) => arguments.suspend(false).await,
         AccountCommand::RevokeSessions(arguments) => arguments.revoke().await,
-        AccountCommand::List { node, output } => {
+        AccountCommand::List(ShowNodeArguments { node, output }) => {
             let request = proto::ListAccountsRequest { region };
-            let answer = node.connect().await?.api().list_accounts(request).await;
-            let rows: Vec<Value> = AdminClient::into_message(answer)?
-                .accounts
-                .into_iter()
-                .map(|found| {
-                    let created = UnixMillis(found.created_ms).to_string();
-                    let status = if found.suspended { "suspended" } else { "active" };
-                    json!({ "AccountId": found.id, "Status": status, "Created": created })
-                })
-                .collect();
-            output::print_rows(output, "Accounts", &["AccountId", "Status", "Created"], rows)
+            let found = node.connect().await?.api().list_accounts(request).await.into_message()?;
+            let rows = found.accounts.into_iter().map(|found| {
+                let created = UnixMillis(found.created_ms).to_string();
+                let status = if found.suspended { "suspended" } else { "active" };
+                json!({ "AccountId": found.id, "Status": status, "Created": created })
+            });
+            let columns = ["AccountId", "Status", "Created"];
+            output::print_rows(output, "Accounts", &columns, rows.collect())
         }
     }
 }

@@ -5,14 +5,14 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
-use keystead_admin_api::client::{AdminClient, AdminClientError};
+use keystead_admin_api::client::{AdminClient, AdminClientError, IntoMessage};
 use keystead_admin_api::proto::{ApplyDeclaredRequest, PlanDeclaredRequest, PlanDeclaredResponse, PlannedStep, StepKind, DeclaredState};
 use keystead_config::declared;
 
 use crate::account::show_access_key;
+use crate::arguments::NodeArguments;
 use crate::output::{line, text};
-use crate::secret::eprint_line;
-use crate::status::NodeArguments;
+use crate::secret::warn;
 
 /// Arguments of `keystead apply`.
 #[derive(Args)]
@@ -60,31 +60,15 @@ pub async fn run(arguments: ApplyArguments) -> Result<()> {
             None if arguments.yes || confirm_plan().await? => {}
             None => bail!("nothing was changed"),
         }
-        match arguments.apply_plan(&mut client, &state, &plan).await {
-            Ok(()) => return Ok(()),
-            Err(ApplyError::Outdated) => {
-                line("The state has changed since this plan was made. Nothing was applied.")?;
-                plan = arguments.request_plan(&mut client, &state).await?;
-            }
-            Err(ApplyError::Other(error)) => return Err(error),
+        if arguments.apply_plan(&mut client, &state, &plan).await? {
+            return Ok(());
         }
+        line("The state has changed since this plan was made. Nothing was applied.")?;
+        plan = arguments.request_plan(&mut client, &state).await?;
         if arguments.yes {
             show_plan(&plan)?;
             bail!("the plan has changed; review it and run the command again");
         }
-    }
-}
-
-/// Why a plan was not applied.
-enum ApplyError {
-    /// The state has changed since the plan was made.
-    Outdated,
-    Other(anyhow::Error),
-}
-
-impl<E: Into<anyhow::Error>> From<E> for ApplyError {
-    fn from(error: E) -> Self {
-        Self::Other(error.into())
     }
 }
 
@@ -106,24 +90,25 @@ impl ApplyArguments {
     ) -> Result<PlanDeclaredResponse> {
         let (region, state) = (self.region.clone(), Some(state.clone()));
         let request = PlanDeclaredRequest { region, state, prune: self.prune };
-        Ok(AdminClient::into_message(client.api().plan_declared(request).await)?)
+        Ok(client.api().plan_declared(request).await.into_message()?)
     }
 
+    /// Applies a plan. Returns `false` if the state has changed since the plan was made.
     async fn apply_plan(
         &self,
         client: &mut AdminClient,
         state: &DeclaredState,
         plan: &PlanDeclaredResponse,
-    ) -> Result<(), ApplyError> {
+    ) -> Result<bool> {
         let request = ApplyDeclaredRequest {
             region: self.region.clone(),
             state: Some(state.clone()),
             prune: self.prune,
             fingerprint: plan.fingerprint.clone(),
         };
-        let answer = AdminClient::into_message(client.api().apply_declared(request).await);
+        let answer = client.api().apply_declared(request).await.into_message();
         let mut steps = match answer {
-            Err(AdminClientError::Outdated(_)) => return Err(ApplyError::Outdated),
+            Err(AdminClientError::Outdated(_)) => return Ok(false),
             answer => answer?,
         };
         let (mut taken, all) = (0, plan.steps.len());
@@ -138,12 +123,10 @@ impl ApplyArguments {
             taken += 1;
         }
         if taken < all {
-            Err(anyhow::anyhow!(
-                "the node stopped after {taken} of {all} steps; run the command again to continue"
-            ))?;
+            bail!("the node stopped after {taken} of {all} steps; run the command again to continue");
         }
         line(&format!("Done: {}.", format_steps(taken)))?;
-        Ok(())
+        Ok(true)
     }
 }
 
@@ -152,9 +135,7 @@ fn format_steps(steps: usize) -> String {
 }
 
 fn show_plan(plan: &PlanDeclaredResponse) -> Result<()> {
-    for warning in &plan.warnings {
-        eprint_line(&format!("warning: {warning}"));
-    }
+    warn(&plan.warnings);
     if plan.steps.is_empty() {
         return line("Nothing to change.");
     }

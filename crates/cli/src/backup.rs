@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand};
 use keystead_admin_api::proto;
-use keystead_admin_api::client::{AdminClient, ResponseStream};
+use keystead_admin_api::client::{AdminClient, ResponseStream, IntoMessage};
 use keystead_config::Config;
 use keystead_crypto::seal::{Seal, SealedRoot};
 use keystead_lifecycle::backup::Backup;
@@ -21,11 +21,10 @@ use keystead_server::admin::DataDirectoryLock;
 use keystead_types::{UnixMillis, lower_hex};
 use serde_json::json;
 
-use crate::logging;
+use crate::arguments::{RegionArguments, ShowRegionArguments};
 use crate::explain::{CORRECTED_COLUMNS, CORRECTED_HEADING, corrected_statement_row, print_section};
 use crate::output::{self, Output, line};
-use crate::region::RegionArguments;
-use crate::secret::{SecretArguments, confirmed, eprint_line, harden};
+use crate::secret::{SecretArguments, eprint_line, confirm};
 use crate::server::ConfigArguments;
 
 /// The timeout of a test restore. The node makes no other backup while one runs.
@@ -63,37 +62,13 @@ pub enum BackupCommand {
         output: Output,
     },
     /// Read a whole backup, verify it and show its contents.
-    Verify {
-        #[command(flatten)]
-        opening: OpeningArguments,
-        /// Backup file.
-        #[arg(value_name = "FILE")]
-        file: PathBuf,
-        /// Output format.
-        #[arg(long, value_enum, default_value_t = Output::Table)]
-        output: Output,
-    },
+    Verify(ReadArguments),
     /// Show the status of scheduled backups.
-    Schedule {
-        #[command(flatten)]
-        region: RegionArguments,
-        /// Output format.
-        #[arg(long, value_enum, default_value_t = Output::Table)]
-        output: Output,
-    },
+    Schedule(ShowRegionArguments),
     /// List policies in a backup that this version evaluates differently from the first release.
     ///
     /// Run it before an upgrade: who relied on what such a policy did may be locked out.
-    CheckPolicies {
-        #[command(flatten)]
-        opening: OpeningArguments,
-        /// Backup file.
-        #[arg(value_name = "FILE")]
-        file: PathBuf,
-        /// Output format.
-        #[arg(long, value_enum, default_value_t = Output::Table)]
-        output: Output,
-    },
+    CheckPolicies(ReadArguments),
     /// Test a backup by restoring it to a temporary directory; nodes do this with scheduled backups
     /// automatically.
     Rehearse {
@@ -125,6 +100,19 @@ pub struct OpeningArguments {
     secrets: SecretArguments,
 }
 
+/// Arguments of a command that reads one backup.
+#[derive(Args)]
+pub struct ReadArguments {
+    #[command(flatten)]
+    opening: OpeningArguments,
+    /// Backup file.
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    /// Output format.
+    #[arg(long, value_enum, default_value_t = Output::Table)]
+    output: Output,
+}
+
 /// Arguments of `keystead cluster recover`.
 #[derive(Args)]
 pub struct RecoverArguments {
@@ -142,12 +130,10 @@ pub async fn run(command: BackupCommand) -> Result<()> {
         BackupCommand::Compare { opening, first, second, output } => {
             compare(&opening, [&first, &second], output)
         }
-        BackupCommand::Verify { opening, file, output } => verify(&opening, &file, output),
-        BackupCommand::CheckPolicies { opening, file, output } => {
-            check_policies(&opening, &file, output)
-        }
+        BackupCommand::Verify(arguments) => verify(&arguments),
+        BackupCommand::CheckPolicies(arguments) => check_policies(&arguments),
         BackupCommand::Restore { opening, file, yes } => restore(&opening, &file, yes).await,
-        BackupCommand::Schedule { region, output } => show_schedule(&region, output).await,
+        BackupCommand::Schedule(arguments) => show_schedule(&arguments.region, arguments.output).await,
         BackupCommand::Rehearse { config, file } => rehearse(&config, &file).await,
     }
 }
@@ -156,9 +142,9 @@ async fn create(region: &RegionArguments, path: &Path, local: bool) -> Result<()
     if path.exists() {
         bail!("{} exists already; nothing was written", path.display());
     }
-    let mut client = region.node.connect().await?;
+    let mut client = region.connect().await?;
     let request = proto::CreateBackupRequest { region: region.name(), local };
-    let parts = AdminClient::into_message(client.root_of_trust().create_backup(request).await)?;
+    let parts = client.root_of_trust().create_backup(request).await.into_message()?;
     let draft = path.with_added_extension("part");
     let written = write_parts(parts, &draft).await;
     if written.is_err() {
@@ -194,8 +180,8 @@ async fn write_parts(mut parts: ResponseStream<proto::BackupPart>, path: &Path) 
 
 async fn show_schedule(region: &RegionArguments, shown: Output) -> Result<()> {
     let request = proto::BackupScheduleRequest { region: region.name() };
-    let answer = region.node.connect().await?.root_of_trust().backup_schedule(request).await;
-    let found = AdminClient::into_message(answer)?;
+    let mut client = region.connect().await?;
+    let found = client.root_of_trust().backup_schedule(request).await.into_message()?;
     if found.folder.is_empty() {
         bail!("no backups are scheduled on this node; set backup.folder in its configuration");
     }
@@ -217,9 +203,7 @@ async fn show_schedule(region: &RegionArguments, shown: Output) -> Result<()> {
 }
 
 async fn rehearse(arguments: &ConfigArguments, path: &Path) -> Result<()> {
-    logging::install(false);
-    harden();
-    let config = Config::load(arguments.path())?;
+    let config = arguments.load_for_secrets()?;
     let scratch = path.with_added_extension("rehearsal");
     // Removes the leftovers of an interrupted rehearsal.
     drop(fs::remove_dir_all(&scratch));
@@ -253,17 +237,15 @@ fn open_with_seal(
     opening: &OpeningArguments,
     path: &Path,
 ) -> Result<(Backup<BufReader<File>>, Seal)> {
-    logging::install(false);
-    harden();
-    let config = Config::load(opening.config.path())?;
+    let config = opening.config.load_for_secrets()?;
     let backup = open(path)?;
     let about = backup.about();
     let seal = opening.secrets.open(&config.seals, &about.sealed_roots, about.cluster)?;
     Ok((backup, seal))
 }
 
-fn verify(opening: &OpeningArguments, path: &Path, shown: Output) -> Result<()> {
-    let (backup, seal) = open_with_seal(opening, path)?;
+fn verify(arguments: &ReadArguments) -> Result<()> {
+    let (backup, seal) = open_with_seal(&arguments.opening, &arguments.file)?;
     let opened_by = seal.id().to_string();
     let (about, view, _) = backup.read(&[seal])?;
     let facts = json!({
@@ -276,7 +258,7 @@ fn verify(opening: &OpeningArguments, path: &Path, shown: Output) -> Result<()> 
         "KeysDigest": lower_hex(&view.keys_digest()),
         "OpenedBy": opened_by,
     });
-    output::object(shown == Output::Json, &facts)
+    output::object(arguments.output == Output::Json, &facts)
 }
 
 fn compare(opening: &OpeningArguments, paths: [&Path; 2], shown: Output) -> Result<()> {
@@ -317,31 +299,19 @@ fn compare(opening: &OpeningArguments, paths: [&Path; 2], shown: Output) -> Resu
     print_section("Differences", &["Kind", "Difference", "Name"], &rows)
 }
 
-fn check_policies(opening: &OpeningArguments, path: &Path, shown: Output) -> Result<()> {
-    let (backup, seal) = open_with_seal(opening, path)?;
+fn check_policies(arguments: &ReadArguments) -> Result<()> {
+    let (backup, seal) = open_with_seal(&arguments.opening, &arguments.file)?;
     let (_, view, _) = backup.read(&[seal])?;
     let found = corrected_statements(&view).into_iter();
-    let found: Vec<_> = found
-        .map(|one| {
-            corrected_statement_row(
-                &one.policy,
-                one.statement,
-                one.sid,
-                one.change,
-                &one.principals,
-            )
-        })
-        .collect();
-    if shown == Output::Json {
+    let found: Vec<_> = found.map(|one| corrected_statement_row(&one.into())).collect();
+    if arguments.output == Output::Json {
         return output::object(true, &json!({ "CorrectedStatements": found }));
     }
     print_section(CORRECTED_HEADING, &CORRECTED_COLUMNS, &found)
 }
 
 async fn restore(opening: &OpeningArguments, path: &Path, yes: bool) -> Result<()> {
-    logging::install(false);
-    harden();
-    let config = Config::load(opening.config.path())?;
+    let config = opening.config.load_for_secrets()?;
     fs::create_dir_all(&config.data_dir)?;
     let _hold = DataDirectoryLock::take(&config.data_dir)?;
     if boot::read_format(&DataLocation::Folder(config.data_dir.clone()))?.is_some() {
@@ -359,18 +329,14 @@ async fn restore(opening: &OpeningArguments, path: &Path, yes: bool) -> Result<(
     eprint_line(
         "The cluster that it is of must be gone for good: two of them would contradict each other.",
     );
-    if !yes && !confirmed("Restore it?")? {
-        bail!("nothing was changed");
-    }
+    confirm(yes, "Restore it?")?;
     restore_data_dir(&config, source)
 }
 
 /// Runs `keystead cluster recover`.
 pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
-    logging::install(false);
-    harden();
     let RecoverArguments { opening, yes } = arguments;
-    let config = Config::load(opening.config.path())?;
+    let config = opening.config.load_for_secrets()?;
     let _hold = DataDirectoryLock::take(&config.data_dir)?;
     let format = boot::read_format(&DataLocation::Folder(config.data_dir.clone()))?;
     let format = format.with_context(|| {
@@ -388,9 +354,7 @@ pub async fn recover(arguments: &RecoverArguments) -> Result<()> {
         "Continue only if the disks of a majority of the nodes are lost. Other nodes can join",
     );
     eprint_line("again only with empty data directories.");
-    if !yes && !confirmed("Make this node the only member of the cluster?")? {
-        bail!("nothing was changed");
-    }
+    confirm(*yes, "Make this node the only member of the cluster?")?;
     restore_data_dir(&config, source)
 }
 

@@ -3,13 +3,13 @@
 use anyhow::Result;
 use clap::Subcommand;
 use keystead_admin_api::proto;
-use keystead_admin_api::client::AdminClient;
+use keystead_admin_api::client::IntoMessage;
 use keystead_admin_api::proto::break_glass_request::What;
 use keystead_types::AccountId;
 
 use crate::account::show_access_key;
+use crate::arguments::RegionArguments;
 use crate::output::line;
-use crate::region::RegionArguments;
 use crate::secret::SecretArguments;
 
 /// `keystead break-glass`
@@ -47,10 +47,10 @@ pub async fn run(command: BreakGlassCommand) -> Result<()> {
             (region, secrets, What::AccountRoot(account.to_string()))
         }
     };
-    let mut client = region.node.connect().await?;
+    let mut client = region.connect().await?;
     let secrets = secrets.read_or_ask()?.iter().map(|secret| secret.to_string()).collect();
     let request = proto::BreakGlassRequest { region: region.name(), secrets, what: Some(what) };
-    let done = AdminClient::into_message(client.root_of_trust().break_glass(request).await)?;
+    let done = client.root_of_trust().break_glass(request).await.into_message()?;
     match command {
         BreakGlassCommand::KeyPolicy { locked, .. } => line(&format!(
             "{locked} has the default key policy again, which gives control to its account."

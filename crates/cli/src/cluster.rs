@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use keystead_admin_api::proto;
-use keystead_admin_api::client::AdminClient;
+use keystead_admin_api::client::IntoMessage;
 use keystead_config::{Config, duration};
 use keystead_crypto::seal::{SealedRoot, passphrase, shares};
 use keystead_lifecycle::cluster;
@@ -23,12 +23,13 @@ use keystead_region::region::RegionServer;
 use keystead_types::{AccountId, Incarnation, NodeId};
 use serde_json::{Value, json};
 
-use crate::{backup, logging, repair, seal};
+use crate::{backup, repair, seal};
 use crate::account::show_new_accounts;
+use crate::arguments::{NodeArguments, ShowNodeArguments};
 use crate::output::{self, Output, line};
-use crate::secret::{self, eprint_line, harden};
+use crate::secret::{self, eprint_line};
 use crate::server::ConfigArguments;
-use crate::status::NodeArguments;
+use crate::status::warn_if_not_ready;
 
 /// `keystead cluster`
 #[derive(Subcommand)]
@@ -58,13 +59,7 @@ pub enum ClusterCommand {
     /// Replace the state of a member that has diverged by the state of the majority.
     Repair(repair::RepairArguments),
     /// Show the members of the cluster.
-    Status {
-        #[command(flatten)]
-        node: NodeArguments,
-        /// Output format.
-        #[arg(long, value_enum, default_value_t = Output::Table)]
-        output: Output,
-    },
+    Status(ShowNodeArguments),
     /// Promote a learner to voter.
     Promote(MemberArguments),
     /// Remove a member from the cluster.
@@ -131,61 +126,48 @@ pub async fn run(command: ClusterCommand) -> Result<()> {
     let region = String::new();
     match command {
         ClusterCommand::Init { config, account, apply, shares, passphrase } => {
-            let new = NewSeals { shares, passphrase };
-            init(&config, account, apply.as_deref(), new).await
+            init(&config, account, apply.as_deref(), shares, passphrase).await
         }
         ClusterCommand::Recover(arguments) => backup::recover(&arguments).await,
         ClusterCommand::Repair(arguments) => repair::run(arguments).await,
         ClusterCommand::Join(arguments) => join(arguments).await,
-        ClusterCommand::Status { node, output } => status(&node, output).await,
+        ClusterCommand::Status(ShowNodeArguments { node, output }) => status(&node, output).await,
         ClusterCommand::Promote(MemberArguments { node, member }) => {
             let request = proto::PromoteRequest { region, node: member };
-            AdminClient::into_message(node.connect().await?.api().promote(request).await)?;
+            node.connect().await?.api().promote(request).await.into_message()?;
             Ok(())
         }
         ClusterCommand::Remove(MemberArguments { node, member }) => {
             let request = proto::RemoveRequest { region, node: member };
-            AdminClient::into_message(node.connect().await?.api().remove(request).await)?;
+            node.connect().await?.api().remove(request).await.into_message()?;
             Ok(())
         }
         ClusterCommand::TransferLeader { node, member } => {
-            let node_named = member.unwrap_or_default();
-            let request = proto::TransferLeadershipRequest { region, node: node_named };
-            AdminClient::into_message(
-                node.connect().await?.api().transfer_leadership(request).await,
-            )?;
+            let member = member.unwrap_or_default();
+            let request = proto::TransferLeadershipRequest { region, node: member };
+            node.connect().await?.api().transfer_leadership(request).await.into_message()?;
             Ok(())
         }
         ClusterCommand::Token { node, valid_for, unseal } => {
             let valid_ms = u64::try_from(valid_for.as_millis())?;
-            let request = proto::CreateJoinTokenRequest {
-                region,
-                valid_ms,
-                sealed_node: unseal.unwrap_or_default(),
-            };
+            let sealed_node = unseal.unwrap_or_default();
+            let request = proto::CreateJoinTokenRequest { region, valid_ms, sealed_node };
             let answer = node.connect().await?.api().create_join_token(request).await;
-            line(&AdminClient::into_message(answer)?.token)
+            line(&answer.into_message()?.token)
         }
         ClusterCommand::RotateAuthority { node } => rotate_authority(&node).await,
         ClusterCommand::IssueNodeCert { node } => issue_node_cert(&node).await,
     }
 }
 
-/// The manual seals (shares, passphrase) that `cluster init` adds.
-struct NewSeals {
-    shares: Option<(u8, u8)>,
-    passphrase: bool,
-}
-
 async fn init(
     arguments: &ConfigArguments,
     account: AccountId,
     declared: Option<&Path>,
-    new: NewSeals,
+    shares: Option<(u8, u8)>,
+    passphrase: bool,
 ) -> Result<()> {
-    logging::install(false);
-    harden();
-    let config = Config::load(arguments.path())?;
+    let config = arguments.load_for_secrets()?;
     let declared = match declared {
         Some(path) => {
             let state = keystead_config::declared::read(path)?;
@@ -199,7 +181,7 @@ async fn init(
     if boot::read_format(&place)?.is_none() {
         ensure_no_other_cluster(&config).await?;
     }
-    if (new.passphrase || new.shares.is_some()) && boot::read_format(&place)?.is_some() {
+    if (passphrase || shares.is_some()) && boot::read_format(&place)?.is_some() {
         bail!(
             "an earlier `cluster init` was interrupted: run it again without --shares and \
             --passphrase, or remove {}",
@@ -208,12 +190,12 @@ async fn init(
     }
     let mut seals = config.seals.open_or_create(&[], true).collect::<Result<Vec<_>, _>>()?;
     let mut divided = Vec::new();
-    if let Some((needed, count)) = new.shares {
-        let (seal, shares) = shares::create(needed, count)?;
+    if let Some((needed, count)) = shares {
+        let (seal, created) = shares::create(needed, count)?;
         seals.push(seal);
-        divided = shares;
+        divided = created;
     }
-    if new.passphrase {
+    if passphrase {
         seals.push(passphrase::create(&secret::ask_new_passphrase()?)?);
     }
     if seals.is_empty() {
@@ -223,7 +205,7 @@ async fn init(
     // Show the shares before creating the cluster, which could be lost without them.
     let texts: Vec<_> = divided.iter().map(shares::Share::to_text).collect();
     seal::show_shares(texts.iter().map(|text| text.as_str()))?;
-    seal::confirm_shares(new.shares.map_or(0, |(needed, _)| needed), &divided)?;
+    seal::confirm_shares(shares.map_or(0, |(needed, _)| needed), &divided)?;
     let setup =
         setup(&config, &place, &seals, Arc::new(GrpcTransport::new(&config.cluster.seeds)), None);
     let server = setup.open_or_initialise().await?;
@@ -273,9 +255,7 @@ async fn bootstrap(config: &Config, server: &RegionServer, account: AccountId) -
 }
 
 async fn join(arguments: JoinArguments) -> Result<()> {
-    logging::install(false);
-    harden();
-    let config = Config::load(arguments.config.path())?;
+    let config = arguments.config.load_for_secrets()?;
     if boot::read_format(&DataLocation::Folder(config.data_dir.clone()))?.is_some() {
         bail!("{} already belongs to a cluster; nothing was changed", config.data_dir.display());
     }
@@ -304,29 +284,26 @@ async fn join(arguments: JoinArguments) -> Result<()> {
 async fn status(node: &NodeArguments, shown: Output) -> Result<()> {
     let request = proto::MembersRequest::default();
     let mut client = node.connect().await?;
-    let found = AdminClient::into_message(client.api().members(request).await)?;
+    let found = client.api().members(request).await.into_message()?;
     let role = |member: &proto::Member| match (member.leader, member.voter) {
         (true, _) => "leader",
         (false, true) => "follower",
         (false, false) => "learner",
     };
-    let rows: Vec<Value> = found
-        .members
-        .iter()
-        .map(|member| {
-            json!({
-                "Name": member.name,
-                "NodeId": member.node_id,
-                "Address": member.address,
-                "Role": role(member),
-                "Voter": member.voter,
-                "MatchedIndex": member.matched,
-                "Answers": member.answers,
-                "InMajority": member.in_majority,
-                "StateDigest": member.state_digest,
-            })
+    let row = |member: &proto::Member| {
+        json!({
+            "Name": member.name,
+            "NodeId": member.node_id,
+            "Address": member.address,
+            "Role": role(member),
+            "Voter": member.voter,
+            "MatchedIndex": member.matched,
+            "Answers": member.answers,
+            "InMajority": member.in_majority,
+            "StateDigest": member.state_digest,
         })
-        .collect();
+    };
+    let rows: Vec<Value> = found.members.iter().map(row).collect();
     let columns = [
         "Name",
         "NodeId",
@@ -338,23 +315,12 @@ async fn status(node: &NodeArguments, shown: Output) -> Result<()> {
         "InMajority",
         "StateDigest",
     ];
-    match shown {
-        Output::Table => {
-            let not_ready = client.status().await?.not_ready;
-            if !not_ready.is_empty() {
-                eprint_line(&format!("warning: this node serves no requests: {not_ready}"));
-            }
-            output::table(&columns, &rows)
-        }
-        Output::Json => {
-            let members = json!({
-                "Region": found.region,
-                "Leader": found.leader,
-                "Members": rows,
-            });
-            output::object(true, &members)
-        }
+    if shown == Output::Json {
+        let members = json!({ "Region": found.region, "Leader": found.leader, "Members": rows });
+        return output::object(true, &members);
     }
+    warn_if_not_ready(&client.status().await?);
+    output::table(&columns, &rows)
 }
 
 /// The interval at which the progress of a CA rotation is polled.
@@ -368,7 +334,7 @@ async fn rotate_authority(node: &NodeArguments) -> Result<()> {
     let (mut begin, mut waiting, mut reported) = (true, (Instant::now(), Vec::new()), false);
     loop {
         let request = proto::RotateAuthorityRequest { region: String::new(), begin };
-        let status = AdminClient::into_message(client.api().rotate_authority(request).await)?;
+        let status = client.api().rotate_authority(request).await.into_message()?;
         if status.done {
             line("All members have certificates of the new authority, and trust no other.")?;
             if !status.peers.is_empty() {
@@ -393,8 +359,7 @@ async fn rotate_authority(node: &NodeArguments) -> Result<()> {
 
 async fn issue_node_cert(node: &NodeArguments) -> Result<()> {
     let request = proto::IssueNodeCertificateRequest::default();
-    let answer = node.connect().await?.api().issue_node_certificate(request).await;
-    let made = AdminClient::into_message(answer)?;
+    let made = node.connect().await?.api().issue_node_certificate(request).await.into_message()?;
     let roots = made.roots.iter().map(|root| {
         json!({
             "SealId": root.seal_id,

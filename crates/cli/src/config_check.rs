@@ -14,7 +14,7 @@ use keystead_oidc::{IssuerConfig, Issuers};
 use keystead_telemetry::Otlp;
 
 use crate::output::line;
-use crate::secret::eprint_line;
+use crate::secret::{eprint_line, warn};
 use crate::server::ConfigArguments;
 
 /// `keystead config`
@@ -52,9 +52,7 @@ pub fn config(command: ConfigCommand) -> Result<()> {
             config.otlp.iter().try_for_each(Otlp::check)?;
             config.external.backends(&config.region)?;
             config.external.attestation()?;
-            for doubt in config.warnings() {
-                eprint_line(&format!("warning: {doubt}"));
-            }
+            warn(config.warnings());
             line(&format!("{} is valid", arguments.path().display()))
         }
     }

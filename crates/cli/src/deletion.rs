@@ -1,12 +1,11 @@
 //! `keystead key schedule-deletion`: shows when a key was last used and asks for confirmation.
 
 use std::io::Write;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, bail};
-use keystead_aws_client::{Client, ServiceError};
+use keystead_aws_client::{Client, now, error_code};
 use keystead_types::UnixMillis;
-use serde_json::{Map, Value};
+use serde_json::{Value, json};
 
 use crate::output;
 
@@ -21,8 +20,7 @@ pub async fn schedule(
     window: Option<u32>,
     agreed: bool,
 ) -> Result<()> {
-    let mut input = Map::new();
-    input.insert("KeyId".into(), key_id.into());
+    let mut input = json!({ "KeyId": key_id });
     let mut notes = std::io::stderr();
     for note in last_usage_notes(client, &input).await? {
         writeln!(notes, "{}", output::escaped(&note))?;
@@ -41,9 +39,9 @@ pub async fn schedule(
         }
     }
     if let Some(days) = window {
-        input.insert("PendingWindowInDays".into(), days.into());
+        input["PendingWindowInDays"] = days.into();
     }
-    let answer = client.call("ScheduleKeyDeletion", &Value::Object(input)).await?;
+    let answer = client.call("ScheduleKeyDeletion", &input).await?;
     if json {
         return output::object(true, &answer);
     }
@@ -53,11 +51,11 @@ pub async fn schedule(
 }
 
 /// Returns messages about the key's last use.
-async fn last_usage_notes(client: &Client, input: &Map<String, Value>) -> Result<Vec<String>> {
-    let answer = match client.call("GetKeyLastUsage", &Value::Object(input.clone())).await {
+async fn last_usage_notes(client: &Client, input: &Value) -> Result<Vec<String>> {
+    let answer = match client.call("GetKeyLastUsage", input).await {
         Ok(answer) => answer,
         // A caller who may delete a key may still lack permission for GetKeyLastUsage.
-        Err(error) if is_denial(&error) => {
+        Err(error) if error_code(&error) == Some("AccessDeniedException") => {
             return Ok(vec![format!("When the key was last used is not known: {error}")]);
         }
         Err(error) => return Err(error),
@@ -77,18 +75,8 @@ async fn last_usage_notes(client: &Client, input: &Map<String, Value>) -> Result
     Ok(notes)
 }
 
-fn is_denial(error: &anyhow::Error) -> bool {
-    let code = error.downcast_ref::<ServiceError>().map(|error| error.code.as_str());
-    code == Some("AccessDeniedException")
-}
-
 /// Parses a timestamp in seconds since the epoch.
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "dates are far below")]
 fn time(value: &Value) -> Option<UnixMillis> {
     Some(UnixMillis((value.as_f64()?.max(0.0) * 1000.0) as u64))
-}
-
-fn now() -> UnixMillis {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    UnixMillis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }

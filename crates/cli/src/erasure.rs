@@ -1,34 +1,19 @@
 //! `keystead key erasure-status`: shows where copies of deleted key material may remain.
 
 use anyhow::Result;
-use clap::Args;
 use keystead_admin_api::proto;
-use keystead_admin_api::client::AdminClient;
+use keystead_admin_api::client::IntoMessage;
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
 use crate::output;
-use crate::status::NodeArguments;
-
-/// Arguments of `keystead key erasure-status`.
-#[derive(Args)]
-pub struct ErasureArguments {
-    #[command(flatten)]
-    node: NodeArguments,
-    /// Region to use, if the node serves several.
-    #[arg(long, value_name = "REGION", default_value = "", hide_default_value = true)]
-    region: String,
-    /// Key id or ARN, also of a deleted key.
-    #[arg(long)]
-    key_id: String,
-}
+use crate::arguments::AdminKeyArguments;
 
 /// Runs `keystead key erasure-status`.
-pub async fn status(json: bool, arguments: ErasureArguments) -> Result<()> {
-    let ErasureArguments { node, region, key_id: key } = arguments;
+pub async fn status(json: bool, arguments: AdminKeyArguments) -> Result<()> {
+    let AdminKeyArguments { node, region, key_id: key } = arguments;
     let request = proto::ErasureStatusRequest { region, key };
-    let answer = node.connect().await?.api().erasure_status(request).await;
-    let response = AdminClient::into_message(answer)?;
+    let response = node.connect().await?.api().erasure_status(request).await.into_message()?;
     if json { output::object(true, &as_json(&response)) } else { show(&response) }
 }
 

@@ -1,14 +1,14 @@
 //! `keystead explain`, `keystead who-can` and `keystead report`: analysis of access to keys.
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use clap::Args;
 use keystead_admin_api::proto;
-use keystead_admin_api::client::AdminClient;
+use keystead_admin_api::client::IntoMessage;
 use keystead_types::{AccountId, UnixMillis};
 use serde_json::{Value, json};
 
+use crate::arguments::NodeArguments;
 use crate::output::{self, Output};
-use crate::status::NodeArguments;
 
 /// Of which Region, and how the answer is printed.
 #[derive(Args)]
@@ -86,8 +86,7 @@ pub async fn explain(arguments: ExplainArguments) -> Result<bool> {
         principal: arguments.principal,
         supposition: Some(arguments.asked.into_proto()),
     };
-    let answer = arguments.node.connect().await?.api().explain(request).await;
-    let response = AdminClient::into_message(answer)?;
+    let response = arguments.node.connect().await?.api().explain(request).await.into_message()?;
     let decision = response.decision.context("the node returned no decision")?;
     let others: Vec<Value> = response.others.iter().map(step).collect();
     if arguments.shown.is_json() {
@@ -122,23 +121,9 @@ pub async fn who_can(arguments: WhoCanArguments) -> Result<()> {
     let supposition = Some(arguments.asked.into_proto());
     let region = arguments.shown.region.clone();
     let request = proto::WhoCanRequest { region, supposition };
-    let answer = arguments.node.connect().await?.api().who_can(request).await;
-    let response = AdminClient::into_message(answer)?;
+    let response = arguments.node.connect().await?.api().who_can(request).await.into_message()?;
     if arguments.shown.is_json() {
-        let able: Vec<Value> = response
-            .able
-            .iter()
-            .map(|able| {
-                let decision = able.decision.clone().unwrap_or_default();
-                json!({
-                    "Principal": able.principal,
-                    "Type": able.kind,
-                    "Reason": decision.reason,
-                    "DecidedBy": decision.by.iter().map(source).collect::<Vec<_>>(),
-                    "TakenOnBy": able.taken_by,
-                })
-            })
-            .collect();
+        let able: Vec<Value> = response.able.iter().map(able_as_json).collect();
         let answer = json!({
             "Action": response.action,
             "KeyArn": response.key,
@@ -148,31 +133,37 @@ pub async fn who_can(arguments: WhoCanArguments) -> Result<()> {
         });
         return output::object(true, &answer);
     }
-    let rows: Vec<Value> = response
-        .able
-        .iter()
-        .map(|able| {
-            let by = able.decision.iter().flat_map(|decision| &decision.by);
-            let by: Vec<_> = by.map(describe_source).collect();
-            let taken_by = able.taken_by.join(", ");
-            json!({
-                "Principal": able.principal,
-                "Type": able.kind,
-                "Allowed by": by.join(" and "),
-                "Assumed by": taken_by,
-            })
-        })
-        .collect();
+    let rows: Vec<Value> = response.able.iter().map(able_row).collect();
     output::table(&["Principal", "Type", "Allowed by", "Assumed by"], &rows)?;
     show_notes(&response.notes)
+}
+
+fn able_as_json(able: &proto::Able) -> Value {
+    let decision = able.decision.clone().unwrap_or_default();
+    json!({
+        "Principal": able.principal,
+        "Type": able.kind,
+        "Reason": decision.reason,
+        "DecidedBy": decision.by.iter().map(source).collect::<Vec<_>>(),
+        "TakenOnBy": able.taken_by,
+    })
+}
+
+fn able_row(able: &proto::Able) -> Value {
+    let by = able.decision.iter().flat_map(|decision| &decision.by);
+    json!({
+        "Principal": able.principal,
+        "Type": able.kind,
+        "Allowed by": by.map(describe_source).collect::<Vec<_>>().join(" and "),
+        "Assumed by": able.taken_by.join(", "),
+    })
 }
 
 /// Runs `keystead report`.
 pub async fn report(arguments: ReportArguments) -> Result<()> {
     let region = arguments.shown.region.clone();
     let request = proto::ReportRequest { region, older_than_ms: arguments.older_than };
-    let answer = arguments.node.connect().await?.api().report(request).await;
-    let response = AdminClient::into_message(answer)?;
+    let response = arguments.node.connect().await?.api().report(request).await.into_message()?;
     let open: Vec<Value> = response
         .open_keys
         .iter()
@@ -180,19 +171,7 @@ pub async fn report(arguments: ReportArguments) -> Result<()> {
         .collect();
     let old: Vec<Value> = response.old_access_keys.iter().map(access_key).collect();
     let root: Vec<Value> = response.root_access_keys.iter().map(access_key).collect();
-    let corrected: Vec<Value> = response
-        .corrected
-        .into_iter()
-        .map(|one| {
-            corrected_statement_row(
-                &one.policy,
-                one.statement,
-                one.sid,
-                &one.change,
-                &one.principals,
-            )
-        })
-        .collect();
+    let corrected: Vec<Value> = response.corrected.iter().map(corrected_statement_row).collect();
     let published: Vec<Value> = response.publishing_aliases.iter().map(publishing_alias).collect();
     let settings: Vec<Value> = response
         .unsafe_settings
@@ -245,19 +224,13 @@ pub(crate) const CORRECTED_COLUMNS: [&str; 5] =
     ["Policy", "Statement", "Sid", "Change", "Principals"];
 
 /// Returns the row for a statement whose evaluation has changed.
-pub(crate) fn corrected_statement_row(
-    policy: &str,
-    statement: u32,
-    sid: Option<String>,
-    change: &str,
-    principals: &[String],
-) -> Value {
+pub(crate) fn corrected_statement_row(found: &proto::CorrectedStatement) -> Value {
     json!({
-        "Policy": policy,
-        "Statement": statement,
-        "Sid": sid,
-        "Change": change,
-        "Principals": principals,
+        "Policy": found.policy,
+        "Statement": found.statement,
+        "Sid": found.sid,
+        "Change": found.change,
+        "Principals": found.principals,
     })
 }
 
@@ -284,10 +257,8 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 /// Parses a number of days, such as `90d`, and returns milliseconds.
 fn days(text: &str) -> Result<u64> {
     let number = text.strip_suffix('d').and_then(|days| days.parse::<u64>().ok());
-    let Some(ms) = number.and_then(|days| days.checked_mul(DAY_MS)) else {
-        bail!("expected a number of days, such as 90d");
-    };
-    Ok(ms)
+    let millis = number.and_then(|days| days.checked_mul(DAY_MS));
+    millis.context("expected a number of days, such as 90d")
 }
 
 fn condition_value(text: &str) -> Result<(String, String)> {

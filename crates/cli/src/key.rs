@@ -1,5 +1,6 @@
 //! `keystead key`: everyday key operations through the public KMS API.
 
+use std::collections::BTreeMap;
 use std::io::{IsTerminal, Read, Write};
 
 use anyhow::{Context, Result, bail};
@@ -7,10 +8,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use keystead_aws_client::{Client, text};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use crate::{deletion, import, withdraw};
-use crate::erasure::{self, ErasureArguments};
+use crate::{deletion, import, withdraw, erasure};
+use crate::arguments::AdminKeyArguments;
 use crate::output::{self, Output};
 
 /// Arguments of `keystead key`.
@@ -73,9 +74,10 @@ enum KeyCommand {
         yes: bool,
     },
     /// Show when each node erased deleted or expired key material from its disk; for operators.
-    ErasureStatus(ErasureArguments),
+    #[command(mut_arg("key_id", |key| key.help("Key id or ARN, also of a deleted key")))]
+    ErasureStatus(AdminKeyArguments),
     /// Delete the aliases that publish a key, whatever its key policy says; for operators.
-    Withdraw(withdraw::WithdrawArguments),
+    Withdraw(AdminKeyArguments),
     /// Encrypt standard input, at most 4,096 bytes, and print the ciphertext in base64.
     Encrypt {
         /// Key id, ARN or alias.
@@ -111,9 +113,8 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
         }
         KeyCommand::Import(arguments) => import::run(&client().await?, json, &arguments).await,
         KeyCommand::Rotate { key_id } => {
-            let answer =
-                client().await?.call("RotateKeyOnDemand", &json!({ "KeyId": key_id })).await?;
-            if json { output::object(true, &answer) } else { output::line(text(&answer, "KeyId")) }
+            let input = json!({ "KeyId": key_id });
+            output::member(json, &client().await?.call("RotateKeyOnDemand", &input).await?, "KeyId")
         }
         KeyCommand::ScheduleDeletion { key_id, pending_window_in_days, yes } => {
             deletion::schedule(&client().await?, json, &key_id, pending_window_in_days, yes).await
@@ -121,28 +122,13 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
         KeyCommand::ErasureStatus(arguments) => erasure::status(json, arguments).await,
         KeyCommand::Withdraw(arguments) => withdraw::run(json, arguments).await,
         KeyCommand::Encrypt { key, context } => {
-            encrypt(&client().await?, json, &key, context).await
+            let (client, context) = (client().await?, BTreeMap::from_iter(context));
+            let plaintext = STANDARD.encode(standard_input()?);
+            let input = json!({ "KeyId": key, "Plaintext": plaintext, "EncryptionContext": context });
+            output::member(json, &client.call("Encrypt", &input).await?, "CiphertextBlob")
         }
         KeyCommand::Decrypt { key, context } => decrypt(&client().await?, json, key, context).await,
     }
-}
-
-async fn encrypt(
-    client: &Client,
-    json: bool,
-    key: &str,
-    context: Vec<(String, String)>,
-) -> Result<()> {
-    let input = json!({
-        "KeyId": key,
-        "Plaintext": STANDARD.encode(standard_input()?),
-        "EncryptionContext": context.into_iter().collect::<std::collections::BTreeMap<_, _>>(),
-    });
-    let answer = client.call("Encrypt", &input).await?;
-    if json {
-        return output::object(true, &answer);
-    }
-    output::line(text(&answer, "CiphertextBlob"))
 }
 
 async fn create(client: &Client, json: bool, input: &Value, alias: Option<&str>) -> Result<()> {
@@ -164,11 +150,11 @@ async fn create(client: &Client, json: bool, input: &Value, alias: Option<&str>)
             .await
             .with_context(|| format!("key {key} was created, but not its alias"))?;
     }
-    if json { output::object(true, metadata) } else { output::line(text(metadata, "KeyId")) }
+    output::member(json, metadata, "KeyId")
 }
 
 async fn list(client: &Client, json: bool) -> Result<()> {
-    let mut aliases = std::collections::BTreeMap::<String, Vec<String>>::new();
+    let mut aliases = BTreeMap::<String, Vec<String>>::new();
     for alias in list_all_pages(client, "ListAliases", "Aliases").await? {
         let target = text(&alias, "TargetKeyId").to_owned();
         aliases.entry(target).or_default().push(text(&alias, "AliasName").to_owned());
@@ -195,15 +181,12 @@ async fn decrypt(
     context: Vec<(String, String)>,
 ) -> Result<()> {
     let ciphertext = String::from_utf8(standard_input()?).context("read base64")?;
-    let mut input = Map::new();
-    input.insert("CiphertextBlob".into(), ciphertext.trim().into());
-    let context: Map<String, Value> =
-        context.into_iter().map(|(name, value)| (name, value.into())).collect();
-    input.insert("EncryptionContext".into(), context.into());
+    let context = BTreeMap::from_iter(context);
+    let mut input = json!({ "CiphertextBlob": ciphertext.trim(), "EncryptionContext": context });
     if let Some(key) = key {
-        input.insert("KeyId".into(), key.into());
+        input["KeyId"] = key.into();
     }
-    let answer = client.call("Decrypt", &Value::Object(input)).await?;
+    let answer = client.call("Decrypt", &input).await?;
     if json {
         return output::object(true, &answer);
     }

@@ -2,6 +2,7 @@
 
 mod account;
 mod apply;
+mod arguments;
 mod backup;
 mod break_glass;
 mod cluster;
@@ -34,11 +35,13 @@ mod xks;
 use std::io::Write;
 use std::process::ExitCode;
 
+use anyhow::Context;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use keystead_aws_client::ServiceError;
 use keystead_config::redact;
 use keystead_server::build_info;
 use rustix::fs::Mode;
+use tokio::runtime::Builder;
 
 /// The version, with a suffix for optional features of this build.
 #[cfg(feature = "test-clock")]
@@ -98,7 +101,7 @@ enum Command {
     /// Apply a file that declares accounts, users, groups, roles and policies.
     Apply(apply::ApplyArguments),
     /// Show the status of a node.
-    Status(status::StatusArguments),
+    Status(arguments::ShowNodeArguments),
     /// Print a report about a node on this machine for a bug report, without secrets.
     Diagnose(diagnose::DiagnoseArguments),
     /// Explain whether a principal may perform an action on a key.
@@ -149,15 +152,10 @@ pub fn run(commit: &'static str) -> ExitCode {
     redact::hide_arguments();
     build_info::set_commit(commit);
     let arguments = arguments(commit);
-    let runtime = match tokio::runtime::Builder::new_multi_thread()
-        .event_interval(EVENT_INTERVAL)
-        .enable_all()
-        .build()
-    {
+    let runtime = Builder::new_multi_thread().event_interval(EVENT_INTERVAL).enable_all().build();
+    let runtime = match runtime.context("start the runtime") {
         Ok(runtime) => runtime,
-        Err(error) => {
-            return report(&anyhow::Error::new(error).context("start the runtime"), exit::FAILED);
-        }
+        Err(error) => return report(&error, exit::FAILED),
     };
     let failed = match arguments.command {
         Command::Explain(_) => exit::EXPLAIN_FAILED,

@@ -43,6 +43,11 @@ pub fn object(json: bool, value: &Value) -> Result<()> {
     }
 }
 
+/// Prints a response as JSON, or else one of its members.
+pub fn member(json: bool, response: &Value, name: &str) -> Result<()> {
+    if json { object(true, response) } else { line(response[name].as_str().unwrap_or_default()) }
+}
+
 /// Prints rows as a table with aligned columns.
 pub fn table(columns: &[&str], rows: &[Value]) -> Result<()> {
     let mut cells: Vec<Vec<String>> = vec![columns.iter().map(|name| (*name).to_owned()).collect()];

@@ -1,13 +1,13 @@
 //! `keystead cluster repair`: brings back a member whose state has diverged.
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use clap::Args;
 use keystead_admin_api::proto;
-use keystead_admin_api::client::AdminClient;
+use keystead_admin_api::client::{AdminClient, IntoMessage};
 
+use crate::arguments::NodeArguments;
 use crate::output::{escaped, line};
-use crate::secret::confirmed;
-use crate::status::NodeArguments;
+use crate::secret::confirm;
 
 /// Arguments of `keystead cluster repair`.
 #[derive(Args)]
@@ -25,13 +25,11 @@ pub struct RepairArguments {
 /// Runs `keystead cluster repair`.
 pub async fn run(RepairArguments { node, from, yes }: RepairArguments) -> Result<()> {
     let mut client = node.connect().await?;
-    if let Some(source) = from.as_deref().filter(|_| !yes)
-        && !confirmed(&format!("Replace the state of this node by that of {}?", escaped(source)))?
-    {
-        bail!("nothing was changed");
+    if let Some(source) = &from {
+        confirm(yes, &format!("Replace the state of this node by that of {}?", escaped(source)))?;
     }
     let request = proto::RepairRequest { region: String::new(), source: from.unwrap_or_default() };
-    let mut answers = AdminClient::into_message(client.api().repair(request).await)?;
+    let mut answers = client.api().repair(request).await.into_message()?;
     let done = AdminClient::next(&mut answers).await?.context("the node did not answer")?;
     let (source, index) = (escaped(&done.source), done.index);
     line(&format!("This node has the state of {source} since log index {index}."))?;

@@ -3,13 +3,13 @@
 use anyhow::{Result, bail};
 use clap::Subcommand;
 use keystead_admin_api::proto;
-use keystead_admin_api::client::{AdminClient, AdminClientError};
+use keystead_admin_api::client::{AdminClientError, IntoMessage};
 use keystead_types::UnixMillis;
 use serde_json::json;
 use zeroize::Zeroizing;
 
+use crate::arguments::{RegionArguments, ShowRegionArguments};
 use crate::output::{self, Output, line};
-use crate::region::RegionArguments;
 use crate::seal::{parse_shares, show_shares};
 use crate::secret::{ask_new_passphrase, confirmed, eprint_line, require_terminal};
 
@@ -17,13 +17,7 @@ use crate::secret::{ask_new_passphrase, confirmed, eprint_line, require_terminal
 #[derive(Subcommand)]
 pub enum RootCommand {
     /// Show the version of the root key and the progress of rewrapping key material.
-    Status {
-        #[command(flatten)]
-        region: RegionArguments,
-        /// Output format.
-        #[arg(long, value_enum, default_value_t = Output::Table)]
-        output: Output,
-    },
+    Status(ShowRegionArguments),
     /// Rotate the root key; old shares and passphrases do not open data written afterwards.
     Rotate {
         #[command(flatten)]
@@ -48,11 +42,10 @@ pub enum RootCommand {
 /// Runs `keystead root …`.
 pub async fn run(command: RootCommand) -> Result<()> {
     match command {
-        RootCommand::Status { region, output } => {
+        RootCommand::Status(ShowRegionArguments { region, output }) => {
             let request = proto::DomainKeyStatusRequest { region: region.name() };
-            let mut client = region.node.connect().await?;
-            let answer = client.root_of_trust().domain_key_status(request).await;
-            let found = AdminClient::into_message(answer)?;
+            let mut client = region.connect().await?;
+            let found = client.root_of_trust().domain_key_status(request).await.into_message()?;
             let status = json!({
                 "RootKeysReplaced": found.root_epoch,
                 "DomainKeyEpoch": found.epoch,
@@ -68,8 +61,8 @@ pub async fn run(command: RootCommand) -> Result<()> {
         }
         RootCommand::RotateDomainKey { region } => {
             let request = proto::RotateDomainKeyRequest { region: region.name() };
-            let mut client = region.node.connect().await?;
-            AdminClient::into_message(client.root_of_trust().rotate_domain_key(request).await)?;
+            let mut client = region.connect().await?;
+            client.root_of_trust().rotate_domain_key(request).await.into_message()?;
             Ok(())
         }
     }
@@ -85,7 +78,7 @@ async fn rotate(
         // Check first, so that no shares are shown for a rotation that cannot be confirmed.
         require_terminal()?;
     }
-    let mut client = region.node.connect().await?;
+    let mut client = region.connect().await?;
     let division =
         |(needed, count): (u8, u8)| proto::Division { needed: needed.into(), count: count.into() };
     let request = proto::PrepareRootRequest {
@@ -93,7 +86,7 @@ async fn rotate(
         shares: shares.map(division),
         passphrase: passphrase.map(|text| text.to_string()),
     };
-    let next = AdminClient::into_message(client.root_of_trust().prepare_root(request).await)?;
+    let next = client.root_of_trust().prepare_root(request).await.into_message()?;
     show_shares(next.shares.iter().map(String::as_str))?;
     let members = next.members.join(", ");
     eprint_line(&format!(
@@ -109,7 +102,7 @@ async fn rotate(
         bail!("the root key was not changed; discard the new shares");
     }
     let request = proto::RotateRootRequest { region: region.name(), id: next.id };
-    let answer = AdminClient::into_message(client.root_of_trust().rotate_root(request).await);
+    let answer = client.root_of_trust().rotate_root(request).await.into_message();
     if let Err(error @ AdminClientError::NoAnswer(_)) = answer {
         bail!(
             "{error}. The rotation may still complete: keep both the old and the new shares until \

@@ -8,15 +8,14 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
 use keystead_admin_api::proto;
-use keystead_admin_api::client::{AdminClient, AdminClientError};
+use keystead_admin_api::client::{AdminClient, AdminClientError, IntoMessage};
 use keystead_admin_api::proto::add_seal_request::Kind;
 use keystead_crypto::seal::shares::Share;
 use serde_json::{Value, json};
 
+use crate::arguments::{RegionArguments, NodeArguments, ShowRegionArguments};
 use crate::output::{self, Output, line};
-use crate::region::RegionArguments;
-use crate::secret::{SecretArguments, ask, ask_new_passphrase, ask_optional, confirmed, eprint_line};
-use crate::status::NodeArguments;
+use crate::secret::{SecretArguments, ask, ask_new_passphrase, ask_optional, confirmed, eprint_line, warn};
 
 /// How long `keystead unseal` waits for the node to start.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,13 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Subcommand)]
 pub enum SealCommand {
     /// Show the seals of the root key and whether the node is sealed.
-    Status {
-        #[command(flatten)]
-        region: RegionArguments,
-        /// Output format.
-        #[arg(long, value_enum, default_value_t = Output::Table)]
-        output: Output,
-    },
+    Status(ShowRegionArguments),
     /// Add a seal; any one seal opens the root key.
     Add {
         #[command(flatten)]
@@ -127,7 +120,7 @@ pub struct UnsealArguments {
 /// Runs `keystead seal …`.
 pub async fn run(command: SealCommand) -> Result<()> {
     match command {
-        SealCommand::Status { region, output } => status(&region, output).await,
+        SealCommand::Status(ShowRegionArguments { region, output }) => status(&region, output).await,
         SealCommand::Add { region, new } => add(&region, new).await,
         SealCommand::Remove { region, seals } => remove(&region, seals).await,
         SealCommand::Rotate { region, seal, new, yes } => {
@@ -141,8 +134,7 @@ pub async fn run(command: SealCommand) -> Result<()> {
         }
         SealCommand::Now { node } => {
             let mut client = node.connect().await?;
-            let answer = client.root_of_trust().seal_node(proto::SealNodeRequest {}).await;
-            AdminClient::into_message(answer)?;
+            client.root_of_trust().seal_node(proto::SealNodeRequest {}).await.into_message()?;
             line("The node is being sealed. Use `keystead unseal` to unseal it.")
         }
     }
@@ -153,8 +145,7 @@ pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
     let UnsealArguments { node, secrets, automatic } = arguments;
     let mut client = node.connect().await?;
     if automatic {
-        let answer = client.root_of_trust().unseal(proto::UnsealRequest { secret: None }).await;
-        AdminClient::into_message(answer)?;
+        client.root_of_trust().unseal(proto::UnsealRequest { secret: None }).await.into_message()?;
         return line("The node is unsealing itself.");
     }
     let mut given: Vec<_> = secrets.read().collect::<Result<_>>()?;
@@ -162,7 +153,8 @@ pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
         if std::io::stdin().is_terminal() {
             let status = client.status().await?;
             if !status.sealed {
-                bail!("the node is not sealed; its state: {}", state(&status.not_ready));
+                let state = if status.not_ready.is_empty() { "ready" } else { &status.not_ready };
+                bail!("the node is not sealed; its state: {state}");
             }
         }
         given.push(ask("Passphrase or share: ")?);
@@ -176,7 +168,7 @@ pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
     for secret in given {
         let secret = Some(secret.to_string());
         let answer = client.root_of_trust().unseal(proto::UnsealRequest { secret }).await;
-        let Some(progress) = AdminClient::into_message(answer)?.progress else { continue };
+        let Some(progress) = answer.into_message()?.progress else { continue };
         if progress.given >= progress.needed {
             await_start(&mut client).await;
             return line(&format!("The node is unsealed by {}.", progress.seal_id));
@@ -185,10 +177,6 @@ pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
         line(&format!("{given} of {needed} shares of {seal_id}"))?;
     }
     Ok(())
-}
-
-fn state(not_ready: &str) -> &str {
-    if not_ready.is_empty() { "ready" } else { not_ready }
 }
 
 /// Waits until an unsealed node accepts commands, for at most `START_TIMEOUT`.
@@ -203,8 +191,7 @@ async fn await_start(client: &mut AdminClient) {
 
 async fn status(region: &RegionArguments, shown: Output) -> Result<()> {
     let request = proto::SealStatusRequest { region: region.name() };
-    let answer = region.node.connect().await?.root_of_trust().seal_status(request).await;
-    let found = AdminClient::into_message(answer)?;
+    let found = region.connect().await?.root_of_trust().seal_status(request).await.into_message()?;
     let rows = found.seals.into_iter().map(|seal| {
         let shares = (seal.shares > 0).then(|| format!("{}/{}", seal.shares_needed, seal.shares));
         json!({ "Seal": seal.id, "Shares": shares, "OpensNode": seal.opens })
@@ -237,8 +224,8 @@ async fn add(region: &RegionArguments, new: NewSealArguments) -> Result<()> {
     let needed = new.shares.map_or(0, |(needed, _)| needed);
     let kind = Some(new.read()?);
     let request = proto::AddSealRequest { region: region.name(), kind, prepare: true };
-    let mut client = region.node.connect().await?;
-    let made = AdminClient::into_message(client.root_of_trust().add_seal(request).await)?;
+    let mut client = region.connect().await?;
+    let made = client.root_of_trust().add_seal(request).await.into_message()?;
     let message = format!("The root key is under {}, too.", made.seal);
     let shares = made.shares.iter().map(String::as_str);
     if !made.waits {
@@ -253,16 +240,14 @@ async fn add(region: &RegionArguments, new: NewSealArguments) -> Result<()> {
         // The shares are printed first, so the seal is never activated if printing fails.
         line(&message)?;
         show_shares(shares)?;
-        let confirmed = client.root_of_trust().confirm_seal(confirmation).await;
-        warn(&AdminClient::into_message(confirmed)?.warnings);
+        warn(&client.root_of_trust().confirm_seal(confirmation).await.into_message()?.warnings);
         return Ok(());
     }
     show_shares(shares)?;
     eprint_line(&format!("Enter {needed} of them to activate the seal."));
     loop {
         confirmation.shares = prompt_for_shares(needed, &made.shares)?;
-        let confirmed = client.root_of_trust().confirm_seal(confirmation.clone()).await;
-        match AdminClient::into_message(confirmed) {
+        match client.root_of_trust().confirm_seal(confirmation.clone()).await.into_message() {
             Ok(confirmed) => {
                 line(&message)?;
                 warn(&confirmed.warnings);
@@ -287,10 +272,9 @@ async fn remove(region: &RegionArguments, seals: Vec<String>) -> Result<()> {
         careful: is_interactive(),
         secrets: Vec::new(),
     };
-    let mut client = region.node.connect().await?;
+    let mut client = region.connect().await?;
     let warnings = loop {
-        let answer = client.root_of_trust().remove_seals(request.clone()).await;
-        match AdminClient::into_message(answer) {
+        match client.root_of_trust().remove_seals(request.clone()).await.into_message() {
             Ok(answer) if !answer.unproven => break answer.warnings,
             Ok(_) => eprint_line(
                 "Only people could open the root key then. Enter the passphrase of a seal that \
@@ -354,10 +338,4 @@ pub fn show_shares<'a>(shares: impl ExactSizeIterator<Item = &'a str>) -> Result
     }
     line("The shares, which are shown only once. Give each to a different person:")?;
     shares.into_iter().try_for_each(line)
-}
-
-fn warn(warnings: &[String]) {
-    for warning in warnings {
-        eprint_line(&format!("warning: {warning}"));
-    }
 }

@@ -1,9 +1,10 @@
 //! Reads passphrases and shares from the terminal, standard input or files, and protects them.
 
-use std::io::{BufRead, IsTerminal, Write};
+use std::fmt::Display;
+use std::io::{BufRead, IsTerminal, Write, stdin};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use keystead_config::redact;
 use keystead_crypto::seal::{self, Seal, SealedRoot};
@@ -73,9 +74,7 @@ impl SecretArguments {
         if let Some(seal) = known.into_iter().find(opens) {
             return Ok(seal);
         }
-        for failure in failures {
-            eprint_line(&format!("warning: {failure}"));
-        }
+        warn(failures);
         eprint_line(&format!(
             "No seal of this configuration opens the root key; its seals: {}.",
             ids.join(", ")
@@ -84,7 +83,7 @@ impl SecretArguments {
             match offer(&ask("Passphrase or share: ")?) {
                 Ok(Some(seal)) => return Ok(seal),
                 Ok(None) => {}
-                Err(error) if std::io::stdin().is_terminal() => eprint_line(&error.to_string()),
+                Err(error) if stdin().is_terminal() => eprint_line(&error.to_string()),
                 Err(error) => return Err(error.into()),
             }
         }
@@ -104,6 +103,11 @@ pub fn eprint_line(text: &str) {
     let _ = writeln!(std::io::stderr(), "{}", redact::text(text));
 }
 
+/// Prints each warning on a line of its own.
+pub fn warn(warnings: impl IntoIterator<Item: Display>) {
+    warnings.into_iter().for_each(|warning| eprint_line(&format!("warning: {warning}")));
+}
+
 fn read_file(path: &Path) -> Result<Zeroizing<String>> {
     let text = std::fs::read_to_string(path);
     let text = Zeroizing::new(text.with_context(|| format!("read {}", path.display()))?);
@@ -121,32 +125,33 @@ pub fn ask(prompt: &str) -> Result<Zeroizing<String>> {
 
 /// Like [`ask`], but returns `None` at the end of standard input.
 pub fn ask_optional(prompt: &str) -> Result<Option<Zeroizing<String>>> {
-    if std::io::stdin().is_terminal() {
+    if stdin().is_terminal() {
         let typed = rpassword::prompt_password(prompt).context("ask for a secret")?;
         return Ok(Some(Zeroizing::new(typed)));
     }
     let mut line = Zeroizing::new(String::new());
-    let read = std::io::stdin().lock().read_line(&mut line).context("read a secret")?;
+    let read = stdin().lock().read_line(&mut line).context("read a secret")?;
     Ok((read > 0).then(|| Zeroizing::new(line.trim_end_matches(['\r', '\n']).to_owned())))
 }
 
 /// Prompts for a new passphrase, twice if there is a terminal.
 pub fn ask_new_passphrase() -> Result<Zeroizing<String>> {
     let passphrase = ask("New passphrase: ")?;
-    if std::io::stdin().is_terminal() && *ask("Repeat the passphrase: ")? != *passphrase {
+    if stdin().is_terminal() && *ask("Repeat the passphrase: ")? != *passphrase {
         bail!("the entries do not match; nothing was changed");
     }
     Ok(passphrase)
 }
 
 /// Checks that there is a terminal for a confirmation prompt.
-///
-/// # Errors
-/// There is no terminal.
 pub fn require_terminal() -> Result<()> {
-    if !std::io::stdin().is_terminal() {
-        bail!("cannot ask for confirmation without a terminal; use --yes");
-    }
+    ensure!(stdin().is_terminal(), "cannot ask for confirmation without a terminal; use --yes");
+    Ok(())
+}
+
+/// Fails unless `yes` is set or the operator confirms at the terminal.
+pub fn confirm(yes: bool, question: &str) -> Result<()> {
+    ensure!(yes || confirmed(question)?, "nothing was changed");
     Ok(())
 }
 
@@ -155,6 +160,6 @@ pub fn confirmed(question: &str) -> Result<bool> {
     require_terminal()?;
     write!(std::io::stderr(), "{question} Enter \"yes\" to continue: ")?;
     let mut answer = String::new();
-    std::io::stdin().lock().read_line(&mut answer)?;
+    stdin().lock().read_line(&mut answer)?;
     Ok(answer.trim() == "yes")
 }

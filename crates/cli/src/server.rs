@@ -26,6 +26,14 @@ impl ConfigArguments {
         let default = || [LOCAL_FILE, SYSTEM_FILE].into_iter().find(|file| path_exists(file));
         self.config.as_deref().unwrap_or_else(|| Path::new(default().unwrap_or(LOCAL_FILE)))
     }
+
+    /// Loads the configuration for a command that handles the root key. First starts the log and
+    /// hardens the process.
+    pub fn load_for_secrets(&self) -> Result<Config> {
+        logging::install(false);
+        harden();
+        Config::load(self.path())
+    }
 }
 
 /// Runs `keystead server`.

@@ -3,12 +3,12 @@
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use keystead_admin_api::proto;
-use keystead_admin_api::client::AdminClient;
+use keystead_admin_api::client::IntoMessage;
 use keystead_types::{ServiceName, UnixMillis};
 use serde_json::json;
 
-use crate::output::{self, Output, line};
-use crate::region::RegionArguments;
+use crate::arguments::{RegionArguments, ShowRegionArguments};
+use crate::output::{self, line};
 
 /// `keystead service`
 #[derive(Subcommand)]
@@ -16,13 +16,7 @@ pub enum ServiceCommand {
     /// Register a service and print its access key, which is shown only once.
     Add(ServiceArguments),
     /// List the services.
-    List {
-        #[command(flatten)]
-        region: RegionArguments,
-        /// Output format.
-        #[arg(long, value_enum, default_value_t = Output::Table)]
-        output: Output,
-    },
+    List(ShowRegionArguments),
     /// Suspend a service: refuse its requests immediately, also those on behalf of users.
     Suspend(ServiceArguments),
     /// Resume a suspended service.
@@ -53,33 +47,22 @@ pub struct ServiceArguments {
 pub async fn run(command: ServiceCommand) -> Result<()> {
     match command {
         ServiceCommand::Add(ServiceArguments { region: at, service }) => {
-            let (region, name) = (at.name(), service.to_string());
-            let request = proto::AddServiceRequest { region, service: name };
-            let made = at.node.connect().await?.api().add_service(request).await;
-            show(&service, &AdminClient::into_message(made)?)
+            let request = proto::AddServiceRequest { region: at.name(), service: service.to_string() };
+            show(&service, &at.connect().await?.api().add_service(request).await.into_message()?)
         }
-        ServiceCommand::List { region: at, output } => {
-            let request = proto::ListServicesRequest { region: at.name() };
-            let answer = at.node.connect().await?.api().list_services(request).await;
-            list(AdminClient::into_message(answer)?.services, output)
-        }
+        ServiceCommand::List(arguments) => list(arguments).await,
         ServiceCommand::Suspend(arguments) => suspend(arguments, true).await,
         ServiceCommand::Resume(arguments) => suspend(arguments, false).await,
         ServiceCommand::NewKey(ServiceArguments { region: at, service }) => {
             let (region, name) = (at.name(), service.to_string());
             let request = proto::CreateServiceKeyRequest { region, service: name };
-            let made = at.node.connect().await?.api().create_service_key(request).await;
-            show(&service, &AdminClient::into_message(made)?)
+            let made = at.connect().await?.api().create_service_key(request).await;
+            show(&service, &made.into_message()?)
         }
-        ServiceCommand::DeleteKey {
-            service: ServiceArguments { region: at, service },
-            access_key_id,
-        } => {
-            let (region, service) = (at.name(), service.to_string());
+        ServiceCommand::DeleteKey { service: at, access_key_id } => {
+            let (region, service) = (at.region.name(), at.service.to_string());
             let request = proto::DeleteServiceKeyRequest { region, service, access_key_id };
-            AdminClient::into_message(
-                at.node.connect().await?.api().delete_service_key(request).await,
-            )?;
+            at.region.connect().await?.api().delete_service_key(request).await.into_message()?;
             Ok(())
         }
     }
@@ -88,13 +71,14 @@ pub async fn run(command: ServiceCommand) -> Result<()> {
 async fn suspend(arguments: ServiceArguments, suspended: bool) -> Result<()> {
     let (region, service) = (arguments.region.name(), arguments.service.to_string());
     let request = proto::SetServiceSuspendedRequest { region, service, suspended };
-    let answer = arguments.region.node.connect().await?.api().set_service_suspended(request).await;
-    AdminClient::into_message(answer)?;
+    arguments.region.connect().await?.api().set_service_suspended(request).await.into_message()?;
     Ok(())
 }
 
-fn list(services: Vec<proto::Service>, format: Output) -> Result<()> {
-    let rows = services.into_iter().map(|service| {
+async fn list(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
+    let request = proto::ListServicesRequest { region: region.name() };
+    let found = region.connect().await?.api().list_services(request).await.into_message()?;
+    let rows = found.services.into_iter().map(|service| {
         json!({
             "Service": service.name,
             "AccountId": service.account,
@@ -104,7 +88,7 @@ fn list(services: Vec<proto::Service>, format: Output) -> Result<()> {
         })
     });
     let columns = ["Service", "AccountId", "Status", "Created", "AccessKeyIds"];
-    output::print_rows(format, "Services", &columns, rows.collect())
+    output::print_rows(output, "Services", &columns, rows.collect())
 }
 
 fn show(service: &ServiceName, key: &proto::ServiceKey) -> Result<()> {

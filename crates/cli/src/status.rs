@@ -1,98 +1,16 @@
-//! `keystead status`, and the arguments by which commands connect to a node.
-
-use std::path::{Path, PathBuf};
+//! `keystead status`: shows the state of a node and its Regions.
 
 use anyhow::Result;
-use clap::Args;
-use keystead_admin_api::client::{AdminClient, RemoteNode};
 use keystead_admin_api::proto::{RegionStatus, Role, StatusResponse};
-use keystead_config::{Config, LOCAL_FILE, SYSTEM_FILE, path_exists};
-use keystead_server::admin::AdminSocket;
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
+use crate::arguments::ShowNodeArguments;
 use crate::output::{self, Output};
 use crate::secret::eprint_line;
 
-/// The default data directory of `keystead dev`.
-const DEFAULT_DATA_DIR: &str = "keystead-data";
-
-/// Arguments that name a node: one on this machine by its data folder, any by its address.
-#[derive(Args)]
-pub struct NodeArguments {
-    /// Data directory of the node; default: that of ./keystead.toml, else ./keystead-data, else that
-    /// of /etc/keystead/keystead.toml.
-    #[arg(long, value_name = "DIR", conflicts_with = "config")]
-    data_dir: Option<PathBuf>,
-    /// Configuration file of the node.
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
-    /// Admin listener (`[admin] listen`) of a node on any machine.
-    #[arg(
-        long,
-        value_name = "HOST:PORT",
-        conflicts_with_all = ["data_dir", "config"],
-        requires_all = ["ca", "cert", "key"]
-    )]
-    address: Option<String>,
-    /// With --address: PEM file with the CA certificate of the node.
-    #[arg(long, value_name = "FILE", requires = "address")]
-    ca: Option<PathBuf>,
-    /// With --address: PEM file with the operator's certificate chain.
-    #[arg(long, value_name = "FILE", requires = "address")]
-    cert: Option<PathBuf>,
-    /// With --address: PEM file with the operator's private key.
-    #[arg(long, value_name = "FILE", requires = "address")]
-    key: Option<PathBuf>,
-}
-
-impl NodeArguments {
-    /// Connects to the node's admin API.
-    pub async fn connect(&self) -> Result<AdminClient> {
-        if let Some(node) = self.remote() {
-            return Ok(AdminClient::connect_to(&node).await?);
-        }
-        Ok(AdminClient::connect(&self.data_dir()?.join(AdminSocket::NAME)).await?)
-    }
-
-    /// Returns the remote node given by --address, --ca, --cert and --key, if any.
-    fn remote(&self) -> Option<RemoteNode> {
-        Some(RemoteNode {
-            address: self.address.clone()?,
-            authority: self.ca.clone()?,
-            certificate: self.cert.clone()?,
-            key: self.key.clone()?,
-        })
-    }
-
-    fn data_dir(&self) -> Result<PathBuf> {
-        if let Some(folder) = &self.data_dir {
-            return Ok(folder.clone());
-        }
-        let file = match &self.config {
-            Some(file) => file,
-            None if path_exists(LOCAL_FILE) => Path::new(LOCAL_FILE),
-            None if !path_exists(DEFAULT_DATA_DIR) && path_exists(SYSTEM_FILE) => {
-                Path::new(SYSTEM_FILE)
-            }
-            None => return Ok(DEFAULT_DATA_DIR.into()),
-        };
-        Ok(Config::load(file)?.data_dir)
-    }
-}
-
-/// Arguments of `keystead status`.
-#[derive(Args)]
-pub struct StatusArguments {
-    #[command(flatten)]
-    node: NodeArguments,
-    /// Output format.
-    #[arg(long, value_enum, default_value_t = Output::Table)]
-    output: Output,
-}
-
 /// Runs `keystead status`.
-pub async fn run(arguments: StatusArguments) -> Result<()> {
+pub async fn run(arguments: ShowNodeArguments) -> Result<()> {
     let status = arguments.node.connect().await?.status().await?;
     match arguments.output {
         Output::Json => output::object(true, &as_json(&status)),
@@ -101,16 +19,18 @@ pub async fn run(arguments: StatusArguments) -> Result<()> {
             output::line(if status.sealed { sealed } else { "The node is starting." })
         }
         Output::Table => {
-            if !status.not_ready.is_empty() {
-                eprint_line(&format!(
-                    "warning: this node serves no requests: {}",
-                    status.not_ready
-                ));
-            }
+            warn_if_not_ready(&status);
             let (columns, rows) = as_table(&status);
             let columns: Vec<&str> = columns.iter().map(String::as_str).collect();
             output::table(&columns, &rows)
         }
+    }
+}
+
+/// Prints a warning if the node serves no requests.
+pub fn warn_if_not_ready(StatusResponse { not_ready, .. }: &StatusResponse) {
+    if !not_ready.is_empty() {
+        eprint_line(&format!("warning: this node serves no requests: {not_ready}"));
     }
 }
 

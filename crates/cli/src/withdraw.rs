@@ -1,33 +1,18 @@
 //! `keystead key withdraw`: an operator removes a key from its account's JWK Set.
 
 use anyhow::Result;
-use clap::Args;
 use keystead_admin_api::proto;
-use keystead_admin_api::client::AdminClient;
+use keystead_admin_api::client::IntoMessage;
 use serde_json::json;
 
 use crate::output;
-use crate::status::NodeArguments;
-
-/// Arguments of `keystead key withdraw`.
-#[derive(Args)]
-pub struct WithdrawArguments {
-    #[command(flatten)]
-    node: NodeArguments,
-    /// Region to use, if the node serves several.
-    #[arg(long, value_name = "REGION", default_value = "", hide_default_value = true)]
-    region: String,
-    /// Key id or ARN.
-    #[arg(long)]
-    key_id: String,
-}
+use crate::arguments::AdminKeyArguments;
 
 /// Runs `keystead key withdraw`.
-pub async fn run(json: bool, arguments: WithdrawArguments) -> Result<()> {
-    let WithdrawArguments { node, region, key_id } = arguments;
+pub async fn run(json: bool, arguments: AdminKeyArguments) -> Result<()> {
+    let AdminKeyArguments { node, region, key_id } = arguments;
     let request = proto::WithdrawKeyRequest { region, key: key_id.clone() };
-    let answer = node.connect().await?.api().withdraw_key(request).await;
-    let aliases = AdminClient::into_message(answer)?.aliases;
+    let aliases = node.connect().await?.api().withdraw_key(request).await.into_message()?.aliases;
     if json {
         return output::object(true, &json!({ "DeletedAliases": aliases }));
     }

@@ -3,11 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 
-use crate::pem::normalise;
+use crate::client_certificate::read_roots;
 use crate::tls::provider;
 
 /// Returns the CAs of the operating system.
@@ -19,11 +17,7 @@ pub fn from_system() -> RootCertStore {
 
 /// Returns the CAs in a PEM file, or `None` if the file is unreadable or contains none.
 pub fn from_file(path: &Path) -> Option<RootCertStore> {
-    let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(&normalise(&std::fs::read(path).ok()?)) {
-        roots.add(certificate.ok()?).ok()?;
-    }
-    (!roots.is_empty()).then_some(roots)
+    read_roots(path).ok()
 }
 
 /// Returns a TLS client configuration that trusts `roots` and has no client certificate.

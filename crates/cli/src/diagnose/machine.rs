@@ -3,10 +3,8 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::UNIX_EPOCH;
 
 use keystead_config::Config;
-use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
 /// The maximum number of files listed per directory.
@@ -19,9 +17,8 @@ pub fn system_info() -> Value {
         let rest = text.lines().find_map(|line| line.strip_prefix(start))?;
         Some(rest.trim_matches([' ', '\t', ':', '"']).to_owned())
     };
-    let now = UNIX_EPOCH.elapsed().ok().and_then(|time| u64::try_from(time.as_millis()).ok());
     json!({
-        "Time": now.map(|now| UnixMillis(now).to_string()),
+        "Time": keystead_aws_client::now().to_string(),
         "System": after("/etc/os-release", "PRETTY_NAME="),
         "Kernel": after("/proc/sys/kernel/osrelease", ""),
         "Architecture": std::env::consts::ARCH,

@@ -3,14 +3,14 @@
 use anyhow::{Result, bail};
 use clap::Args;
 use keystead_admin_api::proto;
-use keystead_admin_api::client::AdminClient;
+use keystead_admin_api::client::IntoMessage;
 use keystead_types::{Region, UnixMillis};
 use proto::region_incident::What;
 use serde_json::{Value, json};
 
+use crate::arguments::{RegionArguments, ShowRegionArguments};
 use crate::output::{self, Output, line};
-use crate::secret::{confirmed, require_terminal};
-use super::RegionArguments;
+use crate::secret::confirm;
 
 /// Arguments of `keystead region fail-over`.
 #[derive(Args)]
@@ -40,23 +40,17 @@ pub(super) async fn run(arguments: Arguments) -> Result<()> {
         key_ids: keys,
         carry_out: false,
     };
-    let mut client = region.node.connect().await?;
-    let plan = AdminClient::into_message(client.api().fail_over(request.clone()).await)?;
+    let mut client = region.connect().await?;
+    let plan = client.api().fail_over(request.clone()).await.into_message()?;
     if plan.keys.is_empty() {
         bail!("no replica key here has its primary key in {lost}; nothing was changed");
     }
     if output == Output::Table {
         show(&plan, &lost)?;
     }
-    if !yes {
-        require_terminal()?;
-        let question = format!("Fail over from {lost}? Do so in one Region only.");
-        if !confirmed(&question)? {
-            bail!("nothing was changed");
-        }
-    }
+    confirm(yes, &format!("Fail over from {lost}? Do so in one Region only."))?;
     let request = proto::FailOverRequest { carry_out: true, ..request };
-    let done = AdminClient::into_message(client.api().fail_over(request).await)?;
+    let done = client.api().fail_over(request).await.into_message()?;
     let promoted = done.keys.iter().filter(|key| key.promoted).count();
     match output {
         Output::Table if promoted == 1 => line("1 replica key was promoted to primary key"),
@@ -105,15 +99,14 @@ fn show(plan: &proto::FailOverResponse, lost: &Region) -> Result<()> {
 }
 
 /// Lists the incidents of multi-Region keys: refused replicas and discarded changes.
-pub(super) async fn report(region: RegionArguments, format: Output) -> Result<()> {
+pub(super) async fn report(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
     let request = proto::ReportRegionsRequest { region: region.name() };
-    let answer = region.node.connect().await?.api().report_regions(request).await;
-    let found = AdminClient::into_message(answer)?;
+    let found = region.connect().await?.api().report_regions(request).await.into_message()?;
     let rows = found.incidents.into_iter().map(|incident| {
         let (event, details) = match incident.what {
             Some(What::Refused(reason)) => ("replica refused", json!(reason)),
             Some(What::GivenUp(given_up)) => {
-                ("changes given up", describe_discarded_changes(given_up, format))
+                ("changes given up", describe_discarded_changes(given_up, output))
             }
             None => ("unknown", Value::Null),
         };
@@ -126,7 +119,7 @@ pub(super) async fn report(region: RegionArguments, format: Output) -> Result<()
         })
     });
     let columns = ["KeyId", "Region", "Time", "Event", "Details"];
-    output::print_rows(format, "Events", &columns, rows.collect())
+    output::print_rows(output, "Events", &columns, rows.collect())
 }
 
 /// Describes the changes that a former primary key discarded.

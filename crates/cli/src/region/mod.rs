@@ -7,15 +7,15 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use keystead_admin_api::proto;
-use keystead_admin_api::client::AdminClient;
+use keystead_admin_api::client::IntoMessage;
 use keystead_types::{ClusterId, Region, UnixMillis};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use crate::arguments::{RegionArguments, ShowRegionArguments};
 use crate::output::{self, Output, line};
-use crate::status::NodeArguments;
 
 /// `keystead region`
 #[derive(Subcommand)]
@@ -28,21 +28,9 @@ pub enum RegionCommand {
     /// Fail over from a lost Region: promote replica keys here whose primary key was there.
     FailOver(fail_over::Arguments),
     /// List changes that a failover discarded, and replicas that another Region refused.
-    Report {
-        #[command(flatten)]
-        region: RegionArguments,
-        /// Output format.
-        #[arg(long, value_enum, default_value_t = Output::Table)]
-        output: Output,
-    },
+    Report(ShowRegionArguments),
     /// Show the replication lag and connection errors of each peer Region.
-    Status {
-        #[command(flatten)]
-        region: RegionArguments,
-        /// Output format.
-        #[arg(long, value_enum, default_value_t = Output::Table)]
-        output: Output,
-    },
+    Status(ShowRegionArguments),
 }
 
 /// `keystead region peer`
@@ -60,13 +48,7 @@ pub enum PeerCommand {
         endpoints: Vec<String>,
     },
     /// List the peer Regions.
-    List {
-        #[command(flatten)]
-        region: RegionArguments,
-        /// Output format.
-        #[arg(long, value_enum, default_value_t = Output::Table)]
-        output: Output,
-    },
+    List(ShowRegionArguments),
     /// Remove a peer Region: stop all replication with it.
     Remove {
         #[command(flatten)]
@@ -75,23 +57,6 @@ pub enum PeerCommand {
         #[arg(value_name = "REGION")]
         peer: Region,
     },
-}
-
-/// A node and, where it serves several, one of its Regions.
-#[derive(Args)]
-pub struct RegionArguments {
-    #[command(flatten)]
-    pub(crate) node: NodeArguments,
-    /// Region to use, if the node serves several.
-    #[arg(long, value_name = "REGION")]
-    region: Option<Region>,
-}
-
-impl RegionArguments {
-    /// Returns the Region's name. An empty name means the node's only Region.
-    pub(crate) fn name(&self) -> String {
-        self.region.as_ref().map(ToString::to_string).unwrap_or_default()
-    }
 }
 
 /// The file format of a Region's connection card.
@@ -114,26 +79,25 @@ pub async fn run(command: RegionCommand) -> Result<()> {
         RegionCommand::Peer(PeerCommand::Add { region, card, endpoints }) => {
             let peer = Some(read_card(&card)?);
             let request = proto::AddRegionPeerRequest { region: region.name(), peer, endpoints };
-            let answer = region.node.connect().await?.api().add_region_peer(request).await;
-            AdminClient::into_message(answer).map(|_| ()).map_err(Into::into)
+            region.connect().await?.api().add_region_peer(request).await.into_message()?;
+            Ok(())
         }
         RegionCommand::Peer(PeerCommand::Remove { region, peer }) => {
             let peer = peer.to_string();
             let request = proto::RemoveRegionPeerRequest { region: region.name(), peer };
-            let answer = region.node.connect().await?.api().remove_region_peer(request).await;
-            AdminClient::into_message(answer).map(|_| ()).map_err(Into::into)
+            region.connect().await?.api().remove_region_peer(request).await.into_message()?;
+            Ok(())
         }
-        RegionCommand::Peer(PeerCommand::List { region, output }) => list(region, output).await,
+        RegionCommand::Peer(PeerCommand::List(arguments)) => list(arguments).await,
         RegionCommand::FailOver(arguments) => fail_over::run(arguments).await,
-        RegionCommand::Report { region, output } => fail_over::report(region, output).await,
-        RegionCommand::Status { region, output } => status(region, output).await,
+        RegionCommand::Report(arguments) => fail_over::report(arguments).await,
+        RegionCommand::Status(arguments) => status(arguments).await,
     }
 }
 
 async fn card(arguments: RegionArguments) -> Result<()> {
     let request = proto::ShowRegionRequest { region: arguments.name() };
-    let answer = arguments.node.connect().await?.api().show_region(request).await;
-    let card = AdminClient::into_message(answer)?;
+    let card = arguments.connect().await?.api().show_region(request).await.into_message()?;
     let card = Card {
         region: card.region,
         cluster_id: cluster_id(&card.cluster_id),
@@ -162,12 +126,11 @@ fn cluster_id(bytes: &[u8]) -> String {
 
 async fn peers(arguments: &RegionArguments) -> Result<proto::ListRegionPeersResponse> {
     let request = proto::ListRegionPeersRequest { region: arguments.name() };
-    let answer = arguments.node.connect().await?.api().list_region_peers(request).await;
-    Ok(AdminClient::into_message(answer)?)
+    Ok(arguments.connect().await?.api().list_region_peers(request).await.into_message()?)
 }
 
-async fn list(arguments: RegionArguments, format: Output) -> Result<()> {
-    let rows = peers(&arguments).await?.peers.into_iter().map(|peer| {
+async fn list(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
+    let rows = peers(&region).await?.peers.into_iter().map(|peer| {
         json!({
             "Region": peer.region,
             "ClusterId": cluster_id(&peer.cluster_id),
@@ -176,12 +139,12 @@ async fn list(arguments: RegionArguments, format: Output) -> Result<()> {
         })
     });
     let columns = ["Region", "ClusterId", "Endpoints", "Added"];
-    output::print_rows(format, "Peers", &columns, rows.collect())
+    output::print_rows(output, "Peers", &columns, rows.collect())
 }
 
-async fn status(arguments: RegionArguments, format: Output) -> Result<()> {
-    let found = peers(&arguments).await?;
-    if format == Output::Table && found.leader.as_ref() != Some(&found.node) {
+async fn status(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
+    let found = peers(&region).await?;
+    if output == Output::Table && found.leader.as_ref() != Some(&found.node) {
         let leader = found.leader.as_deref().unwrap_or("nobody that it knows");
         line(&format!("{} answers; {leader} leads, and carries what waits", found.node))?;
     }
@@ -197,7 +160,7 @@ async fn status(arguments: RegionArguments, format: Output) -> Result<()> {
         })
     });
     let columns = ["Region", "Waiting", "OldestSeconds", "Heard", "State", "Since", "LastError"];
-    output::print_rows(format, "Peers", &columns, rows.collect())
+    output::print_rows(output, "Peers", &columns, rows.collect())
 }
 
 fn state(peer: &proto::RegionPeer) -> &'static str {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use keystead_aws_client::{Client, ServiceError};
+use keystead_aws_client::{Client, error_code};
 use keystead_aws_client::transport::tls_config;
 use keystead_net::client::PooledClient;
 use keystead_xks::ErrorName;
@@ -34,11 +34,10 @@ impl Kms {
     pub async fn call(&self, operation: &str, input: Value) -> Result<Value> {
         let calling = async {
             let client = self.client.lock().await.clone();
-            match client.call_pooled(&self.pool, operation, &input).await {
-                Err(error)
-                    if code(&error).is_some_and(|code| STALE_CREDENTIAL_ERRORS.contains(&code)) => {
-                }
-                result => return result,
+            let result = client.call_pooled(&self.pool, operation, &input).await;
+            let code = result.as_ref().err().and_then(error_code);
+            if !code.is_some_and(|code| STALE_CREDENTIAL_ERRORS.contains(&code)) {
+                return result;
             }
             self.renew(&client).await?.call_pooled(&self.pool, operation, &input).await
         };
@@ -57,7 +56,7 @@ impl Kms {
 
 /// Maps a failed call to the XKS error for AWS. Logs the failures that an operator must fix.
 pub fn error_name(error: &anyhow::Error) -> ErrorName {
-    let name = match code(error) {
+    let name = match error_code(error) {
         Some("DisabledException" | "KMSInvalidStateException") => {
             return ErrorName::InvalidStateException;
         }
@@ -73,8 +72,4 @@ pub fn error_name(error: &anyhow::Error) -> ErrorName {
     let error = format!("{error:#}");
     tracing::warn!(error, "the XKS proxy cannot use a key");
     name
-}
-
-fn code(error: &anyhow::Error) -> Option<&str> {
-    error.downcast_ref::<ServiceError>().map(|error| error.code.as_str())
 }

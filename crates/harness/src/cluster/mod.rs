@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use fastrand::Rng;
 use keystead_admin_api::proto;
-use keystead_admin_api::client::AdminClient;
+use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_api::Wire;
 use keystead_server::admin::AdminSocket;
 use serde_json::Value;
@@ -242,8 +242,7 @@ impl Cluster {
     pub(crate) async fn add_account(&self, account: &str) -> Result<AccessKey> {
         let request =
             proto::CreateAccountRequest { region: REGION.into(), account: account.into() };
-        let answer = self.nodes[0].admin().await?.api().create_account(request).await;
-        let made = AdminClient::into_message(answer)?;
+        let made = self.nodes[0].admin().await?.api().create_account(request).await.into_message()?;
         Ok(AccessKey { id: made.access_key_id, secret: made.secret_access_key, token: None })
     }
 
@@ -259,8 +258,7 @@ impl Cluster {
     pub async fn transfer_leadership(&self, leader: usize) -> Result<()> {
         let request =
             proto::TransferLeadershipRequest { region: REGION.into(), node: String::new() };
-        let answer = self.nodes[leader].admin().await?.api().transfer_leadership(request).await;
-        AdminClient::into_message(answer)?;
+        self.nodes[leader].admin().await?.api().transfer_leadership(request).await.into_message()?;
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use fastrand::Rng;
 use keystead_admin_api::proto;
-use keystead_admin_api::client::AdminClient;
+use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_admin_api::proto::revoke_sessions_request::Of;
 use keystead_api::{Message, Wire};
 use tokio::time::timeout;
@@ -204,7 +204,7 @@ impl Owner {
 
 pub(super) async fn revoke(socket: &Path, request: &proto::RevokeSessionsRequest) -> Result<()> {
     let mut admin = AdminClient::connect(socket).await?;
-    AdminClient::into_message(admin.api().revoke_sessions(request.clone()).await)?;
+    admin.api().revoke_sessions(request.clone()).await.into_message()?;
     Ok(())
 }
 

@@ -1,0 +1,134 @@
+//! The arguments that name a node, a Region or a key, which several commands share.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use clap::Args;
+use keystead_admin_api::client::{AdminClient, RemoteNode};
+use keystead_config::{Config, LOCAL_FILE, SYSTEM_FILE, path_exists};
+use keystead_server::admin::AdminSocket;
+use keystead_types::Region;
+
+use crate::output::{self, Output};
+
+/// The default data directory of `keystead dev`.
+const DEFAULT_DATA_DIR: &str = "keystead-data";
+
+/// Arguments that name a node: one on this machine by its data folder, any by its address.
+#[derive(Args)]
+pub struct NodeArguments {
+    /// Data directory of the node; default: that of ./keystead.toml, else ./keystead-data, else that
+    /// of /etc/keystead/keystead.toml.
+    #[arg(long, value_name = "DIR", conflicts_with = "config")]
+    data_dir: Option<PathBuf>,
+    /// Configuration file of the node.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Admin listener (`[admin] listen`) of a node on any machine.
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        conflicts_with_all = ["data_dir", "config"],
+        requires_all = ["ca", "cert", "key"]
+    )]
+    address: Option<String>,
+    /// With --address: PEM file with the CA certificate of the node.
+    #[arg(long, value_name = "FILE", requires = "address")]
+    ca: Option<PathBuf>,
+    /// With --address: PEM file with the operator's certificate chain.
+    #[arg(long, value_name = "FILE", requires = "address")]
+    cert: Option<PathBuf>,
+    /// With --address: PEM file with the operator's private key.
+    #[arg(long, value_name = "FILE", requires = "address")]
+    key: Option<PathBuf>,
+}
+
+impl NodeArguments {
+    /// Connects to the node's admin API.
+    pub async fn connect(&self) -> Result<AdminClient> {
+        if let Some(node) = self.remote() {
+            return Ok(AdminClient::connect_to(&node).await?);
+        }
+        Ok(AdminClient::connect(&self.data_dir()?.join(AdminSocket::NAME)).await?)
+    }
+
+    /// Returns the remote node given by --address, --ca, --cert and --key, if any.
+    fn remote(&self) -> Option<RemoteNode> {
+        Some(RemoteNode {
+            address: self.address.clone()?,
+            authority: self.ca.clone()?,
+            certificate: self.cert.clone()?,
+            key: self.key.clone()?,
+        })
+    }
+
+    fn data_dir(&self) -> Result<PathBuf> {
+        if let Some(folder) = &self.data_dir {
+            return Ok(folder.clone());
+        }
+        let file = match &self.config {
+            Some(file) => file,
+            None if path_exists(LOCAL_FILE) => Path::new(LOCAL_FILE),
+            None if !path_exists(DEFAULT_DATA_DIR) && path_exists(SYSTEM_FILE) => {
+                Path::new(SYSTEM_FILE)
+            }
+            None => return Ok(DEFAULT_DATA_DIR.into()),
+        };
+        Ok(Config::load(file)?.data_dir)
+    }
+}
+
+/// A node and, where it serves several, one of its Regions.
+#[derive(Args)]
+pub struct RegionArguments {
+    #[command(flatten)]
+    node: NodeArguments,
+    /// Region to use, if the node serves several.
+    #[arg(long, value_name = "REGION")]
+    region: Option<Region>,
+}
+
+impl RegionArguments {
+    /// Connects to the node's admin API.
+    pub async fn connect(&self) -> Result<AdminClient> {
+        self.node.connect().await
+    }
+
+    /// Returns the Region's name. An empty name means the node's only Region.
+    pub fn name(&self) -> String {
+        self.region.as_ref().map(ToString::to_string).unwrap_or_default()
+    }
+}
+
+/// Arguments of a command that shows something about a node.
+#[derive(Args)]
+pub struct ShowNodeArguments {
+    #[command(flatten)]
+    pub node: NodeArguments,
+    /// Output format.
+    #[arg(long, value_enum, default_value_t = Output::Table)]
+    pub output: Output,
+}
+
+/// Arguments of a command that shows something about a Region.
+#[derive(Args)]
+pub struct ShowRegionArguments {
+    #[command(flatten)]
+    pub region: RegionArguments,
+    /// Output format.
+    #[arg(long, value_enum, default_value_t = Output::Table)]
+    pub output: Output,
+}
+
+/// Arguments of an operator's command for one key.
+#[derive(Args)]
+pub struct AdminKeyArguments {
+    #[command(flatten)]
+    pub node: NodeArguments,
+    /// Region to use, if the node serves several.
+    #[arg(long, value_name = "REGION", default_value = "", hide_default_value = true)]
+    pub region: String,
+    /// Key id or ARN.
+    #[arg(long)]
+    pub key_id: String,
+}
