@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use crate::{AccountId, Arn, InvalidIdentifier, PARTITION};
+use crate::ids::text_type;
 
 /// The number of characters in a unique id after its prefix.
 const ID_SUFFIX_LEN: usize = 17;
@@ -100,11 +101,6 @@ macro_rules! iam_name {
             /// The maximum length in characters.
             pub const MAX_LEN: usize = $most;
 
-            /// The name.
-            pub fn as_str(&self) -> &str {
-                &self.0
-            }
-
             /// Returns the name in lower case, for IAM's case-insensitive comparison.
             pub fn case_folded(&self) -> Arc<str> {
                 if self.0.bytes().any(|b| b.is_ascii_uppercase()) {
@@ -115,11 +111,7 @@ macro_rules! iam_name {
             }
         }
 
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(&self.0)
-            }
-        }
+        text_type!($name);
 
         impl FromStr for $name {
             type Err = InvalidIdentifier;
@@ -165,13 +157,6 @@ iam_name!(
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct IamPath(Arc<str>);
 
-impl IamPath {
-    /// The path, slashes included.
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
 /// The default path is `/`.
 impl Default for IamPath {
     fn default() -> Self {
@@ -179,11 +164,7 @@ impl Default for IamPath {
     }
 }
 
-impl fmt::Display for IamPath {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+text_type!(IamPath);
 
 impl FromStr for IamPath {
     type Err = InvalidIdentifier;

@@ -19,6 +19,25 @@ impl InvalidIdentifier {
     }
 }
 
+/// Implements `as_str` and `Display` for a type that wraps its validated text.
+macro_rules! text_type {
+    ($name:ident) => {
+        impl $name {
+            /// Returns the whole text.
+            pub fn as_str(&self) -> &str {
+                &self.0
+            }
+        }
+
+        impl std::fmt::Display for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str(&self.0)
+            }
+        }
+    };
+}
+pub(crate) use text_type;
+
 /// An AWS account: twelve decimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AccountId(u64);
@@ -70,18 +89,7 @@ impl FromStr for AccountId {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Region(Arc<str>);
 
-impl Region {
-    /// The name.
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-impl fmt::Display for Region {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+text_type!(Region);
 
 impl FromStr for Region {
     type Err = InvalidIdentifier;
@@ -152,69 +160,53 @@ impl FromStr for KeyId {
     }
 }
 
-/// The 32-byte id of one key material, shown as 64 hex digits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct MaterialId([u8; 32]);
+/// Defines an id of 32 bytes that is shown as 64 hex digits.
+macro_rules! hex_id {
+    ($(#[$doc:meta])* $name:ident, $kind:literal) => {
+        $(#[$doc])*
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub struct $name([u8; 32]);
 
-impl MaterialId {
-    /// Creates an id from its 32 bytes.
-    pub fn new(bytes: [u8; 32]) -> Self {
-        Self(bytes)
-    }
+        impl $name {
+            /// Creates an id from its 32 bytes.
+            pub fn new(bytes: [u8; 32]) -> Self {
+                Self(bytes)
+            }
 
-    /// The 32 bytes.
-    pub fn bytes(&self) -> &[u8; 32] {
-        &self.0
-    }
+            /// The 32 bytes.
+            pub fn bytes(&self) -> &[u8; 32] {
+                &self.0
+            }
+        }
+
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(&lower_hex(&self.0))
+            }
+        }
+
+        impl FromStr for $name {
+            type Err = InvalidIdentifier;
+
+            fn from_str(text: &str) -> Result<Self, Self::Err> {
+                parse_lower_hex(text.as_bytes())
+                    .map(Self)
+                    .ok_or_else(|| InvalidIdentifier::new($kind, text))
+            }
+        }
+    };
 }
 
-impl fmt::Display for MaterialId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&lower_hex(&self.0))
-    }
-}
-
-impl FromStr for MaterialId {
-    type Err = InvalidIdentifier;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        parse_lower_hex(text.as_bytes())
-            .map(Self)
-            .ok_or_else(|| InvalidIdentifier::new("key material id", text))
-    }
-}
-
-/// The id of a grant: 32 random bytes, shown as 64 hex digits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct GrantId([u8; 32]);
-
-impl GrantId {
-    /// Creates an id from its 32 bytes.
-    pub fn new(bytes: [u8; 32]) -> Self {
-        Self(bytes)
-    }
-
-    /// The 32 bytes.
-    pub fn bytes(&self) -> &[u8; 32] {
-        &self.0
-    }
-}
-
-impl fmt::Display for GrantId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&lower_hex(&self.0))
-    }
-}
-
-impl FromStr for GrantId {
-    type Err = InvalidIdentifier;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        parse_lower_hex(text.as_bytes())
-            .map(Self)
-            .ok_or_else(|| InvalidIdentifier::new("grant id", text))
-    }
-}
+hex_id!(
+    /// The id of one key material.
+    MaterialId,
+    "key material id"
+);
+hex_id!(
+    /// The random id of a grant.
+    GrantId,
+    "grant id"
+);
 
 /// An alias name with its prefix, such as `alias/payroll`: 7 to 256 bytes of `[a-zA-Z0-9/_-]`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -231,22 +223,13 @@ impl AliasName {
         Self("alias/-".into())
     }
 
-    /// The whole name, prefix included.
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-
     /// Whether the name is reserved for AWS-managed keys.
     pub fn is_reserved(&self) -> bool {
         self.0.starts_with(Self::RESERVED_PREFIX)
     }
 }
 
-impl fmt::Display for AliasName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+text_type!(AliasName);
 
 impl FromStr for AliasName {
     type Err = InvalidIdentifier;
@@ -271,18 +254,9 @@ impl AccessKeyId {
     pub fn min_value() -> Self {
         Self("0".into())
     }
-
-    /// The id.
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
 }
 
-impl fmt::Display for AccessKeyId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+text_type!(AccessKeyId);
 
 impl FromStr for AccessKeyId {
     type Err = InvalidIdentifier;

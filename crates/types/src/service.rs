@@ -1,10 +1,10 @@
 //! The names of service principals.
 
-use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
 use crate::{InvalidIdentifier, Region};
+use crate::ids::text_type;
 
 /// The domain of AWS's own services.
 const AWS_DOMAIN: &str = ".amazonaws.com";
@@ -15,11 +15,6 @@ const AWS_DOMAIN: &str = ".amazonaws.com";
 pub struct ServiceName(Arc<str>);
 
 impl ServiceName {
-    /// The name.
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-
     /// Returns the name used in credential scopes: the part before `.amazonaws.com`, or the first
     /// label for other domains.
     pub fn scope(&self) -> &str {
@@ -38,11 +33,7 @@ impl ServiceName {
     }
 }
 
-impl fmt::Display for ServiceName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+text_type!(ServiceName);
 
 impl FromStr for ServiceName {
     type Err = InvalidIdentifier;
