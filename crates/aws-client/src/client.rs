@@ -119,26 +119,36 @@ impl Client {
         for (name, value) in content {
             headers.insert(*name, HeaderValue::from_str(value)?);
         }
-        let signing = sigv4::Request {
-            method: "POST",
-            path: "/",
-            query: "",
-            headers: &headers,
-            authority: None,
-            presigned: None,
-            body: &body,
-        };
         let credentials = sigv4::Credentials {
             access_key_id: &self.credentials.access_key_id,
             secret_access_key: &self.credentials.secret_access_key,
             session_token: self.credentials.session_token.as_ref().map(|token| token.as_str()),
         };
-        let signed = sigv4::sign(&signing, &credentials, &self.region, service, now())?;
-        headers.extend(signed);
-        let mut request = Request::post("/").body(Full::new(Bytes::from(body)))?;
-        *request.headers_mut() = headers;
-        Ok(request)
+        signed_post(&credentials, &self.region, service, headers, body.into())
     }
+}
+
+/// Builds a POST request for the path `/`. The signature covers all `headers`.
+pub fn signed_post(
+    credentials: &sigv4::Credentials<'_>,
+    region: &str,
+    service: &str,
+    mut headers: HeaderMap,
+    body: Bytes,
+) -> Result<Request<Full<Bytes>>> {
+    let signing = sigv4::Request {
+        method: "POST",
+        path: "/",
+        query: "",
+        headers: &headers,
+        authority: None,
+        presigned: None,
+        body: &body,
+    };
+    headers.extend(sigv4::sign(&signing, credentials, region, service, now())?);
+    let mut request = Request::post("/").body(Full::new(body))?;
+    *request.headers_mut() = headers;
+    Ok(request)
 }
 
 /// Returns the time of this machine.

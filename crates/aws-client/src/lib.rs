@@ -9,5 +9,5 @@ pub mod profile;
 pub mod sts;
 pub mod transport;
 
-pub use client::{Client, now};
+pub use client::{Client, now, signed_post};
 pub use transport::{ServiceError, error_code, text};

@@ -1,7 +1,7 @@
 //! An AWS JSON client that signs requests, reuses its connection and never retries.
 
 use std::net::SocketAddr;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
@@ -10,7 +10,6 @@ use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use keystead_region::sigv4;
-use keystead_types::UnixMillis;
 use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -41,12 +40,6 @@ pub struct Target {
     pub tls: Option<Tls>,
 }
 
-/// The Region and the service of a SigV4 credential scope.
-struct Scope<'a> {
-    region: &'a str,
-    service: &'a str,
-}
-
 /// An HTTP response.
 #[derive(Debug)]
 pub struct Reply {
@@ -71,6 +64,12 @@ pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
 impl Target {
+    /// Creates a target without an access key.
+    pub(crate) fn new(address: SocketAddr, region: &str, tls: Option<Tls>) -> Self {
+        let (region, access_key_id, secret_access_key) = (region.into(), "".into(), "".into());
+        Self { address, region, access_key_id, secret_access_key, session_token: None, tls }
+    }
+
     /// Opens a new connection to the node.
     pub(crate) async fn connect(&self) -> Result<TokioIo<Box<dyn Stream>>> {
         let stream = open(self.address).await?;
@@ -84,7 +83,7 @@ impl Target {
     /// Builds a signed KMS request. The signature also covers `extra_headers`.
     ///
     /// # Errors
-    /// A field of the target is not a valid header value, or the clock is before 1970.
+    /// A field of the target is not a valid header value.
     pub fn signed(
         &self,
         operation: &str,
@@ -96,7 +95,7 @@ impl Target {
         headers.insert("content-type", HeaderValue::from_static(CONTENT_TYPE));
         headers.insert("x-amz-target", target);
         headers.extend(extra_headers.iter().cloned());
-        self.sign(&Scope { region: &self.region, service: "kms" }, headers, body)
+        self.sign(&self.region, "kms", headers, body)
     }
 
     /// Builds a signed, form-encoded request for IAM or STS.
@@ -112,37 +111,23 @@ impl Target {
         let mut headers = HeaderMap::new();
         headers.insert("content-type", HeaderValue::from_static(FORM_CONTENT_TYPE));
         headers.extend(extra_headers.iter().cloned());
-        self.sign(&Scope { region: GLOBAL_REGION, service }, headers, form)
+        self.sign(GLOBAL_REGION, service, headers, form)
     }
 
     fn sign(
         &self,
-        scope: &Scope<'_>,
+        region: &str,
+        service: &str,
         mut headers: HeaderMap,
         body: Bytes,
     ) -> Result<Request<Full<Bytes>>> {
         headers.insert("host", HeaderValue::from_str(&self.address.to_string())?);
-        let (path, query, authority) = ("/", "", None);
-        let signing = sigv4::Request {
-            method: "POST",
-            path,
-            query,
-            headers: &headers,
-            authority,
-            presigned: None,
-            body: &body,
-        };
         let credentials = sigv4::Credentials {
             access_key_id: &self.access_key_id,
             secret_access_key: &self.secret_access_key,
             session_token: self.session_token.as_deref(),
         };
-        let since = SystemTime::now().duration_since(UNIX_EPOCH)?;
-        let now = UnixMillis(u64::try_from(since.as_millis())?);
-        headers.extend(sigv4::sign(&signing, &credentials, scope.region, scope.service, now)?);
-        let mut request = Request::post(path).body(Full::new(body))?;
-        *request.headers_mut() = headers;
-        Ok(request)
+        keystead_aws_client::signed_post(&credentials, region, service, headers, body)
     }
 }
 
@@ -173,6 +158,12 @@ impl Client {
     /// There was no response, or the response is an error.
     pub async fn ok(&mut self, operation: &str, input: &Value) -> Result<Value> {
         self.call(operation, input).await?.ok().with_context(|| operation.to_owned())
+    }
+
+    /// Creates a key and returns its id.
+    pub(crate) async fn create_key(&mut self, input: &Value) -> Result<String> {
+        let output = self.ok("CreateKey", input).await?;
+        Ok(output["KeyMetadata"]["KeyId"].as_str().context("a key without id")?.to_owned())
     }
 
     /// Calls an operation.

@@ -1,13 +1,14 @@
 //! A single node in its own process, which a check can start, kill and restart.
 
-use std::ffi::OsString;
 use std::fs;
+use std::ffi::OsString;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use serde_json::Value;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -69,13 +70,10 @@ impl Node {
     /// # Errors
     /// `keystead account create` fails. The error includes its message.
     pub fn create_account(&self, account: &str) -> Result<Target> {
-        let mut command = Command::new(&self.binary);
-        command.args(["account", "create", account, "--config"]).arg(self.path("keystead.toml"));
-        let output = command.output()?;
-        let said = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "`keystead account create` failed: {said}");
+        let arguments = ["account", "create", account, "--config"];
+        let printed = run(&self.binary, &arguments, &self.path("keystead.toml"))?;
         let mut target = self.target.clone();
-        AccessKey::from_exports(&String::from_utf8_lossy(&output.stdout))?.apply_to(&mut target);
+        AccessKey::from_exports(&printed)?.apply_to(&mut target);
         Ok(target)
     }
 
@@ -100,14 +98,7 @@ impl Node {
         ensure!(binary.is_file(), "{} is not there; build it first", binary.display());
         let folder = tempfile::Builder::new().prefix("keystead-").tempdir()?;
         let [clients, operations] = free_ports()?;
-        let target = Target {
-            address: SocketAddr::from(([127, 0, 0, 1], clients)),
-            region: REGION.into(),
-            access_key_id: String::new(),
-            secret_access_key: String::new(),
-            session_token: None,
-            tls: None,
-        };
+        let target = Target::new(SocketAddr::from(([127, 0, 0, 1], clients)), REGION, None);
         let operations = SocketAddr::from(([127, 0, 0, 1], operations));
         let config = folder.path().join("keystead.toml");
         let mut argv = wrapper(folder.path());
@@ -248,12 +239,23 @@ impl Node {
 /// # Errors
 /// The command fails. The error includes its message.
 pub(crate) fn initialise(binary: &Path, config: &Path) -> Result<AccessKey> {
-    let mut command = Command::new(binary);
-    command.args(["cluster", "init", "--account", ACCOUNT, "--config"]).arg(config);
-    let output = command.output()?;
+    let arguments = ["cluster", "init", "--account", ACCOUNT, "--config"];
+    AccessKey::from_exports(&run(binary, &arguments, config)?)
+}
+
+/// Returns the members that `keystead cluster status` reports. `flag` and `path` name the node.
+pub(crate) fn members(binary: &Path, flag: &str, path: &Path) -> Result<Vec<Value>> {
+    let printed = run(binary, &["cluster", "status", "--output", "json", flag], path)?;
+    let mut status: Value = serde_json::from_str(&printed)?;
+    serde_json::from_value(status["Members"].take()).context("no members in the status")
+}
+
+/// Runs a command whose last argument is `path`, and returns its output.
+fn run(binary: &Path, arguments: &[&str], path: &Path) -> Result<String> {
+    let output = Command::new(binary).args(arguments).arg(path).output()?;
     let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "`keystead cluster init` failed: {said}");
-    AccessKey::from_exports(&String::from_utf8_lossy(&output.stdout))
+    ensure!(output.status.success(), "`keystead {}` failed: {said}", arguments[..2].join(" "));
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 fn operations_address(printed: &str) -> Option<SocketAddr> {

@@ -311,14 +311,7 @@ impl Fixture {
     fn target(&self, address: SocketAddr) -> Result<Target> {
         // Use one TLS config per node: sessions are cached by IP, and a node resumes only its own.
         let tls = Tls::new(&self.server_ca, "h2", Some(&self.client))?;
-        Ok(Target {
-            address,
-            region: REGION.into(),
-            access_key_id: String::new(),
-            secret_access_key: String::new(),
-            session_token: None,
-            tls: Some(tls),
-        })
+        Ok(Target::new(address, REGION, Some(tls)))
     }
 }
 

@@ -12,16 +12,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use clap::Args;
-use tempfile::TempDir;
 
+use crate::checkers::{Verdict, durability, index, linearisability, revocation};
+use crate::cluster::{Cluster, NODES};
+use crate::history::{self, Observed};
 use self::final_check::{FinalCheck, FinalChecker};
 use self::nemesis::{Nemesis, Report};
 use self::recording_client::ClientLog;
 use self::workload::{CLIENTS, Workload};
 use super::{Common, Outcome};
-use crate::checkers::{Verdict, durability, index, linearisability, revocation};
-use crate::cluster::{Cluster, NODES};
-use crate::history::{self, Observed};
 
 /// How long the cluster may take to serve again after all three nodes were killed at once.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(30);
@@ -77,7 +76,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     drop(cluster);
     history::write(&folder.path().join("history.jsonl"), &end.history())?;
     let outcome = end.evaluate(options);
-    Ok(keep_folder_if_needed(outcome, folder, options.keep))
+    Ok(outcome.keep_folder(folder, options.keep, "history and logs"))
 }
 
 /// Kills all nodes at once, restarts them, and returns how long they took to serve again.
@@ -91,21 +90,6 @@ async fn kill_all(cluster: &mut Cluster) -> Result<Duration> {
     }
     cluster.wait_for_leader(RESTART_TIMEOUT).await?;
     Ok(since.elapsed())
-}
-
-/// Keeps the folder, and reports its path, if there are violations or `keep` is set.
-fn keep_folder_if_needed(mut outcome: Outcome, folder: TempDir, keep: bool) -> Outcome {
-    let clean = outcome.violations.is_empty();
-    if clean && !keep {
-        return outcome;
-    }
-    let text = format!("history and logs are in {}", folder.keep().display());
-    if clean {
-        outcome.summary += &format!("; {text}");
-    } else {
-        outcome.violation(text);
-    }
-    outcome
 }
 
 /// Everything that a chaos run recorded.

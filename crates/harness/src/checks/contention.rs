@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::Args;
 use serde_json::json;
 
-use super::bench::median;
-use super::{Common, Outcome};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
+use super::{Common, Outcome};
+use super::bench::median;
 
 /// Arguments of `contention`.
 #[derive(Debug, Args)]
@@ -36,8 +36,7 @@ pub struct Options {
 /// A call failed.
 pub async fn run(options: &Options) -> Result<Outcome> {
     let node = Node::start(&options.common.binary, Mode::Server).await?;
-    let made = Client::new(node.target().clone()).ok("CreateKey", &json!({})).await?;
-    let key = made["KeyMetadata"]["KeyId"].as_str().context("CreateKey told no id")?;
+    let key = Client::new(node.target().clone()).create_key(&json!({})).await?;
     let lasts = Duration::from_secs(options.seconds);
     let mut rounds = Vec::new();
     for _ in 0..options.rounds {

@@ -4,16 +4,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use clap::Args;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::bench::median;
-use super::{Common, Outcome};
 use crate::client::{Client, Target};
 use crate::node::Node;
+use super::{Common, Outcome};
+use super::bench::median;
 
 /// The number of connections per account. They share the account's request rate.
 const CONNECTIONS: u32 = 16;
@@ -104,8 +104,7 @@ pub(super) struct LoadStats {
 
 impl FixedRateLoad {
     pub(super) async fn prepare(target: &Target, rate: u32, seconds: u32) -> Result<Self> {
-        let created = Client::new(target.clone()).ok("CreateKey", &json!({})).await?;
-        let key = created["KeyMetadata"]["KeyId"].as_str().context("a key without id")?;
+        let key = Client::new(target.clone()).create_key(&json!({})).await?;
         let input = json!({ "KeyId": key, "Plaintext": "AAAA" });
         Ok(Self { target: target.clone(), input, rate, seconds })
     }

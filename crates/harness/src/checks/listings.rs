@@ -111,8 +111,7 @@ async fn create_keys(target: &Target, count: usize) -> Result<BTreeSet<String>> 
 
 async fn create_key_with_alias_and_grant(client: &mut Client, alias: &str) -> Result<String> {
     let tags = json!({ "Tags": [{ "TagKey": "name", "TagValue": alias }] });
-    let created = client.ok("CreateKey", &tags).await?;
-    let key = created["KeyMetadata"]["KeyId"].as_str().context("a key without id")?.to_owned();
+    let key = client.create_key(&tags).await?;
     client.ok("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": key })).await?;
     let root = format!("arn:aws:iam::{ACCOUNT}:root");
     let grant = json!({

@@ -29,6 +29,7 @@ pub mod wycheproof;
 use std::path::PathBuf;
 
 use clap::Args;
+use tempfile::TempDir;
 
 /// Arguments that the checks share.
 #[derive(Debug, Clone, Args)]
@@ -51,6 +52,17 @@ pub struct Outcome {
 }
 
 impl Outcome {
+    /// Keeps the folder if there are violations or `always` is set, and reports where `what` are.
+    fn keep_folder(mut self, folder: TempDir, always: bool, what: &str) -> Self {
+        let text = || format!("{what} are in {}", folder.keep().display());
+        if !self.violations.is_empty() {
+            self.violation(text());
+        } else if always {
+            self.summary += &format!("; {}", text());
+        }
+        self
+    }
+
     fn violation(&mut self, text: impl Into<String>) {
         self.violations.push(text.into());
     }

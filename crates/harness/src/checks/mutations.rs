@@ -10,19 +10,19 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use clap::Args;
-use counts::Counts;
 use fastrand::Rng;
 use http::HeaderValue;
 use http::header::CONTENT_TYPE;
 use keystead_api::OperationShape;
 use serde_json::json;
 
-use super::{Common, Outcome};
-use crate::client::{Client, Reply, Target};
+use counts::Counts;
+use crate::{damage, grpc};
+use crate::client::{Client, Target};
 use crate::inputs::{KnownResources, OperationCatalogue};
 use crate::mutate::{self, proto};
 use crate::node::{Mode, Node};
-use crate::{damage, grpc};
+use super::{Common, Outcome};
 
 const CONNECTIONS: usize = 16;
 const KEYS: usize = 20;
@@ -99,8 +99,7 @@ async fn create_resources(target: &Target) -> Result<KnownResources> {
     let mut client = Client::new(target.clone());
     let mut known = KnownResources::default();
     for number in 0..2 * KEYS {
-        let output = client.ok("CreateKey", &json!({})).await?;
-        let key = output["KeyMetadata"]["KeyId"].as_str().context("a key without id")?.to_owned();
+        let key = client.create_key(&json!({})).await?;
         if number < KEYS {
             let alias = format!("alias/known-{number}");
             client.ok("CreateAlias", &json!({ "AliasName": alias, "TargetKeyId": key })).await?;
@@ -112,9 +111,7 @@ async fn create_resources(target: &Target) -> Result<KnownResources> {
     }
     for (spec, usage) in EXTRA_KEY_SPECS {
         let input = json!({ "KeySpec": spec, "KeyUsage": usage });
-        let output = client.ok("CreateKey", &input).await?;
-        let key = output["KeyMetadata"]["KeyId"].as_str().context("a key without id")?;
-        known.keys.push(key.to_owned());
+        known.keys.push(client.create_key(&input).await?);
     }
     for key in known.keys.iter().take(CIPHERTEXTS) {
         let output = client.ok("Encrypt", &json!({ "KeyId": key, "Plaintext": "AAAA" })).await?;
@@ -199,25 +196,16 @@ impl Job {
             headers.push((CONTENT_TYPE, HeaderValue::from_static(other.unwrap_or("*"))));
         }
         let described = || described(operation.name, &body);
-        let mut reply = self.signed(client, operation.name, &body, &headers).await;
+        let signed = || self.target.signed(operation.name, body.clone(), &headers);
+        let mut reply = client.send(signed()?).await;
         for _ in 1..ATTEMPTS {
             if reply.is_err() {
                 // The server may close a long-idle connection just as the request is sent.
-                reply = self.signed(client, operation.name, &body, &headers).await;
+                reply = client.send(signed()?).await;
             }
         }
         counts.json(operation.name, &reply.with_context(described)?, described);
         Ok(())
-    }
-
-    async fn signed(
-        &self,
-        client: &mut Client,
-        operation: &str,
-        body: &Bytes,
-        headers: &[(http::HeaderName, HeaderValue)],
-    ) -> Result<Reply> {
-        client.send(self.target.signed(operation, body.clone(), headers)?).await
     }
 
     async fn damaged(

@@ -28,8 +28,7 @@ impl PacedLoad {
     /// Creates a key and spreads the connections evenly over `targets`.
     pub(super) async fn prepare(targets: &[Target], rate: u32) -> Result<Self> {
         let first = targets.first().context("no node to call")?;
-        let output = Client::new(first.clone()).ok("CreateKey", &json!({})).await?;
-        let key = output["KeyMetadata"]["KeyId"].as_str().context("a key without id")?;
+        let key = Client::new(first.clone()).create_key(&json!({})).await?;
         let (free, clients) = mpsc::channel(CONNECTIONS);
         for target in targets.iter().cycle().take(CONNECTIONS) {
             free.send(Client::new(target.clone())).await?;

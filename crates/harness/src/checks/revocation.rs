@@ -20,18 +20,17 @@ use std::sync::atomic::AtomicUsize;
 use anyhow::Result;
 use clap::Args;
 use fastrand::Rng;
-use tempfile::TempDir;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use crate::checkers::race::{Counts, Suspect};
+use crate::checks::revocation::keys::TENANT;
+use crate::cluster::Cluster;
 use self::clock::Clock;
 use self::lane::{Lane, Results};
 use self::leaders::{LeaderChanges, LeaderDisruptor};
 use self::right::KINDS;
 use super::{Common, Outcome};
-use crate::checkers::race::{Counts, Suspect};
-use crate::checks::revocation::keys::TENANT;
-use crate::cluster::Cluster;
 
 /// The number of violations of each kind that are shown.
 const MAX_SHOWN: usize = 10;
@@ -81,7 +80,7 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let end = RevocationRun { results: results?, changes, seconds: clock.seconds() };
     let outcome = end.evaluate(options, &cluster.panics()?);
     drop(cluster);
-    Ok(keep_folder_if_needed(outcome, folder, options.keep))
+    Ok(outcome.keep_folder(folder, options.keep, "the nodes' folders"))
 }
 
 /// Waits for all lanes, then signals `over`.
@@ -96,19 +95,6 @@ async fn finish(lanes: Vec<JoinHandle<Results>>, over: watch::Sender<bool>) -> R
     }
     over.send_replace(true);
     failure.map_or(Ok(results), |error| Err(error.into()))
-}
-
-/// Keeps the folder, and reports its path, if there are violations or `keep` is set.
-fn keep_folder_if_needed(mut outcome: Outcome, folder: TempDir, keep: bool) -> Outcome {
-    if keep || !outcome.violations.is_empty() {
-        let text = format!("the nodes' folders are in {}", folder.keep().display());
-        if outcome.violations.is_empty() {
-            outcome.summary += &format!("; {text}");
-        } else {
-            outcome.violation(text);
-        }
-    }
-    outcome
 }
 
 /// Everything that a revocation run recorded.

@@ -111,8 +111,7 @@ async fn new_key(client: &mut Client, job: &Job) -> Result<String> {
         "KeySpec": job.spec.as_str(),
         "KeyUsage": job.usage.as_str(),
     });
-    let answer = client.ok("CreateKey", &input).await?;
-    Ok(answer["KeyMetadata"]["KeyId"].as_str().context("a key without id")?.to_owned())
+    client.create_key(&input).await
 }
 
 async fn import(client: &mut Client, key: &str, material: &[u8]) -> Result<Reply> {

@@ -6,7 +6,6 @@ use std::fs;
 use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -15,7 +14,6 @@ use keystead_admin_api::proto;
 use keystead_admin_api::client::{AdminClient, IntoMessage};
 use keystead_api::Wire;
 use keystead_server::admin::AdminSocket;
-use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::client::{AccessKey, Target};
@@ -300,13 +298,7 @@ impl Cluster {
 
     /// Returns the number of voters that `keystead cluster status` reports.
     async fn voters(&self) -> Result<usize> {
-        let mut command = Command::new(&self.binary);
-        command.args(["cluster", "status", "--output", "json", "--data-dir"]);
-        let output = command.arg(&self.nodes[0].data).output()?;
-        let said = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "`keystead cluster status` failed: {said}");
-        let status: Value = serde_json::from_slice(&output.stdout)?;
-        let members = status["Members"].as_array().context("no members told")?;
+        let members = node::members(&self.binary, "--data-dir", &self.nodes[0].data)?;
         Ok(members.iter().filter(|member| member["Voter"] == true).count())
     }
 
@@ -349,14 +341,7 @@ impl Clients {
         Ok(Self {
             json: Tls::new(&servers, "http/1.1", None)?,
             grpc: Tls::new(&servers, "h2", Some(&caller))?,
-            target: Target {
-                address: SocketAddr::new(Network::address(0), CLIENT_PORT),
-                region: REGION.into(),
-                access_key_id: String::new(),
-                secret_access_key: String::new(),
-                session_token: None,
-                tls: None,
-            },
+            target: Target::new(SocketAddr::new(Network::address(0), CLIENT_PORT), REGION, None),
         })
     }
 }

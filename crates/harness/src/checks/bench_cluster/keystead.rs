@@ -1,10 +1,9 @@
 //! A three-node Keystead cluster on the loopback interface, with client certificates.
 
-use std::ffi::OsString;
 use std::fs;
+use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -12,13 +11,13 @@ use fastrand::Rng;
 use keystead_api::{Wire, kms};
 use serde_json::Value;
 
-use super::load::{LoadClient, LoadRun};
-use super::{Cluster, Fixture, NODES, POLL, START_TIMEOUT, random_value};
 use crate::client::Target;
 use crate::grpc::SERVICE;
 use crate::kms::KmsClient;
 use crate::node::{self, ACCOUNT, REGION, free_ports, is_ready, metric};
 use crate::process::Process;
+use super::{Cluster, Fixture, NODES, POLL, START_TIMEOUT, random_value};
+use super::load::{LoadClient, LoadRun};
 
 /// The number of tags per key that a writer updates in turn.
 const TAGS: usize = 8;
@@ -127,13 +126,7 @@ impl Keystead {
     }
 
     fn members(&self) -> Result<Vec<Value>> {
-        let mut command = Command::new(&self.binary);
-        command.args(["cluster", "status", "--output", "json", "--config"]);
-        let output = command.arg(self.nodes[0].config()).output()?;
-        let said = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "`keystead cluster status` failed: {said}");
-        let mut status: Value = serde_json::from_slice(&output.stdout)?;
-        serde_json::from_value(status["Members"].take()).context("no members in the status")
+        node::members(&self.binary, "--config", &self.nodes[0].config())
     }
 
     async fn make_keys(&mut self, count: usize) -> Result<()> {

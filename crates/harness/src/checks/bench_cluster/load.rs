@@ -162,14 +162,7 @@ mod tests {
 
     #[tokio::test]
     async fn unreachable_node_fails_the_run() {
-        let nobody = Target {
-            address: ([127, 0, 0, 1], 1).into(),
-            region: String::new(),
-            access_key_id: String::new(),
-            secret_access_key: String::new(),
-            session_token: None,
-            tls: None,
-        };
+        let nobody = Target::new(([127, 0, 0, 1], 1).into(), "", None);
         let callers = (0..3).map(|node| LoadClient::new((node, &nobody), "/a.B/C".into(), || ()));
         assert!(LoadRun::run(callers.collect(), Duration::from_secs(60)).await.is_err());
     }
