@@ -115,8 +115,10 @@ pub async fn run(command: AccountCommand) -> Result<()> {
 
 /// Prints the root access keys of accounts that this process created.
 pub fn show_new_accounts(accounts: &[NewAccount]) -> Result<()> {
-    let show = |new: &NewAccount| show_access_key(new.account, new.access_key_id.as_str(), &new.secret);
-    accounts.iter().try_for_each(show)
+    for new in accounts {
+        show_access_key(new.account, new.access_key_id.as_str(), &new.secret)?;
+    }
+    Ok(())
 }
 
 /// Prints the access key of a new account's root.

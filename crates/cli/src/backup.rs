@@ -12,6 +12,7 @@ use keystead_admin_api::proto;
 use keystead_admin_api::client::{AdminClient, ResponseStream, IntoMessage};
 use keystead_config::Config;
 use keystead_crypto::seal::{Seal, SealedRoot};
+use keystead_lifecycle::rehearsal;
 use keystead_lifecycle::backup::Backup;
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::recovery::{Recovered, RecoverySource};
@@ -133,7 +134,7 @@ pub async fn run(command: BackupCommand) -> Result<()> {
         BackupCommand::Verify(arguments) => verify(&arguments),
         BackupCommand::CheckPolicies(arguments) => check_policies(&arguments),
         BackupCommand::Restore { opening, file, yes } => restore(&opening, &file, yes).await,
-        BackupCommand::Schedule(arguments) => show_schedule(&arguments.region, arguments.output).await,
+        BackupCommand::Schedule(arguments) => show_schedule(arguments).await,
         BackupCommand::Rehearse { config, file } => rehearse(&config, &file).await,
     }
 }
@@ -178,7 +179,7 @@ async fn write_parts(mut parts: ResponseStream<proto::BackupPart>, path: &Path) 
     Ok(bytes)
 }
 
-async fn show_schedule(region: &RegionArguments, shown: Output) -> Result<()> {
+async fn show_schedule(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
     let request = proto::BackupScheduleRequest { region: region.name() };
     let mut client = region.connect().await?;
     let found = client.root_of_trust().backup_schedule(request).await.into_message()?;
@@ -199,7 +200,7 @@ async fn show_schedule(region: &RegionArguments, shown: Output) -> Result<()> {
             "Failure": Some(copies.failure).filter(|why| !why.is_empty()),
         })).collect::<Vec<_>>(),
     });
-    output::object(shown == Output::Json, &facts)
+    output::object(output == Output::Json, &facts)
 }
 
 async fn rehearse(arguments: &ConfigArguments, path: &Path) -> Result<()> {
@@ -216,7 +217,7 @@ async fn rehearse(arguments: &ConfigArguments, path: &Path) -> Result<()> {
         std::process::exit(1);
     });
     let samples = path.with_extension("samples");
-    let used = keystead_lifecycle::rehearsal::rehearse(path, &samples, &scratch, &config.seals).await;
+    let used = rehearsal::rehearse(path, &samples, &scratch, &config.seals).await;
     fs::remove_dir_all(&scratch).with_context(|| format!("remove {}", scratch.display()))?;
     match used? {
         0 => line(&format!("{} can be restored.", path.display())),

@@ -25,37 +25,33 @@ pub enum ConfigCommand {
 }
 
 /// Runs `keystead config …`.
-pub fn config(command: ConfigCommand) -> Result<()> {
-    match command {
-        ConfigCommand::Check(arguments) => {
-            let config = Config::load(arguments.path())?;
-            switch_to_service_user(&config.data_dir);
-            // Seals in a PKCS#11 token or another KMS can be checked only with a cluster.
-            let missing = |path: &&Path| !path.exists();
-            let files = config.seals.files.iter().map(PathBuf::as_path);
-            for path in files.clone().chain(config.cluster.join_secret.as_deref()).filter(missing) {
-                eprint_line(&format!(
-                    "{} does not exist yet; `keystead cluster init` creates it, or copy it from a \
-                    member",
-                    path.display()
-                ));
-            }
-            let files = files.filter(|path| path.exists()).map(Path::to_owned).collect();
-            let files = AutomaticSeals { files, ..AutomaticSeals::default() };
-            files.open_or_create(&[], false).try_for_each(|seal| seal.map(drop))?;
-            tls(&config)?;
-            operator_tls(&config)?;
-            let secret = config.cluster.join_secret.as_deref().filter(|path| path.exists());
-            secret.map(ticket).transpose()?;
-            Issuers::new(&config.issuers)?;
-            config.issuers.iter().try_for_each(IssuerConfig::check_file)?;
-            config.otlp.iter().try_for_each(Otlp::check)?;
-            config.external.backends(&config.region)?;
-            config.external.attestation()?;
-            warn(config.warnings());
-            line(&format!("{} is valid", arguments.path().display()))
-        }
+pub fn config(ConfigCommand::Check(arguments): ConfigCommand) -> Result<()> {
+    let config = Config::load(arguments.path())?;
+    switch_to_service_user(&config.data_dir);
+    // Seals in a PKCS#11 token or another KMS can be checked only with a cluster.
+    let missing = |path: &&Path| !path.exists();
+    let files = config.seals.files.iter().map(PathBuf::as_path);
+    for path in files.clone().chain(config.cluster.join_secret.as_deref()).filter(missing) {
+        eprint_line(&format!(
+            "{} does not exist yet; `keystead cluster init` creates it, or copy it from a \
+            member",
+            path.display()
+        ));
     }
+    let files = files.filter(|path| path.exists()).map(Path::to_owned).collect();
+    let files = AutomaticSeals { files, ..AutomaticSeals::default() };
+    files.open_or_create(&[], false).try_for_each(|seal| seal.map(drop))?;
+    tls(&config)?;
+    operator_tls(&config)?;
+    let secret = config.cluster.join_secret.as_deref().filter(|path| path.exists());
+    secret.map(ticket).transpose()?;
+    Issuers::new(&config.issuers)?;
+    config.issuers.iter().try_for_each(IssuerConfig::check_file)?;
+    config.otlp.iter().try_for_each(Otlp::check)?;
+    config.external.backends(&config.region)?;
+    config.external.attestation()?;
+    warn(config.warnings());
+    line(&format!("{} is valid", arguments.path().display()))
 }
 
 /// If run as root, re-executes as the data directory's owner, the user that the service runs as.

@@ -123,8 +123,8 @@ pub async fn run(arguments: KeyArguments) -> Result<()> {
         KeyCommand::Withdraw(arguments) => withdraw::run(json, arguments).await,
         KeyCommand::Encrypt { key, context } => {
             let (client, context) = (client().await?, BTreeMap::from_iter(context));
-            let plaintext = STANDARD.encode(standard_input()?);
-            let input = json!({ "KeyId": key, "Plaintext": plaintext, "EncryptionContext": context });
+            let data = STANDARD.encode(standard_input()?);
+            let input = json!({ "KeyId": key, "Plaintext": data, "EncryptionContext": context });
             output::member(json, &client.call("Encrypt", &input).await?, "CiphertextBlob")
         }
         KeyCommand::Decrypt { key, context } => decrypt(&client().await?, json, key, context).await,

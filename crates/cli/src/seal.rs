@@ -120,7 +120,7 @@ pub struct UnsealArguments {
 /// Runs `keystead seal …`.
 pub async fn run(command: SealCommand) -> Result<()> {
     match command {
-        SealCommand::Status(ShowRegionArguments { region, output }) => status(&region, output).await,
+        SealCommand::Status(arguments) => status(arguments).await,
         SealCommand::Add { region, new } => add(&region, new).await,
         SealCommand::Remove { region, seals } => remove(&region, seals).await,
         SealCommand::Rotate { region, seal, new, yes } => {
@@ -189,7 +189,7 @@ async fn await_start(client: &mut AdminClient) {
     }
 }
 
-async fn status(region: &RegionArguments, shown: Output) -> Result<()> {
+async fn status(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
     let request = proto::SealStatusRequest { region: region.name() };
     let found = region.connect().await?.root_of_trust().seal_status(request).await.into_message()?;
     let rows = found.seals.into_iter().map(|seal| {
@@ -197,7 +197,7 @@ async fn status(region: &RegionArguments, shown: Output) -> Result<()> {
         json!({ "Seal": seal.id, "Shares": shares, "OpensNode": seal.opens })
     });
     let rows: Vec<Value> = rows.collect();
-    if shown == Output::Json {
+    if output == Output::Json {
         let progress = found.progress.map(|progress| {
             json!({ "Seal": progress.seal_id, "Given": progress.given, "Needed": progress.needed })
         });

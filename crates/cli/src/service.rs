@@ -47,7 +47,8 @@ pub struct ServiceArguments {
 pub async fn run(command: ServiceCommand) -> Result<()> {
     match command {
         ServiceCommand::Add(ServiceArguments { region: at, service }) => {
-            let request = proto::AddServiceRequest { region: at.name(), service: service.to_string() };
+            let (region, name) = (at.name(), service.to_string());
+            let request = proto::AddServiceRequest { region, service: name };
             show(&service, &at.connect().await?.api().add_service(request).await.into_message()?)
         }
         ServiceCommand::List(arguments) => list(arguments).await,

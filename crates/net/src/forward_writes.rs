@@ -29,7 +29,10 @@ macro_rules! forward_writes {
             Pin::new(&mut self.$stream).poll_flush(context)
         }
 
-        fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        fn poll_shutdown(
+            mut self: Pin<&mut Self>,
+            context: &mut Context<'_>,
+        ) -> Poll<io::Result<()>> {
             Pin::new(&mut self.$stream).poll_shutdown(context)
         }
     };

@@ -100,8 +100,8 @@ async fn wait_for_failure<R: Borrow<Running>>(mut running: watch::Receiver<Arc<R
     }
 }
 
-/// Serves until SIGTERM or SIGINT, or until a node fails permanently. Then drops `stopping`, so that
-/// the other listeners stop accepting connections too.
+/// Serves until SIGTERM or SIGINT, or until a node fails permanently. Then drops `stopping`, so
+/// that the other listeners stop accepting connections too.
 pub async fn until_stopped<R: Borrow<Running> + Send + Sync>(
     listener: Listener,
     service: Arc<impl Service>,

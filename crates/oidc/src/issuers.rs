@@ -89,7 +89,9 @@ pub enum IssuerConfigError {
     Tls(#[from] rustls::Error),
 }
 
-/// The key sets of all issuers that are configured or registered in the state.
+/// The key sets of all issuers that are configured or registered in the state. The default has no
+/// configured issuers, and trusts the system's CAs.
+#[derive(Default)]
 pub struct Issuers {
     configured: BTreeMap<Issuer, FetchConfig>,
     /// The TLS settings for issuers that are not configured. Loading the system's CAs takes 10 ms.
@@ -139,19 +141,6 @@ struct IssuerState {
     failing: bool,
     /// The modification time and size of the key file when it was read.
     stamp: Option<(SystemTime, u64)>,
-}
-
-/// Creates a cache without configured issuers, which trusts the system's CAs.
-impl Default for Issuers {
-    fn default() -> Self {
-        Self {
-            configured: BTreeMap::new(),
-            system: OnceLock::new(),
-            known: Mutex::default(),
-            wanted: Notify::new(),
-            fetch_finished: watch::Sender::new(()),
-        }
-    }
 }
 
 impl Issuers {

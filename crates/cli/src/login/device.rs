@@ -32,13 +32,6 @@ pub struct Issuer {
     token: Uri,
 }
 
-/// The result of polling the token endpoint.
-enum PollResult {
-    SignedIn(Zeroizing<String>),
-    Pending,
-    SlowDown,
-}
-
 impl Issuer {
     /// Reads the discovery document of an issuer (OpenID Connect Discovery 1.0, section 4).
     pub async fn discover(url: &str) -> Result<Self> {
@@ -95,34 +88,29 @@ impl Issuer {
             ensure!(Instant::now() < until, "the sign-in timed out; run the command again");
             let asked =
                 client().chain([("grant_type", DEVICE_CODE_GRANT_TYPE), ("device_code", &code)]);
-            match post(&self.token, asked).await {
-                Ok((status, answer)) => match self.parse_poll_response(status, &answer)? {
-                    PollResult::SignedIn(token) => return Ok(token),
-                    PollResult::Pending => {}
-                    PollResult::SlowDown => interval += INTERVAL,
-                },
+            let Ok((status, answer)) = post(&self.token, asked).await else {
                 // Section 3.5: poll less often after a connection failure.
-                Err(_) => interval = interval.max(INTERVAL) * 2,
+                interval = interval.max(INTERVAL) * 2;
+                continue;
+            };
+            match (status, text(&answer, "error")) {
+                (200, _) => return id_token(&answer),
+                (_, "authorization_pending") => {}
+                (_, "slow_down") => interval += INTERVAL,
+                (_, "access_denied") => bail!("the sign-in was refused at {}", self.name),
+                (_, "expired_token") => bail!("the sign-in timed out; run the command again"),
+                _ => bail!("{} refuses: {}", self.name, error_message(&answer)),
             }
         }
     }
+}
 
-    fn parse_poll_response(&self, status: u16, answer: &Value) -> Result<PollResult> {
-        if status == 200 {
-            let token = required(answer, "id_token").context(
-                "the issuer returned no ID token; check that --scope contains openid and that the \
-                client may request it",
-            )?;
-            return Ok(PollResult::SignedIn(Zeroizing::new(token.to_owned())));
-        }
-        match text(answer, "error") {
-            "authorization_pending" => Ok(PollResult::Pending),
-            "slow_down" => Ok(PollResult::SlowDown),
-            "access_denied" => bail!("the sign-in was refused at {}", self.name),
-            "expired_token" => bail!("the sign-in timed out; run the command again"),
-            _ => bail!("{} refuses: {}", self.name, error_message(answer)),
-        }
-    }
+fn id_token(answer: &Value) -> Result<Zeroizing<String>> {
+    let token = required(answer, "id_token").context(
+        "the issuer returned no ID token; check that --scope contains openid and that the client \
+        may request it",
+    )?;
+    Ok(Zeroizing::new(token.to_owned()))
 }
 
 /// Prints the sign-in URL and the user code to standard error.

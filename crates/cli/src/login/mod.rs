@@ -40,14 +40,12 @@ pub struct LoginArguments {
 pub async fn run(arguments: LoginArguments) -> Result<()> {
     // The profile is checked first, so that a problem is reported before the user signs in.
     let profile = Profile::open(&arguments.profile)?;
-    let secret = match &arguments.client_secret_file {
-        Some(path) => {
-            let secret = std::fs::read_to_string(path).map(Zeroizing::new);
-            let secret = secret.with_context(|| format!("read {}", path.display()))?;
-            Some(Zeroizing::new(secret.trim().to_owned()))
-        }
-        None => None,
+    let read_secret = |path: &PathBuf| {
+        let secret = std::fs::read_to_string(path).map(Zeroizing::new);
+        let secret = secret.with_context(|| format!("read {}", path.display()));
+        secret.map(|secret| Zeroizing::new(secret.trim().to_owned()))
     };
+    let secret = arguments.client_secret_file.as_ref().map(read_secret).transpose()?;
     let issuer = Issuer::discover(&arguments.issuer).await?;
     let token = issuer.sign_in(&arguments.client_id, secret, &arguments.scope).await?;
     let credentials = Role::from(arguments.role).assume(&token).await?;

@@ -99,7 +99,8 @@ fn show(plan: &proto::FailOverResponse, lost: &Region) -> Result<()> {
 }
 
 /// Lists the incidents of multi-Region keys: refused replicas and discarded changes.
-pub(super) async fn report(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
+pub(super) async fn report(arguments: ShowRegionArguments) -> Result<()> {
+    let ShowRegionArguments { region, output } = arguments;
     let request = proto::ReportRegionsRequest { region: region.name() };
     let found = region.connect().await?.api().report_regions(request).await.into_message()?;
     let rows = found.incidents.into_iter().map(|incident| {

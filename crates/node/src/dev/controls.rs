@@ -46,22 +46,17 @@ impl Service for DevNode {
                 return front.answer(request, caller).await;
             }
             // These routes are unauthenticated, so reject web pages and persistent nodes.
-            if is_from_page(request.headers()) {
-                return error_response(
-                    StatusCode::FORBIDDEN,
-                    "requests from web pages are refused",
-                );
-            }
-            if self.config.folder.is_some() {
-                return error_response(
-                    StatusCode::NOT_FOUND,
-                    "this route needs `keystead dev --ephemeral`",
-                );
-            }
-            let response = Box::pin(handle_control_request(self, request)).await;
-            response.unwrap_or_else(|error| {
-                error_response(StatusCode::BAD_REQUEST, &format!("{error:#}"))
-            })
+            let (status, reason) = if is_from_page(request.headers()) {
+                (StatusCode::FORBIDDEN, "requests from web pages are refused".to_owned())
+            } else if self.config.folder.is_some() {
+                (StatusCode::NOT_FOUND, "this route needs `keystead dev --ephemeral`".to_owned())
+            } else {
+                match Box::pin(handle_control_request(self, request)).await {
+                    Ok(response) => return response,
+                    Err(error) => (StatusCode::BAD_REQUEST, format!("{error:#}")),
+                }
+            };
+            error_response(status, &reason)
         })
     }
 }
@@ -89,10 +84,8 @@ async fn handle_control_request(
             // A separate task finishes the reset even if the caller disconnects.
             let reset = tokio::spawn(node.reset()).await.unwrap_or_else(|error| Err(error.into()));
             if let Err(error) = reset {
-                return Ok(error_response(
-                    StatusCode::INTERNAL_SERVER_ERROR,
-                    &format!("{error:#}"),
-                ));
+                let reason = format!("{error:#}");
+                return Ok(error_response(StatusCode::INTERNAL_SERVER_ERROR, &reason));
             }
         }
         _ => return Ok(error_response(StatusCode::NOT_FOUND, ROUTES_HELP)),
