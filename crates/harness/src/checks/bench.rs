@@ -23,9 +23,9 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Endpoint;
 use tonic_prost::ProstCodec;
 
-use super::{Common, Outcome, decision};
 use crate::client::{self, Client, Reply, Target};
 use crate::node::{Mode, Node};
+use super::{Common, Outcome, decision, run_workers};
 
 const PLAINTEXT_LEN: usize = 32;
 const GRPC_PATH: &str = "/keystead.kms.v1.KeyManagementService/Encrypt";
@@ -234,10 +234,9 @@ async fn http_rate(
 ) -> Result<f64> {
     let deadline = Instant::now() + Duration::from_secs(options.seconds);
     let start = Instant::now();
-    let workers: Vec<_> = (0..options.connections)
-        .map(|_| {
+    let worker = |_| {
             let request = request.clone();
-            tokio::spawn(async move {
+            async move {
                 let mut sender = client::connect(address).await?;
                 let mut count = 0_u32;
                 while Instant::now() < deadline {
@@ -247,11 +246,10 @@ async fn http_rate(
                     response.into_body().collect().await?;
                     count += 1;
                 }
-                anyhow::Ok(count)
-            })
-        })
-        .collect();
-    total_rate(workers, start).await
+                Ok(count)
+            }
+    };
+    Ok(total_rate(&run_workers(options.connections, worker).await?, start))
 }
 
 async fn grpc_rate(encrypt: &Encrypt, options: &Options) -> Result<f64> {
@@ -265,10 +263,9 @@ async fn grpc_rate(encrypt: &Encrypt, options: &Options) -> Result<f64> {
     };
     let deadline = Instant::now() + Duration::from_secs(options.seconds);
     let start = Instant::now();
-    let workers: Vec<_> = (0..options.connections)
-        .map(|_| {
+    let worker = |_| {
             let (endpoint, token, message) = (endpoint.clone(), token.clone(), message.clone());
-            tokio::spawn(async move {
+            async move {
                 let mut client = Grpc::new(endpoint.connect().await?);
                 let mut count = 0_u32;
                 while Instant::now() < deadline {
@@ -280,22 +277,14 @@ async fn grpc_rate(encrypt: &Encrypt, options: &Options) -> Result<f64> {
                     client.unary(request, path, codec).await?;
                     count += 1;
                 }
-                anyhow::Ok(count)
-            })
-        })
-        .collect();
-    total_rate(workers, start).await
+                Ok(count)
+            }
+    };
+    Ok(total_rate(&run_workers(options.connections, worker).await?, start))
 }
 
-async fn total_rate(
-    workers: Vec<tokio::task::JoinHandle<Result<u32>>>,
-    start: Instant,
-) -> Result<f64> {
-    let mut count = 0;
-    for worker in workers {
-        count += worker.await??;
-    }
-    Ok(f64::from(count) / start.elapsed().as_secs_f64())
+fn total_rate(counts: &[u32], start: Instant) -> f64 {
+    f64::from(counts.iter().sum::<u32>()) / start.elapsed().as_secs_f64()
 }
 
 /// Returns the median of `values`, or 0 if there are none.

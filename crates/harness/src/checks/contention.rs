@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
-use super::{Common, Outcome};
+use super::{Common, Outcome, run_workers};
 use super::bench::median;
 
 /// Arguments of `contention`.
@@ -40,8 +40,8 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let lasts = Duration::from_secs(options.seconds);
     let mut rounds = Vec::new();
     for _ in 0..options.rounds {
-        let alone = mutation_rate(node.target(), key, 1, lasts).await?;
-        rounds.push((alone, mutation_rate(node.target(), key, options.callers, lasts).await?));
+        let alone = mutation_rate(node.target(), &key, 1, lasts).await?;
+        rounds.push((alone, mutation_rate(node.target(), &key, options.callers, lasts).await?));
     }
     let ratio = median(rounds.iter().map(|(alone, together)| together / alone));
     let summary = format!(
@@ -60,24 +60,18 @@ pub async fn run(options: &Options) -> Result<Outcome> {
 /// Returns the total mutations per second of `callers` clients that each call sequentially.
 async fn mutation_rate(target: &Target, key: &str, callers: usize, lasts: Duration) -> Result<f64> {
     let until = Instant::now() + lasts;
-    let callers: Vec<_> = (0..callers)
-        .map(|caller| {
-            let (mut client, key) = (Client::new(target.clone()), key.to_owned());
-            tokio::spawn(async move {
-                let mut made = 0_u32;
-                while Instant::now() < until {
-                    let tags =
-                        json!([{ "TagKey": caller.to_string(), "TagValue": made.to_string() }]);
-                    client.ok("TagResource", &json!({ "KeyId": key, "Tags": tags })).await?;
-                    made += 1;
-                }
-                anyhow::Ok(made)
-            })
-        })
-        .collect();
-    let mut made = 0;
-    for caller in callers {
-        made += caller.await??;
-    }
+    let caller = |caller: usize| {
+        let (mut client, key) = (Client::new(target.clone()), key.to_owned());
+        async move {
+            let mut made = 0_u32;
+            while Instant::now() < until {
+                let tags = json!([{ "TagKey": caller.to_string(), "TagValue": made.to_string() }]);
+                client.ok("TagResource", &json!({ "KeyId": key, "Tags": tags })).await?;
+                made += 1;
+            }
+            Ok(made)
+        }
+    };
+    let made: u32 = run_workers(callers, caller).await?.into_iter().sum();
     Ok(f64::from(made) / lasts.as_secs_f64())
 }

@@ -8,9 +8,9 @@ use anyhow::{Context, Result};
 use clap::Args;
 use serde_json::json;
 
-use super::{Common, Outcome};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
+use super::{Common, Outcome, run_workers};
 
 const CONNECTIONS: usize = 32;
 /// The number of requests before a measurement, to bring caches and buffers to a steady state.
@@ -87,22 +87,17 @@ impl MemoryUsage {
 
 async fn create(target: &Target, count: usize) -> Result<()> {
     let left = Arc::new(AtomicUsize::new(count));
-    let workers: Vec<_> = (0..CONNECTIONS)
-        .map(|_| {
-            let (mut client, left) = (Client::new(target.clone()), left.clone());
-            tokio::spawn(async move {
-                let take = |left: usize| left.checked_sub(1);
-                while left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
-                    client.ok("CreateKey", &json!({})).await?;
-                }
-                anyhow::Ok(())
-            })
-        })
-        .collect();
-    for worker in workers {
-        worker.await??;
-    }
-    Ok(())
+    let worker = |_| {
+        let (mut client, left) = (Client::new(target.clone()), left.clone());
+        async move {
+            let take = |left: usize| left.checked_sub(1);
+            while left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
+                client.ok("CreateKey", &json!({})).await?;
+            }
+            Ok(())
+        }
+    };
+    run_workers(CONNECTIONS, worker).await.map(drop)
 }
 
 /// Sends enough mutations to remove the expired results that CreateKey kept for retries.

@@ -28,7 +28,9 @@ pub mod wycheproof;
 
 use std::path::PathBuf;
 
+use anyhow::Result;
 use clap::Args;
+use futures::future::try_join_all;
 use tempfile::TempDir;
 
 /// Arguments that the checks share.
@@ -78,4 +80,14 @@ impl Outcome {
 fn worker_rng(seed: u64, worker: usize) -> fastrand::Rng {
     let mut rng = fastrand::Rng::with_seed(seed);
     (0..=worker).map(|_| rng.fork()).last().unwrap_or(rng)
+}
+
+/// Runs `count` workers in tasks of their own, and returns their results in order.
+async fn run_workers<T, F>(count: usize, worker: impl Fn(usize) -> F) -> Result<Vec<T>>
+where
+    T: Send + 'static,
+    F: Future<Output = Result<T>> + Send + 'static,
+{
+    let tasks = (0..count).map(|number| tokio::spawn(worker(number)));
+    try_join_all(tasks.map(|task| async { task.await? })).await
 }

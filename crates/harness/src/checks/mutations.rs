@@ -22,7 +22,7 @@ use crate::client::{Client, Target};
 use crate::inputs::{KnownResources, OperationCatalogue};
 use crate::mutate::{self, proto};
 use crate::node::{Mode, Node};
-use super::{Common, Outcome};
+use super::{Common, Outcome, run_workers};
 
 const CONNECTIONS: usize = 16;
 const KEYS: usize = 20;
@@ -144,16 +144,12 @@ async fn flood_all(node: &Node, job: &Arc<Job>, requests: usize) -> Result<(Coun
 
 async fn flood(job: &Arc<Job>, requests: std::ops::Range<usize>) -> Result<Counts> {
     let next = Arc::new(AtomicUsize::new(requests.start));
-    let workers: Vec<_> = (0..CONNECTIONS)
-        .map(|_| {
-            let (job, next, end) = (job.clone(), next.clone(), requests.end);
-            tokio::spawn(async move { job.work(&next, end).await })
-        })
-        .collect();
+    let worker = |_| {
+        let (job, next, end) = (job.clone(), next.clone(), requests.end);
+        async move { job.work(&next, end).await }
+    };
     let mut counts = Counts::default();
-    for worker in workers {
-        counts.add(worker.await??);
-    }
+    run_workers(CONNECTIONS, worker).await?.into_iter().for_each(|one| counts.add(one));
     Ok(counts)
 }
 

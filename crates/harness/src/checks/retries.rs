@@ -11,10 +11,10 @@ use fastrand::Rng;
 use http::{HeaderName, HeaderValue};
 use serde_json::{Value, json};
 
-use super::{Common, Outcome, worker_rng};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
 use crate::proxy::DropFirstReply;
+use super::{Common, Outcome, worker_rng, run_workers};
 
 const CONNECTIONS: usize = 8;
 const ATTEMPTS: usize = 5;
@@ -39,15 +39,10 @@ pub async fn run(options: &Options) -> Result<Outcome> {
     let proxy = DropFirstReply::start(node.target().address, "CreateKey").await?;
     let target = Target { address: proxy.address(), ..node.target().clone() };
     let left = Arc::new(AtomicUsize::new(options.calls));
-    let workers: Vec<_> = (0..CONNECTIONS)
-        .map(|worker| {
-            let rng = worker_rng(options.common.seed, worker);
-            tokio::spawn(create_keys(target.clone(), left.clone(), rng))
-        })
-        .collect();
+    let seed = options.common.seed;
+    let worker = |number| create_keys(target.clone(), left.clone(), worker_rng(seed, number));
     let (mut returned, mut attempts) = (BTreeSet::new(), 0);
-    for worker in workers {
-        let (ids, tried) = worker.await??;
+    for (ids, tried) in run_workers(CONNECTIONS, worker).await? {
         returned.extend(ids);
         attempts += tried;
     }
