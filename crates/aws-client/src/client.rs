@@ -11,9 +11,9 @@ use keystead_region::sigv4;
 use keystead_types::UnixMillis;
 use serde_json::Value;
 
-use crate::sts;
 use crate::credentials::Credentials;
-use crate::transport::{MAX_RESPONSE_BYTES, ServiceError, send, form, text};
+use crate::sts;
+use crate::transport::{MAX_RESPONSE_BYTES, ServiceError, form, send, text};
 
 /// An endpoint, a Region and credentials, found in the same way as AWS tools find them.
 pub struct Client {

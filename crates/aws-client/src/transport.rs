@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
-use http::{Request, Response, Uri, header};
 use http::uri::Scheme;
+use http::{Request, Response, Uri, header};
 use http_body_util::Full;
-use keystead_net::{pem, roots};
 use keystead_net::client::{self, RequestError};
+use keystead_net::{pem, roots};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use rustls::{ClientConfig, RootCertStore};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, RootCertStore};
 use serde_json::Value;
 
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -2,8 +2,8 @@
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
-use keystead_admin_api::proto;
 use keystead_admin_api::client::IntoMessage;
+use keystead_admin_api::proto;
 use keystead_region::accounts::NewAccount;
 use keystead_types::{AccountId, UnixMillis};
 use serde_json::json;

@@ -6,7 +6,10 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use keystead_admin_api::client::{AdminClient, AdminClientError, IntoMessage};
-use keystead_admin_api::proto::{ApplyDeclaredRequest, PlanDeclaredRequest, PlanDeclaredResponse, PlannedStep, StepKind, DeclaredState};
+use keystead_admin_api::proto::{
+    ApplyDeclaredRequest, DeclaredState, PlanDeclaredRequest, PlanDeclaredResponse, PlannedStep,
+    StepKind,
+};
 use keystead_config::declared;
 
 use crate::account::show_access_key;
@@ -123,7 +126,9 @@ impl ApplyArguments {
             taken += 1;
         }
         if taken < all {
-            bail!("the node stopped after {taken} of {all} steps; run the command again to continue");
+            bail!(
+                "the node stopped after {taken} of {all} steps; run the command again to continue"
+            );
         }
         line(&format!("Done: {}.", format_steps(taken)))?;
         Ok(true)

@@ -9,7 +9,7 @@ use keystead_config::{Config, LOCAL_FILE, SYSTEM_FILE, path_exists};
 use keystead_server::admin::AdminSocket;
 use keystead_types::Region;
 
-use crate::output::{self, Output};
+use crate::output::Output;
 
 /// The default data directory of `keystead dev`.
 const DEFAULT_DATA_DIR: &str = "keystead-data";

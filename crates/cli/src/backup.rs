@@ -8,24 +8,26 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand};
+use keystead_admin_api::client::{AdminClient, IntoMessage, ResponseStream};
 use keystead_admin_api::proto;
-use keystead_admin_api::client::{AdminClient, ResponseStream, IntoMessage};
 use keystead_config::Config;
 use keystead_crypto::seal::{Seal, SealedRoot};
-use keystead_lifecycle::rehearsal;
 use keystead_lifecycle::backup::Backup;
 use keystead_lifecycle::boot::{self, DataLocation};
 use keystead_lifecycle::recovery::{Recovered, RecoverySource};
+use keystead_lifecycle::rehearsal;
 use keystead_node::setup::{ensure_join_secret, member};
-use keystead_server::corrected_statements;
 use keystead_server::admin::DataDirectoryLock;
+use keystead_server::corrected_statements;
 use keystead_types::{UnixMillis, lower_hex};
 use serde_json::json;
 
 use crate::arguments::{RegionArguments, ShowRegionArguments};
-use crate::explain::{CORRECTED_COLUMNS, CORRECTED_HEADING, corrected_statement_row, print_section};
+use crate::explain::{
+    CORRECTED_COLUMNS, CORRECTED_HEADING, corrected_statement_row, print_section,
+};
 use crate::output::{self, Output, line};
-use crate::secret::{SecretArguments, eprint_line, confirm};
+use crate::secret::{SecretArguments, confirm, eprint_line};
 use crate::server::ConfigArguments;
 
 /// The timeout of a test restore. The node makes no other backup while one runs.

@@ -2,8 +2,8 @@
 
 use anyhow::Result;
 use clap::Subcommand;
-use keystead_admin_api::proto;
 use keystead_admin_api::client::IntoMessage;
+use keystead_admin_api::proto;
 use keystead_admin_api::proto::break_glass_request::What;
 use keystead_types::AccountId;
 

@@ -8,28 +8,28 @@ use anyhow::{Context, Result, bail};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
-use keystead_admin_api::proto;
 use keystead_admin_api::client::IntoMessage;
+use keystead_admin_api::proto;
 use keystead_config::{Config, duration};
 use keystead_crypto::seal::{SealedRoot, passphrase, shares};
-use keystead_lifecycle::cluster;
 use keystead_lifecycle::boot::{self, DataLocation};
-use keystead_node::{declared, serve};
+use keystead_lifecycle::cluster;
 use keystead_node::setup::{ensure_join_secret, open_audit, setup, ticket};
-use keystead_raft::peer::{GrpcTransport, Realm};
+use keystead_node::{declared, serve};
 use keystead_raft::peer::join::Admission;
+use keystead_raft::peer::{GrpcTransport, Realm};
 use keystead_region::accounts::{self, NewAccount};
 use keystead_region::region::RegionServer;
 use keystead_types::{AccountId, Incarnation, NodeId};
 use serde_json::{Value, json};
 
-use crate::{backup, repair, seal};
 use crate::account::show_new_accounts;
 use crate::arguments::{NodeArguments, ShowNodeArguments};
 use crate::output::{self, Output, line};
 use crate::secret::{self, eprint_line};
 use crate::server::ConfigArguments;
 use crate::status::warn_if_not_ready;
+use crate::{backup, repair, seal};
 
 /// `keystead cluster`
 #[derive(Subcommand)]

@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use anyhow::{Result, bail};
-use keystead_aws_client::{Client, now, error_code};
+use keystead_aws_client::{Client, error_code, now};
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 

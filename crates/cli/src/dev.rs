@@ -5,14 +5,14 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use keystead_config::{declared, ExternalConfig};
+use keystead_config::{ExternalConfig, declared};
 use keystead_node::dev::{self, DevConfig, seed};
 use keystead_node::signals::Signals;
 use keystead_region::accounts::NewAccount;
 use keystead_types::Region;
 
-use crate::logging;
 use crate::account::show_new_accounts;
+use crate::logging;
 use crate::output::line;
 use crate::secret::harden;
 

@@ -1,13 +1,13 @@
 //! `keystead key erasure-status`: shows where copies of deleted key material may remain.
 
 use anyhow::Result;
-use keystead_admin_api::proto;
 use keystead_admin_api::client::IntoMessage;
+use keystead_admin_api::proto;
 use keystead_types::UnixMillis;
 use serde_json::{Value, json};
 
-use crate::output;
 use crate::arguments::AdminKeyArguments;
+use crate::output;
 
 /// Runs `keystead key erasure-status`.
 pub async fn status(json: bool, arguments: AdminKeyArguments) -> Result<()> {

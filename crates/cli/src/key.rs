@@ -10,9 +10,9 @@ use clap::{Args, Subcommand};
 use keystead_aws_client::{Client, text};
 use serde_json::{Value, json};
 
-use crate::{deletion, import, withdraw, erasure};
 use crate::arguments::AdminKeyArguments;
 use crate::output::{self, Output};
+use crate::{deletion, erasure, import, withdraw};
 
 /// Arguments of `keystead key`.
 #[derive(Args)]

@@ -2,8 +2,8 @@
 
 use anyhow::{Context, Result};
 use clap::Args;
-use keystead_admin_api::proto;
 use keystead_admin_api::client::{AdminClient, IntoMessage};
+use keystead_admin_api::proto;
 
 use crate::arguments::NodeArguments;
 use crate::output::{escaped, line};

@@ -2,8 +2,8 @@
 
 use anyhow::{Result, bail};
 use clap::Subcommand;
-use keystead_admin_api::proto;
 use keystead_admin_api::client::{AdminClientError, IntoMessage};
+use keystead_admin_api::proto;
 use keystead_types::UnixMillis;
 use serde_json::json;
 use zeroize::Zeroizing;

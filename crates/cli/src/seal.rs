@@ -7,15 +7,17 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
-use keystead_admin_api::proto;
 use keystead_admin_api::client::{AdminClient, AdminClientError, IntoMessage};
+use keystead_admin_api::proto;
 use keystead_admin_api::proto::add_seal_request::Kind;
 use keystead_crypto::seal::shares::Share;
 use serde_json::{Value, json};
 
-use crate::arguments::{RegionArguments, NodeArguments, ShowRegionArguments};
+use crate::arguments::{NodeArguments, RegionArguments, ShowRegionArguments};
 use crate::output::{self, Output, line};
-use crate::secret::{SecretArguments, ask, ask_new_passphrase, ask_optional, confirmed, eprint_line, warn};
+use crate::secret::{
+    SecretArguments, ask, ask_new_passphrase, ask_optional, confirmed, eprint_line, warn,
+};
 
 /// How long `keystead unseal` waits for the node to start.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
@@ -145,7 +147,11 @@ pub async fn unseal(arguments: UnsealArguments) -> Result<()> {
     let UnsealArguments { node, secrets, automatic } = arguments;
     let mut client = node.connect().await?;
     if automatic {
-        client.root_of_trust().unseal(proto::UnsealRequest { secret: None }).await.into_message()?;
+        client
+            .root_of_trust()
+            .unseal(proto::UnsealRequest { secret: None })
+            .await
+            .into_message()?;
         return line("The node is unsealing itself.");
     }
     let mut given: Vec<_> = secrets.read().collect::<Result<_>>()?;
@@ -191,7 +197,8 @@ async fn await_start(client: &mut AdminClient) {
 
 async fn status(ShowRegionArguments { region, output }: ShowRegionArguments) -> Result<()> {
     let request = proto::SealStatusRequest { region: region.name() };
-    let found = region.connect().await?.root_of_trust().seal_status(request).await.into_message()?;
+    let found =
+        region.connect().await?.root_of_trust().seal_status(request).await.into_message()?;
     let rows = found.seals.into_iter().map(|seal| {
         let shares = (seal.shares > 0).then(|| format!("{}/{}", seal.shares_needed, seal.shares));
         json!({ "Seal": seal.id, "Shares": shares, "OpensNode": seal.opens })

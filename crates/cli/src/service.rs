@@ -2,8 +2,8 @@
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
-use keystead_admin_api::proto;
 use keystead_admin_api::client::IntoMessage;
+use keystead_admin_api::proto;
 use keystead_types::{ServiceName, UnixMillis};
 use serde_json::json;
 

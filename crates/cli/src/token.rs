@@ -7,7 +7,7 @@ use bytes::Bytes;
 use clap::Args;
 use http::Response;
 use keystead_access::token_proof;
-use keystead_aws_client::{sts, Client, text};
+use keystead_aws_client::{Client, sts, text};
 
 use crate::output;
 use crate::secret::eprint_line;

@@ -1,12 +1,12 @@
 //! `keystead key withdraw`: an operator removes a key from its account's JWK Set.
 
 use anyhow::Result;
-use keystead_admin_api::proto;
 use keystead_admin_api::client::IntoMessage;
+use keystead_admin_api::proto;
 use serde_json::json;
 
-use crate::output;
 use crate::arguments::AdminKeyArguments;
+use crate::output;
 
 /// Runs `keystead key withdraw`.
 pub async fn run(json: bool, arguments: AdminKeyArguments) -> Result<()> {

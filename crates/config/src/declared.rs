@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
-use keystead_admin_api::proto::{DeclaredAccount, DeclaredGroup, DeclaredInlinePolicy, DeclaredPermissions, DeclaredPolicy, DeclaredProvider, DeclaredRole, DeclaredState, DeclaredUser};
+use keystead_admin_api::proto::{
+    DeclaredAccount, DeclaredGroup, DeclaredInlinePolicy, DeclaredPermissions, DeclaredPolicy,
+    DeclaredProvider, DeclaredRole, DeclaredState, DeclaredUser,
+};
 use serde::Deserialize;
 
 use crate::read::duration;

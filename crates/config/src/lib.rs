@@ -176,9 +176,8 @@ impl Config {
         }
         let certificates = self.tls.iter().chain(self.admin.as_ref().map(|admin| &admin.tls));
         for (certificate, _) in certificates {
-            warnings.extend(
-                keystead_net::tls::certificate_warnings(certificate).into_iter().flatten(),
-            );
+            warnings
+                .extend(keystead_net::tls::certificate_warnings(certificate).into_iter().flatten());
         }
         let unsafe_settings = self.security.unsafe_settings();
         warnings

@@ -1,7 +1,7 @@
 //! A single node in its own process, which a check can start, kill and restart.
 
-use std::fs;
 use std::ffi::OsString;
+use std::fs;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;

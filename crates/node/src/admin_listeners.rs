@@ -33,7 +33,12 @@ impl AdminListeners {
         let operators_address = operators.as_ref().map(AdminListener::address);
         let operators = operators.map(|listener| {
             let stop = Box::pin(stopping.clone().cancelled_owned());
-            tokio::spawn(listener.serve(readiness.clone(), audit.clone(), stop, config.shutdown_grace))
+            tokio::spawn(listener.serve(
+                readiness.clone(),
+                audit.clone(),
+                stop,
+                config.shutdown_grace,
+            ))
         });
         Ok(Self { operators_address, operators, stopping: stopping.drop_guard() })
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use futures::future::select_all;
 use keystead_lifecycle::scheduler::report_last_uses;
-use keystead_net::listener::{Service, Listener};
+use keystead_net::listener::{Listener, Service};
 use keystead_peers::Exchange;
 use keystead_region::metrics;
 use keystead_region::region::RegionServer;

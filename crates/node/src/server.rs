@@ -11,8 +11,8 @@ use keystead_net::listener::Listener;
 use keystead_peers::RegionListener;
 use keystead_raft::peer::PeerListener;
 use keystead_region::audit::AuditTrail;
-use keystead_server::{Front, FrontOptions, Readiness};
 use keystead_server::admin::AdminListener;
+use keystead_server::{Front, FrontOptions, Readiness};
 use keystead_telemetry::Exporters;
 use tokio::signal::unix::Signal;
 use tokio::sync::watch;
@@ -37,8 +37,7 @@ pub async fn run(config: &Config, file: &Path, signals: Signals, hangups: Signal
     let exporters =
         config.otlp.as_ref().map(|otlp| otlp.start(&config.name, config.region.as_str()));
     let (exporters, signals) = (exporters.transpose()?, signals.with_stop_request(closing.clone()));
-    let ran =
-        run_node((config, file), signals, (gate, audit), exporters.as_ref()).await;
+    let ran = run_node((config, file), signals, (gate, audit), exporters.as_ref()).await;
     if let Some(exporters) = exporters {
         exporters.stop().await;
     }

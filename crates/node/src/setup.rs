@@ -15,8 +15,8 @@ use keystead_crypto::seal::Seal;
 use keystead_lifecycle::boot::{DataLocation, Setup};
 use keystead_lifecycle::cluster::Ticket;
 use keystead_net::tls::TlsIdentity;
-use keystead_raft::{Member, MinFree};
 use keystead_raft::peer::{GrpcTransport, PeerListener};
+use keystead_raft::{Member, MinFree};
 use keystead_region::audit::AuditTrail;
 use keystead_server::admin::OperatorTls;
 

@@ -59,4 +59,3 @@ async fn stop_requested(stop_request: Option<&mut watch::Receiver<bool>>) {
         std::future::pending().await
     }
 }
-

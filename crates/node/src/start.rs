@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use keystead_config::{BackupConfig, Config};
-use keystead_crypto::seal::{SealedRoot, file, Seal};
+use keystead_crypto::seal::{Seal, SealedRoot, file};
 use keystead_lifecycle::backup::Schedule;
 use keystead_lifecycle::boot::{self, DataLocation, Setup};
 use keystead_lifecycle::cluster::{self, ClusterDiscovery, MemberHost, Ticket};

@@ -108,10 +108,13 @@ pub(super) async fn get(
     }
     let request = request.body(Full::default()).map_err(|_| bad())?;
     let fetching = async {
-        let response = client::send_once(tls.clone(), request).await.map_err(|error| match error {
-            RequestError::Connect(why) | RequestError::Handshake(why) => FetchError::Connect(why),
-            RequestError::Response(why) => FetchError::Http(why),
-        })?;
+        let response =
+            client::send_once(tls.clone(), request).await.map_err(|error| match error {
+                RequestError::Connect(why) | RequestError::Handshake(why) => {
+                    FetchError::Connect(why)
+                }
+                RequestError::Response(why) => FetchError::Http(why),
+            })?;
         if response.status() != StatusCode::OK {
             return Err(FetchError::Status(response.status()));
         }

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
-use keystead_net::{roots, client};
 use keystead_net::cause::describe;
-use opentelemetry_http::{HttpClient, HttpError};
+use keystead_net::{client, roots};
 use opentelemetry_http::hyper::HyperClient;
+use opentelemetry_http::{HttpClient, HttpError};
 use tokio::runtime::Handle;
 
 /// The timeout for sending one batch to the collector.

@@ -4,8 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use crate::{AccountId, Arn, InvalidIdentifier, PARTITION};
 use crate::ids::text_type;
+use crate::{AccountId, Arn, InvalidIdentifier, PARTITION};
 
 /// The number of characters in a unique id after its prefix.
 const ID_SUFFIX_LEN: usize = 17;

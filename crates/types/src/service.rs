@@ -3,8 +3,8 @@
 use std::str::FromStr;
 use std::sync::Arc;
 
-use crate::{InvalidIdentifier, Region};
 use crate::ids::text_type;
+use crate::{InvalidIdentifier, Region};
 
 /// The domain of AWS's own services.
 const AWS_DOMAIN: &str = ".amazonaws.com";

@@ -19,7 +19,7 @@ use tokio::process::Command;
 
 use crate::output;
 use crate::server::ConfigArguments;
-use program::{within_timeout, output_of};
+use program::{output_of, within_timeout};
 
 /// Arguments of `keystead diagnose`.
 #[derive(Args)]

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::{Request, Uri};
 use http_body_util::Full;
 use keystead_aws_client::text;
-use keystead_aws_client::transport::{send, form};
+use keystead_aws_client::transport::{form, send};
 use serde_json::Value;
 use tokio::time::Instant;
 use zeroize::Zeroizing;

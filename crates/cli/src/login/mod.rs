@@ -10,8 +10,8 @@ use keystead_aws_client::profile::Profile;
 use keystead_aws_client::sts::Role;
 use zeroize::Zeroizing;
 
-use crate::output;
 use crate::credentials::RoleArguments;
+use crate::output;
 use device::Issuer;
 
 /// Arguments of `keystead login`.

@@ -11,10 +11,10 @@ use http::Uri;
 use hyper::client::conn::http2;
 use hyper_util::rt::TokioExecutor;
 use keystead_api::{Message, Wire};
-use keystead_aws_client::{Client, ServiceError};
 use keystead_aws_client::transport::{explain, tls_config};
-use keystead_net::{tls, client};
+use keystead_aws_client::{Client, ServiceError};
 use keystead_net::cause::describe;
+use keystead_net::{client, tls};
 use keystead_types::Region;
 use rustls::sign::SingleCertAndKey;
 use tokio::task::JoinSet;
@@ -62,7 +62,8 @@ async fn call_grpc<I: Message, O: Message>(
         let (cause, chain) = (describe(error), chain.display());
         anyhow!("the connection broke ({cause}); check that {chain} is valid and from a client_ca")
     };
-    let stream = client::connect(config, node.clone()).await.map_err(|error| explain(node, error))?;
+    let stream =
+        client::connect(config, node.clone()).await.map_err(|error| explain(node, error))?;
     let handshake = http2::handshake(TokioExecutor::new(), stream).await;
     let (mut sender, connection) = handshake.map_err(|error| broken(&error))?;
     let mut ends_with_the_call = JoinSet::new();

@@ -5,15 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http::header::{ALLOW, CONTENT_TYPE};
+use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use keystead_net::body::{self, BodyError};
 use keystead_net::listener::{Body, ResponseFuture, Service};
 use keystead_region::sigv4;
+use keystead_xks::ErrorName::{
+    AuthenticationFailedException, InvalidUriPathException, ThrottlingException,
+    ValidationException,
+};
 use keystead_xks::{self as xks, ErrorResponse};
-use keystead_xks::ErrorName::{AuthenticationFailedException, InvalidUriPathException, ThrottlingException, ValidationException};
 use rustls::ServerConnection;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

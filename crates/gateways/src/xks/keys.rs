@@ -8,8 +8,11 @@ use std::collections::BTreeMap;
 use anyhow::{Result, ensure};
 use keystead_aws_client::text;
 use keystead_crypto::{gcm, random};
+use keystead_xks::ErrorName::{
+    DependencyTimeoutException, InternalException, InvalidCiphertextException,
+    KeyNotFoundException, UnsupportedOperationException, ValidationException,
+};
 use keystead_xks::{self as xks, Blob, ErrorResponse, HealthStatus};
-use keystead_xks::ErrorName::{DependencyTimeoutException, InternalException, InvalidCiphertextException, KeyNotFoundException, UnsupportedOperationException, ValidationException};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 

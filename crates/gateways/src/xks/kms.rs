@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use keystead_aws_client::{Client, error_code};
 use keystead_aws_client::transport::tls_config;
+use keystead_aws_client::{Client, error_code};
 use keystead_net::client::PooledClient;
 use keystead_xks::ErrorName;
 use serde_json::Value;

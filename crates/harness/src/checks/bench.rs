@@ -23,9 +23,9 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Endpoint;
 use tonic_prost::ProstCodec;
 
+use super::{Common, Outcome, decision, run_workers};
 use crate::client::{self, Client, Reply, Target};
 use crate::node::{Mode, Node};
-use super::{Common, Outcome, decision, run_workers};
 
 const PLAINTEXT_LEN: usize = 32;
 const GRPC_PATH: &str = "/keystead.kms.v1.KeyManagementService/Encrypt";
@@ -235,19 +235,19 @@ async fn http_rate(
     let deadline = Instant::now() + Duration::from_secs(options.seconds);
     let start = Instant::now();
     let worker = |_| {
-            let request = request.clone();
-            async move {
-                let mut sender = client::connect(address).await?;
-                let mut count = 0_u32;
-                while Instant::now() < deadline {
-                    sender.ready().await?;
-                    let response = sender.send_request(request.clone()).await?;
-                    ensure!(response.status() == 200, "status {}", response.status());
-                    response.into_body().collect().await?;
-                    count += 1;
-                }
-                Ok(count)
+        let request = request.clone();
+        async move {
+            let mut sender = client::connect(address).await?;
+            let mut count = 0_u32;
+            while Instant::now() < deadline {
+                sender.ready().await?;
+                let response = sender.send_request(request.clone()).await?;
+                ensure!(response.status() == 200, "status {}", response.status());
+                response.into_body().collect().await?;
+                count += 1;
             }
+            Ok(count)
+        }
     };
     Ok(total_rate(&run_workers(options.connections, worker).await?, start))
 }
@@ -264,21 +264,21 @@ async fn grpc_rate(encrypt: &Encrypt, options: &Options) -> Result<f64> {
     let deadline = Instant::now() + Duration::from_secs(options.seconds);
     let start = Instant::now();
     let worker = |_| {
-            let (endpoint, token, message) = (endpoint.clone(), token.clone(), message.clone());
-            async move {
-                let mut client = Grpc::new(endpoint.connect().await?);
-                let mut count = 0_u32;
-                while Instant::now() < deadline {
-                    client.ready().await?;
-                    let mut request = tonic::Request::new(message.clone());
-                    request.metadata_mut().insert("authorization", token.parse()?);
-                    let codec = ProstCodec::<kms::EncryptRequest, kms::EncryptResponse>::default();
-                    let path = PathAndQuery::from_static(GRPC_PATH);
-                    client.unary(request, path, codec).await?;
-                    count += 1;
-                }
-                Ok(count)
+        let (endpoint, token, message) = (endpoint.clone(), token.clone(), message.clone());
+        async move {
+            let mut client = Grpc::new(endpoint.connect().await?);
+            let mut count = 0_u32;
+            while Instant::now() < deadline {
+                client.ready().await?;
+                let mut request = tonic::Request::new(message.clone());
+                request.metadata_mut().insert("authorization", token.parse()?);
+                let codec = ProstCodec::<kms::EncryptRequest, kms::EncryptResponse>::default();
+                let path = PathAndQuery::from_static(GRPC_PATH);
+                client.unary(request, path, codec).await?;
+                count += 1;
             }
+            Ok(count)
+        }
     };
     Ok(total_rate(&run_workers(options.connections, worker).await?, start))
 }

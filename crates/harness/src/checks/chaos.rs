@@ -13,14 +13,14 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use clap::Args;
 
-use crate::checkers::{Verdict, durability, index, linearisability, revocation};
-use crate::cluster::{Cluster, NODES};
-use crate::history::{self, Observed};
 use self::final_check::{FinalCheck, FinalChecker};
 use self::nemesis::{Nemesis, Report};
 use self::recording_client::ClientLog;
 use self::workload::{CLIENTS, Workload};
 use super::{Common, Outcome};
+use crate::checkers::{Verdict, durability, index, linearisability, revocation};
+use crate::cluster::{Cluster, NODES};
+use crate::history::{self, Observed};
 
 /// How long the cluster may take to serve again after all three nodes were killed at once.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(30);

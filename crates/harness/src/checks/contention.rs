@@ -6,10 +6,10 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::json;
 
+use super::bench::median;
+use super::{Common, Outcome, run_workers};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
-use super::{Common, Outcome, run_workers};
-use super::bench::median;
 
 /// Arguments of `contention`.
 #[derive(Debug, Args)]

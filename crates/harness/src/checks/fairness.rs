@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::bench::median;
+use super::{Common, Outcome};
 use crate::client::{Client, Target};
 use crate::node::Node;
-use super::{Common, Outcome};
-use super::bench::median;
 
 /// The number of connections per account. They share the account's request rate.
 const CONNECTIONS: u32 = 16;

@@ -8,9 +8,9 @@ use anyhow::{Context, Result};
 use clap::Args;
 use serde_json::json;
 
+use super::{Common, Outcome, run_workers};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
-use super::{Common, Outcome, run_workers};
 
 const CONNECTIONS: usize = 32;
 /// The number of requests before a measurement, to bring caches and buffers to a steady state.

@@ -16,13 +16,13 @@ use http::header::CONTENT_TYPE;
 use keystead_api::OperationShape;
 use serde_json::json;
 
-use counts::Counts;
-use crate::{damage, grpc};
+use super::{Common, Outcome, run_workers};
 use crate::client::{Client, Target};
 use crate::inputs::{KnownResources, OperationCatalogue};
 use crate::mutate::{self, proto};
 use crate::node::{Mode, Node};
-use super::{Common, Outcome, run_workers};
+use crate::{damage, grpc};
+use counts::Counts;
 
 const CONNECTIONS: usize = 16;
 const KEYS: usize = 20;

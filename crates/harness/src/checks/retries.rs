@@ -11,10 +11,10 @@ use fastrand::Rng;
 use http::{HeaderName, HeaderValue};
 use serde_json::{Value, json};
 
+use super::{Common, Outcome, run_workers, worker_rng};
 use crate::client::{Client, Target};
 use crate::node::{Mode, Node};
 use crate::proxy::DropFirstReply;
-use super::{Common, Outcome, worker_rng, run_workers};
 
 const CONNECTIONS: usize = 8;
 const ATTEMPTS: usize = 5;

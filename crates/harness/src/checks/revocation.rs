@@ -23,14 +23,14 @@ use fastrand::Rng;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::checkers::race::{Counts, Suspect};
-use crate::checks::revocation::keys::TENANT;
-use crate::cluster::Cluster;
 use self::clock::Clock;
 use self::lane::{Lane, Results};
 use self::leaders::{LeaderChanges, LeaderDisruptor};
 use self::right::KINDS;
 use super::{Common, Outcome};
+use crate::checkers::race::{Counts, Suspect};
+use crate::checks::revocation::keys::TENANT;
+use crate::cluster::Cluster;
 
 /// The number of violations of each kind that are shown.
 const MAX_SHOWN: usize = 10;

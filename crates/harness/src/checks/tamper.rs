@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use keystead_crypto::seal;
 use keystead_crypto::keyring::Keyring;
+use keystead_crypto::seal;
 use keystead_lifecycle::boot::DATABASE;
-use keystead_raft::{Format, RocksStore, at_rest};
 use keystead_raft::seams::Store;
+use keystead_raft::{Format, RocksStore, at_rest};
 use keystead_state::Command;
 use keystead_state::proto::{PutKeyPolicy, command, outcome};
 use keystead_types::KeyId;

@@ -2,25 +2,25 @@
 
 mod network;
 
-use std::fs;
 use std::ffi::OsString;
+use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use fastrand::Rng;
-use keystead_admin_api::proto;
 use keystead_admin_api::client::{AdminClient, IntoMessage};
+use keystead_admin_api::proto;
 use keystead_api::Wire;
 use keystead_server::admin::AdminSocket;
 use tokio::time::timeout;
 
+use self::network::name;
 use crate::client::{AccessKey, Target};
 use crate::node::{self, ACCOUNT, REGION};
 use crate::process::Process;
 use crate::tls::{Authority, Identity, Tls};
-use self::network::name;
 
 pub use self::network::Network;
 
@@ -240,7 +240,8 @@ impl Cluster {
     pub(crate) async fn add_account(&self, account: &str) -> Result<AccessKey> {
         let request =
             proto::CreateAccountRequest { region: REGION.into(), account: account.into() };
-        let made = self.nodes[0].admin().await?.api().create_account(request).await.into_message()?;
+        let made =
+            self.nodes[0].admin().await?.api().create_account(request).await.into_message()?;
         Ok(AccessKey { id: made.access_key_id, secret: made.secret_access_key, token: None })
     }
 
@@ -256,7 +257,13 @@ impl Cluster {
     pub async fn transfer_leadership(&self, leader: usize) -> Result<()> {
         let request =
             proto::TransferLeadershipRequest { region: REGION.into(), node: String::new() };
-        self.nodes[leader].admin().await?.api().transfer_leadership(request).await.into_message()?;
+        self.nodes[leader]
+            .admin()
+            .await?
+            .api()
+            .transfer_leadership(request)
+            .await
+            .into_message()?;
         Ok(())
     }
 

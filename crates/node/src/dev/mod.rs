@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Result, Context};
+use anyhow::{Context, Result};
 use keystead_net::listener::Listener;
 use keystead_region::accounts::NewAccount;
 use keystead_server::admin::AdminSocket;

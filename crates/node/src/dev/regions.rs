@@ -18,9 +18,9 @@ use keystead_server::{Front, FrontOptions, Readiness};
 use keystead_types::Region;
 use tokio::sync::{Mutex, watch};
 
+use super::directory::SEAL_FILE;
 use crate::declared;
 use crate::serve::{self, Running};
-use super::directory::SEAL_FILE;
 
 /// The node's initial state. The files are read once, so each reset gives the same state.
 pub struct DevConfig {

@@ -3,8 +3,8 @@
 use anyhow::{Context, Result, anyhow, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use keystead_crypto::spec;
 use keystead_crypto::material::KeyMaterial;
+use keystead_crypto::spec;
 use keystead_lifecycle::boot::NewKey;
 use keystead_region::accounts::NewAccount;
 use keystead_types::{AccessKeyId, AccountId, AliasName, KeyId, KeySpec, KeyUsage};

@@ -7,7 +7,10 @@ mod suite;
 
 use http::HeaderMap;
 use http::header::{self, HeaderValue};
-use keystead_region::sigv4::{AmzDate, Authorization, Credentials, ExpectedScope, PathRule, Rejection, Request, SigningKey, canonical_request, parse, sign, string_to_sign, verify};
+use keystead_region::sigv4::{
+    AmzDate, Authorization, Credentials, ExpectedScope, PathRule, Rejection, Request, SigningKey,
+    canonical_request, parse, sign, string_to_sign, verify,
+};
 use keystead_types::UnixMillis;
 
 const SECRET: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";

@@ -1,7 +1,7 @@
 //! A three-node Keystead cluster on the loopback interface, with client certificates.
 
-use std::fs;
 use std::ffi::OsString;
+use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -11,13 +11,13 @@ use fastrand::Rng;
 use keystead_api::{Wire, kms};
 use serde_json::Value;
 
+use super::load::{LoadClient, LoadRun};
+use super::{Cluster, Fixture, NODES, POLL, START_TIMEOUT, random_value};
 use crate::client::Target;
 use crate::grpc::SERVICE;
 use crate::kms::KmsClient;
 use crate::node::{self, ACCOUNT, REGION, free_ports, is_ready, metric};
 use crate::process::Process;
-use super::{Cluster, Fixture, NODES, POLL, START_TIMEOUT, random_value};
-use super::load::{LoadClient, LoadRun};
 
 /// The number of tags per key that a writer updates in turn.
 const TAGS: usize = 8;

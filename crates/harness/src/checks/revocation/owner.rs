@@ -6,18 +6,18 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use fastrand::Rng;
-use keystead_admin_api::proto;
 use keystead_admin_api::client::{AdminClient, IntoMessage};
+use keystead_admin_api::proto;
 use keystead_admin_api::proto::revoke_sessions_request::Of;
 use keystead_api::{Message, Wire};
 use tokio::time::timeout;
 
+use super::clock::Clock;
 use crate::client::AccessKey;
 use crate::cluster::{Cluster, NODES};
 use crate::kms::{ApiResponse, KmsClient};
 use crate::node::{ACCOUNT, REGION};
 use crate::query::{QueryClient, Service};
-use super::clock::Clock;
 
 /// How long the owner waits for one response.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);

@@ -1,12 +1,15 @@
 //! The 40 SigV4 test vectors that the crate `aws-sigv4` ships, signed with headers, not presigned.
 
-use std::fs;
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use http::HeaderMap;
 use http::header::{HeaderName, HeaderValue};
-use keystead_region::sigv4::{AmzDate, Credentials, ExpectedScope, PathRule, Rejection, canonical_request, parse, sign, string_to_sign, verify};
+use keystead_region::sigv4::{
+    AmzDate, Credentials, ExpectedScope, PathRule, Rejection, canonical_request, parse, sign,
+    string_to_sign, verify,
+};
 use keystead_types::UnixMillis;
 
 use super::{EMPTY_HASH, Message, SECRET, derive};
