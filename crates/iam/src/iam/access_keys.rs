@@ -13,21 +13,13 @@ use super::entities::time;
 use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, operation};
 
-operation!(CreateAccessKey: CreateAccessKeyRequest => CreateAccessKeyResponse, |this, call| {
-    call.on_user_or_self(this.user_name.as_deref())
-});
-
-operation!(ListAccessKeys: ListAccessKeysRequest => ListAccessKeysResponse, |this, call| {
-    call.on_user_or_self(this.user_name.as_deref())
-});
-
-operation!(UpdateAccessKey: UpdateAccessKeyRequest => UpdateAccessKeyResponse, |this, call| {
-    call.on_user_or_self(this.user_name.as_deref())
-});
-
-operation!(DeleteAccessKey: DeleteAccessKeyRequest => DeleteAccessKeyResponse, |this, call| {
-    call.on_user_or_self(this.user_name.as_deref())
-});
+operation!(
+    CreateAccessKey: CreateAccessKeyRequest => CreateAccessKeyResponse,
+    ListAccessKeys: ListAccessKeysRequest => ListAccessKeysResponse,
+    UpdateAccessKey: UpdateAccessKeyRequest => UpdateAccessKeyResponse,
+    DeleteAccessKey: DeleteAccessKeyRequest => DeleteAccessKeyResponse,
+    |this, call| call.on_user_or_self(this.user_name.as_deref())
+);
 
 // Authorised on `*`, because the key's owner is part of the response, not of the request.
 operation!(

@@ -15,11 +15,8 @@ use super::entities::{self, time};
 use super::listing::Listing;
 use super::{Operation, Query, operation, tags};
 
-operation!(GetAccountSummary: GetAccountSummaryRequest => GetAccountSummaryResponse, |_this, call| {
-    call.on_wildcard()
-});
-
 operation!(
+    GetAccountSummary: GetAccountSummaryRequest => GetAccountSummaryResponse,
     GetAccountAuthorizationDetails:
     GetAccountAuthorizationDetailsRequest => GetAccountAuthorizationDetailsResponse,
     |_this, call| call.on_wildcard()

@@ -11,30 +11,28 @@ use super::listing::{Listing, paged};
 use super::policies::marker_key;
 use super::{Change, Operation, Query, entities, operation};
 
-operation!(AttachUserPolicy: AttachUserPolicyRequest => AttachUserPolicyResponse, |this, call| {
-    let arn = call.canonical_policy_arn(this.policy_arn());
-    call.on_user_with_boundary(this.user_name()).with_condition_key("iam:PolicyARN", arn)
-});
-
-operation!(DetachUserPolicy: DetachUserPolicyRequest => DetachUserPolicyResponse, |this, call| {
-    let arn = call.canonical_policy_arn(this.policy_arn());
-    call.on_user_with_boundary(this.user_name()).with_condition_key("iam:PolicyARN", arn)
-});
+operation!(
+    AttachUserPolicy: AttachUserPolicyRequest => AttachUserPolicyResponse,
+    DetachUserPolicy: DetachUserPolicyRequest => DetachUserPolicyResponse,
+    |this, call| {
+        let arn = call.canonical_policy_arn(this.policy_arn());
+        call.on_user_with_boundary(this.user_name()).with_condition_key("iam:PolicyARN", arn)
+    }
+);
 
 operation!(
     ListAttachedUserPolicies: ListAttachedUserPoliciesRequest => ListAttachedUserPoliciesResponse,
     |this, call| call.on_user(this.user_name())
 );
 
-operation!(AttachGroupPolicy: AttachGroupPolicyRequest => AttachGroupPolicyResponse, |this, call| {
-    let arn = call.canonical_policy_arn(this.policy_arn());
-    call.on_group(this.group_name()).with_condition_key("iam:PolicyARN", arn)
-});
-
-operation!(DetachGroupPolicy: DetachGroupPolicyRequest => DetachGroupPolicyResponse, |this, call| {
-    let arn = call.canonical_policy_arn(this.policy_arn());
-    call.on_group(this.group_name()).with_condition_key("iam:PolicyARN", arn)
-});
+operation!(
+    AttachGroupPolicy: AttachGroupPolicyRequest => AttachGroupPolicyResponse,
+    DetachGroupPolicy: DetachGroupPolicyRequest => DetachGroupPolicyResponse,
+    |this, call| {
+        let arn = call.canonical_policy_arn(this.policy_arn());
+        call.on_group(this.group_name()).with_condition_key("iam:PolicyARN", arn)
+    }
+);
 
 operation!(
     ListAttachedGroupPolicies:
@@ -42,15 +40,14 @@ operation!(
     |this, call| call.on_group(this.group_name())
 );
 
-operation!(AttachRolePolicy: AttachRolePolicyRequest => AttachRolePolicyResponse, |this, call| {
-    let arn = call.canonical_policy_arn(this.policy_arn());
-    call.on_role_with_boundary(this.role_name()).with_condition_key("iam:PolicyARN", arn)
-});
-
-operation!(DetachRolePolicy: DetachRolePolicyRequest => DetachRolePolicyResponse, |this, call| {
-    let arn = call.canonical_policy_arn(this.policy_arn());
-    call.on_role_with_boundary(this.role_name()).with_condition_key("iam:PolicyARN", arn)
-});
+operation!(
+    AttachRolePolicy: AttachRolePolicyRequest => AttachRolePolicyResponse,
+    DetachRolePolicy: DetachRolePolicyRequest => DetachRolePolicyResponse,
+    |this, call| {
+        let arn = call.canonical_policy_arn(this.policy_arn());
+        call.on_role_with_boundary(this.role_name()).with_condition_key("iam:PolicyARN", arn)
+    }
+);
 
 operation!(
     ListAttachedRolePolicies: ListAttachedRolePoliciesRequest => ListAttachedRolePoliciesResponse,

@@ -15,9 +15,13 @@ operation!(CreateGroup: CreateGroupRequest => CreateGroupResponse, |this, call| 
     call.on_new("group", names::path(this.path.as_deref())?.as_str(), this.group_name())
 });
 
-operation!(GetGroup: GetGroupRequest => GetGroupResponse, |this, call| {
-    call.on_group(this.group_name())
-});
+operation!(
+    GetGroup: GetGroupRequest => GetGroupResponse,
+    DeleteGroup: DeleteGroupRequest => DeleteGroupResponse,
+    AddUserToGroup: AddUserToGroupRequest => AddUserToGroupResponse,
+    RemoveUserFromGroup: RemoveUserFromGroupRequest => RemoveUserFromGroupResponse,
+    |this, call| call.on_group(this.group_name())
+);
 
 operation!(ListGroups: ListGroupsRequest => ListGroupsResponse, |this, call| {
     call.on_new("group", this.path_prefix.as_deref().unwrap_or("/"), "")
@@ -33,19 +37,6 @@ operation!(UpdateGroup: UpdateGroupRequest => UpdateGroupResponse, |this, call| 
     let old = group.map(|group| group.arn());
     Some(call.on_renamed("group", old, name, this.new_path.as_deref()))
 });
-
-operation!(DeleteGroup: DeleteGroupRequest => DeleteGroupResponse, |this, call| {
-    call.on_group(this.group_name())
-});
-
-operation!(AddUserToGroup: AddUserToGroupRequest => AddUserToGroupResponse, |this, call| {
-    call.on_group(this.group_name())
-});
-
-operation!(
-    RemoveUserFromGroup: RemoveUserFromGroupRequest => RemoveUserFromGroupResponse,
-    |this, call| call.on_group(this.group_name())
-);
 
 operation!(
     ListGroupsForUser: ListGroupsForUserRequest => ListGroupsForUserResponse,

@@ -9,53 +9,37 @@ use super::call::Call;
 use super::listing::{Listing, paged};
 use super::{Change, Operation, Query, documents, names, operation};
 
-operation!(PutUserPolicy: PutUserPolicyRequest => PutUserPolicyResponse, |this, call| {
-    call.on_user_with_boundary(this.user_name())
-});
+operation!(
+    PutUserPolicy: PutUserPolicyRequest => PutUserPolicyResponse,
+    DeleteUserPolicy: DeleteUserPolicyRequest => DeleteUserPolicyResponse,
+    |this, call| call.on_user_with_boundary(this.user_name())
+);
 
-operation!(GetUserPolicy: GetUserPolicyRequest => GetUserPolicyResponse, |this, call| {
-    call.on_user(this.user_name())
-});
+operation!(
+    GetUserPolicy: GetUserPolicyRequest => GetUserPolicyResponse,
+    ListUserPolicies: ListUserPoliciesRequest => ListUserPoliciesResponse,
+    |this, call| call.on_user(this.user_name())
+);
 
-operation!(ListUserPolicies: ListUserPoliciesRequest => ListUserPoliciesResponse, |this, call| {
-    call.on_user(this.user_name())
-});
+operation!(
+    PutGroupPolicy: PutGroupPolicyRequest => PutGroupPolicyResponse,
+    GetGroupPolicy: GetGroupPolicyRequest => GetGroupPolicyResponse,
+    ListGroupPolicies: ListGroupPoliciesRequest => ListGroupPoliciesResponse,
+    DeleteGroupPolicy: DeleteGroupPolicyRequest => DeleteGroupPolicyResponse,
+    |this, call| call.on_group(this.group_name())
+);
 
-operation!(DeleteUserPolicy: DeleteUserPolicyRequest => DeleteUserPolicyResponse, |this, call| {
-    call.on_user_with_boundary(this.user_name())
-});
+operation!(
+    PutRolePolicy: PutRolePolicyRequest => PutRolePolicyResponse,
+    DeleteRolePolicy: DeleteRolePolicyRequest => DeleteRolePolicyResponse,
+    |this, call| call.on_role_with_boundary(this.role_name())
+);
 
-operation!(PutGroupPolicy: PutGroupPolicyRequest => PutGroupPolicyResponse, |this, call| {
-    call.on_group(this.group_name())
-});
-
-operation!(GetGroupPolicy: GetGroupPolicyRequest => GetGroupPolicyResponse, |this, call| {
-    call.on_group(this.group_name())
-});
-
-operation!(ListGroupPolicies: ListGroupPoliciesRequest => ListGroupPoliciesResponse, |this, call| {
-    call.on_group(this.group_name())
-});
-
-operation!(DeleteGroupPolicy: DeleteGroupPolicyRequest => DeleteGroupPolicyResponse, |this, call| {
-    call.on_group(this.group_name())
-});
-
-operation!(PutRolePolicy: PutRolePolicyRequest => PutRolePolicyResponse, |this, call| {
-    call.on_role_with_boundary(this.role_name())
-});
-
-operation!(GetRolePolicy: GetRolePolicyRequest => GetRolePolicyResponse, |this, call| {
-    call.on_role(this.role_name())
-});
-
-operation!(ListRolePolicies: ListRolePoliciesRequest => ListRolePoliciesResponse, |this, call| {
-    call.on_role(this.role_name())
-});
-
-operation!(DeleteRolePolicy: DeleteRolePolicyRequest => DeleteRolePolicyResponse, |this, call| {
-    call.on_role_with_boundary(this.role_name())
-});
+operation!(
+    GetRolePolicy: GetRolePolicyRequest => GetRolePolicyResponse,
+    ListRolePolicies: ListRolePoliciesRequest => ListRolePoliciesResponse,
+    |this, call| call.on_role(this.role_name())
+);
 
 /// Implements the inline policy operations for one kind of entity.
 macro_rules! inline_policies {

@@ -79,7 +79,8 @@ trait Change: Operation {
     }
 }
 
-/// Implements [`Operation`]: the name, the messages and the resources to authorise.
+/// Implements [`Operation`]: the name, the messages and the resources to authorise. Operations
+/// that authorise the same resource can be listed together.
 macro_rules! operation {
     ($name:ident: $input:ident => $output:ident, |$this:ident, $call:ident| $target:expr
         $(, also |$also_this:ident, $also_call:ident| $also:expr)?) => {
@@ -105,6 +106,9 @@ macro_rules! operation {
                 $also
             })?
         }
+    };
+    ($($name:ident: $input:ident => $output:ident,)+ |$this:ident, $call:ident| $target:expr) => {
+        $(operation!($name: $input => $output, |$this, $call| $target);)+
     };
 }
 

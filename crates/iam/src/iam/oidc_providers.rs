@@ -27,8 +27,16 @@ operation!(
 );
 
 operation!(
-    GetOpenIDConnectProvider:
-    GetOpenIdConnectProviderRequest => GetOpenIdConnectProviderResponse,
+    GetOpenIDConnectProvider: GetOpenIdConnectProviderRequest => GetOpenIdConnectProviderResponse,
+    DeleteOpenIDConnectProvider:
+    DeleteOpenIdConnectProviderRequest => DeleteOpenIdConnectProviderResponse,
+    AddClientIDToOpenIDConnectProvider:
+    AddClientIdToOpenIdConnectProviderRequest => AddClientIdToOpenIdConnectProviderResponse,
+    RemoveClientIDFromOpenIDConnectProvider:
+    RemoveClientIdFromOpenIdConnectProviderRequest
+        => RemoveClientIdFromOpenIdConnectProviderResponse,
+    UpdateOpenIDConnectProviderThumbprint:
+    UpdateOpenIdConnectProviderThumbprintRequest => UpdateOpenIdConnectProviderThumbprintResponse,
     |this, call| call.on_oidc_provider(this.open_id_connect_provider_arn())?
 );
 
@@ -36,31 +44,6 @@ operation!(
     ListOpenIDConnectProviders:
     ListOpenIdConnectProvidersRequest => ListOpenIdConnectProvidersResponse,
     |_this, call| call.on_wildcard()
-);
-
-operation!(
-    DeleteOpenIDConnectProvider:
-    DeleteOpenIdConnectProviderRequest => DeleteOpenIdConnectProviderResponse,
-    |this, call| call.on_oidc_provider(this.open_id_connect_provider_arn())?
-);
-
-operation!(
-    AddClientIDToOpenIDConnectProvider:
-    AddClientIdToOpenIdConnectProviderRequest => AddClientIdToOpenIdConnectProviderResponse,
-    |this, call| call.on_oidc_provider(this.open_id_connect_provider_arn())?
-);
-
-operation!(
-    RemoveClientIDFromOpenIDConnectProvider:
-    RemoveClientIdFromOpenIdConnectProviderRequest
-        => RemoveClientIdFromOpenIdConnectProviderResponse,
-    |this, call| call.on_oidc_provider(this.open_id_connect_provider_arn())?
-);
-
-operation!(
-    UpdateOpenIDConnectProviderThumbprint:
-    UpdateOpenIdConnectProviderThumbprintRequest => UpdateOpenIdConnectProviderThumbprintResponse,
-    |this, call| call.on_oidc_provider(this.open_id_connect_provider_arn())?
 );
 
 impl Change for iam::CreateOpenIdConnectProviderRequest {

@@ -25,22 +25,16 @@ operation!(CreatePolicy: CreatePolicyRequest => CreatePolicyResponse, |this, cal
     (!this.tags.is_empty()).then(|| policy.request_tags(&this.tags).with_action("iam:TagPolicy"))
 });
 
-operation!(GetPolicy: GetPolicyRequest => GetPolicyResponse, |this, call| {
-    call.on_policy(this.policy_arn())?
-});
+operation!(
+    GetPolicy: GetPolicyRequest => GetPolicyResponse,
+    DeletePolicy: DeletePolicyRequest => DeletePolicyResponse,
+    ListEntitiesForPolicy: ListEntitiesForPolicyRequest => ListEntitiesForPolicyResponse,
+    |this, call| call.on_policy(this.policy_arn())?
+);
 
 operation!(ListPolicies: ListPoliciesRequest => ListPoliciesResponse, |this, call| {
     call.on_new("policy", this.path_prefix.as_deref().unwrap_or("/"), "")
 });
-
-operation!(DeletePolicy: DeletePolicyRequest => DeletePolicyResponse, |this, call| {
-    call.on_policy(this.policy_arn())?
-});
-
-operation!(
-    ListEntitiesForPolicy: ListEntitiesForPolicyRequest => ListEntitiesForPolicyResponse,
-    |this, call| call.on_policy(this.policy_arn())?
-);
 
 impl Change for iam::CreatePolicyRequest {
     fn command(&self, call: Call<'_>) -> Result<keystead_access::author::Operation, Fault> {

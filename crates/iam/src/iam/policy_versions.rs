@@ -12,24 +12,9 @@ use super::{Change, Operation, Query, documents, entities, operation};
 
 operation!(
     CreatePolicyVersion: CreatePolicyVersionRequest => CreatePolicyVersionResponse,
-    |this, call| call.on_policy(this.policy_arn())?
-);
-
-operation!(GetPolicyVersion: GetPolicyVersionRequest => GetPolicyVersionResponse, |this, call| {
-    call.on_policy(this.policy_arn())?
-});
-
-operation!(
+    GetPolicyVersion: GetPolicyVersionRequest => GetPolicyVersionResponse,
     ListPolicyVersions: ListPolicyVersionsRequest => ListPolicyVersionsResponse,
-    |this, call| call.on_policy(this.policy_arn())?
-);
-
-operation!(
     SetDefaultPolicyVersion: SetDefaultPolicyVersionRequest => SetDefaultPolicyVersionResponse,
-    |this, call| call.on_policy(this.policy_arn())?
-);
-
-operation!(
     DeletePolicyVersion: DeletePolicyVersionRequest => DeletePolicyVersionResponse,
     |this, call| call.on_policy(this.policy_arn())?
 );

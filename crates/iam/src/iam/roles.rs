@@ -22,30 +22,17 @@ operation!(CreateRole: CreateRoleRequest => CreateRoleResponse, |this, call| {
     (!this.tags.is_empty()).then(|| role.request_tags(&this.tags).with_action("iam:TagRole"))
 });
 
-operation!(GetRole: GetRoleRequest => GetRoleResponse, |this, call| {
-    call.on_role(this.role_name())
-});
+operation!(
+    GetRole: GetRoleRequest => GetRoleResponse,
+    UpdateRole: UpdateRoleRequest => UpdateRoleResponse,
+    UpdateRoleDescription: UpdateRoleDescriptionRequest => UpdateRoleDescriptionResponse,
+    UpdateAssumeRolePolicy: UpdateAssumeRolePolicyRequest => UpdateAssumeRolePolicyResponse,
+    DeleteRole: DeleteRoleRequest => DeleteRoleResponse,
+    |this, call| call.on_role(this.role_name())
+);
 
 operation!(ListRoles: ListRolesRequest => ListRolesResponse, |this, call| {
     call.on_new("role", this.path_prefix.as_deref().unwrap_or("/"), "")
-});
-
-operation!(UpdateRole: UpdateRoleRequest => UpdateRoleResponse, |this, call| {
-    call.on_role(this.role_name())
-});
-
-operation!(
-    UpdateRoleDescription: UpdateRoleDescriptionRequest => UpdateRoleDescriptionResponse,
-    |this, call| call.on_role(this.role_name())
-);
-
-operation!(
-    UpdateAssumeRolePolicy: UpdateAssumeRolePolicyRequest => UpdateAssumeRolePolicyResponse,
-    |this, call| call.on_role(this.role_name())
-);
-
-operation!(DeleteRole: DeleteRoleRequest => DeleteRoleResponse, |this, call| {
-    call.on_role(this.role_name())
 });
 
 operation!(

@@ -25,21 +25,13 @@ const MAX_STEPS_PER_PAGE: u64 = 10_000_000;
 
 operation!(
     SimulatePrincipalPolicy: SimulatePrincipalPolicyRequest => SimulatePrincipalPolicyResponse,
-    |this, call| call.on_policy_source(this.policy_source_arn())?
-);
-
-operation!(
-    SimulateCustomPolicy: SimulateCustomPolicyRequest => SimulateCustomPolicyResponse,
-    |_this, call| call.on_wildcard()
-);
-
-operation!(
     GetContextKeysForPrincipalPolicy:
     GetContextKeysForPrincipalPolicyRequest => GetContextKeysForPrincipalPolicyResponse,
     |this, call| call.on_policy_source(this.policy_source_arn())?
 );
 
 operation!(
+    SimulateCustomPolicy: SimulateCustomPolicyRequest => SimulateCustomPolicyResponse,
     GetContextKeysForCustomPolicy:
     GetContextKeysForCustomPolicyRequest => GetContextKeysForCustomPolicyResponse,
     |_this, call| call.on_wildcard()
