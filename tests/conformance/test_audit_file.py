@@ -1,4 +1,4 @@
-"""The audit file is moved away, removed and cut off while its node serves."""
+"""The audit file has the right records, even if it is moved away, removed or cut off."""
 
 import contextlib
 import json
@@ -24,6 +24,15 @@ def ask(kms):
     """Makes calls; returns their ids."""
     asked = [kms.list_keys() for _ in range(CALLS)]
     return [answer["ResponseMetadata"]["RequestId"] for answer in asked]
+
+
+@pytest.mark.parametrize("member", ["KeySpec", "CustomerMasterKeySpec"])
+def test_create_key_records_the_spec_under_either_name(tmp_path, member):
+    with serving(tmp_path) as server:
+        answer = server.client().create_key(KeyUsage="SIGN_VERIFY", **{member: "ECC_NIST_P256"})
+        request_id = answer["ResponseMetadata"]["RequestId"]
+        [record] = [line for line in lines(tmp_path / "audit.json") if request_id in line]
+        assert json.loads(record)["requestParameters"]["keySpec"] == "ECC_NIST_P256"
 
 
 def test_a_file_that_is_rotated(tmp_path):

@@ -60,8 +60,8 @@ impl Resolver<'_> {
                     || ResolvedTarget::NotFound(Error::bare(ErrorCode::AccessDeniedException));
                 (RequestedName::Ciphertext, owner, key.map_or_else(absent, ResolvedTarget::Key))
             }
-            TargetName::Alias { name, must_exist: true } => self.alias(alias_name(name)?, true)?,
-            TargetName::Alias { name, must_exist: false } => {
+            TargetName::Alias(name) => self.alias(alias_name(name)?, true)?,
+            TargetName::NewAlias(name) => {
                 let name = alias_name(name).map_err(|error| match error.code() {
                     ErrorCode::NotFoundException => messages::invalid_alias_name(name),
                     _ => error,

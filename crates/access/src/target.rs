@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::blob::ParsedBlob;
-use keystead_types::KeyId;
+use keystead_types::{EncryptionAlgorithm, KeyId};
 
 use crate::condition_values::ConditionValues;
 
@@ -28,8 +28,10 @@ pub enum TargetName<'a> {
     KeyOrPendingManagedKey(&'a str),
     /// The key whose id is in a ciphertext.
     Ciphertext(KeyId),
-    /// An alias itself, not its key.
-    Alias { name: &'a str, must_exist: bool },
+    /// An alias itself, not its key. The alias must exist.
+    Alias(&'a str),
+    /// An alias that the request creates.
+    NewAlias(&'a str),
     /// The key that an alias points at.
     AliasTarget(&'a str),
     /// A grant, by its id and its key.
@@ -41,36 +43,23 @@ pub enum TargetName<'a> {
 }
 
 impl<'a> Target<'a> {
+    pub fn new(name: TargetName<'a>, action: &'static str) -> Self {
+        Self { action, name, condition_values: ConditionValues::default() }
+    }
+
     /// Targets the account, for actions without a particular resource.
     pub fn account(action: &'static str) -> Self {
-        Self { action, condition_values: ConditionValues::default(), name: TargetName::Account }
+        Self::new(TargetName::Account, action)
     }
 
     /// Targets a key by id, key ARN, alias name or alias ARN.
     pub fn key_or_alias(reference: &'a str, action: &'static str) -> Self {
-        Self {
-            action,
-            condition_values: ConditionValues::default(),
-            name: TargetName::Key { reference, aliases: true },
-        }
-    }
-
-    /// Like `key_or_alias`, but also accepts an AWS managed key that does not exist yet.
-    pub fn key_alias_or_pending(reference: &'a str, action: &'static str) -> Self {
-        Self {
-            action,
-            condition_values: ConditionValues::default(),
-            name: TargetName::KeyOrPendingManagedKey(reference),
-        }
+        Self::new(TargetName::Key { reference, aliases: true }, action)
     }
 
     /// Targets a key by id or key ARN, but not by alias.
     pub fn id_or_arn(reference: &'a str, action: &'static str) -> Self {
-        Self {
-            action,
-            condition_values: ConditionValues::default(),
-            name: TargetName::Key { reference, aliases: false },
-        }
+        Self::new(TargetName::Key { reference, aliases: false }, action)
     }
 
     /// Targets the key that `reference` names, or else the key that the ciphertext names.
@@ -89,55 +78,9 @@ impl<'a> Target<'a> {
             (None, Some(blob)) => {
                 let parsed = ParsedBlob::parse(blob)
                     .map_err(|_| Error::bare(ErrorCode::InvalidCiphertextException))?;
-                Ok(Self {
-                    action,
-                    condition_values: ConditionValues::default(),
-                    name: TargetName::Ciphertext(parsed.key_id()),
-                })
+                Ok(Self::new(TargetName::Ciphertext(parsed.key_id()), action))
             }
             (None, None) => Err(messages::required_member(member)),
-        }
-    }
-
-    /// Targets an alias that must exist.
-    pub fn alias(name: &'a str, action: &'static str) -> Self {
-        Self {
-            action,
-            condition_values: ConditionValues::default(),
-            name: TargetName::Alias { name, must_exist: true },
-        }
-    }
-
-    /// Targets an alias that is being created.
-    pub fn new_alias(name: &'a str, action: &'static str) -> Self {
-        Self {
-            action,
-            condition_values: ConditionValues::default(),
-            name: TargetName::Alias { name, must_exist: false },
-        }
-    }
-
-    pub fn grant(key: &'a str, id: &'a str, action: &'static str) -> Self {
-        Self {
-            action,
-            condition_values: ConditionValues::default(),
-            name: TargetName::Grant { key, id },
-        }
-    }
-
-    pub fn grant_token(token: &'a str, action: &'static str) -> Self {
-        Self {
-            action,
-            condition_values: ConditionValues::default(),
-            name: TargetName::GrantToken(token),
-        }
-    }
-
-    pub fn retiring_principal(name: &'a str, action: &'static str) -> Self {
-        Self {
-            action,
-            condition_values: ConditionValues::default(),
-            name: TargetName::RetiringPrincipal(name),
         }
     }
 
@@ -164,6 +107,15 @@ impl<'a> Target<'a> {
         self
     }
 
+    /// Sets the encryption algorithm and the encryption context.
+    pub fn encryption(
+        self,
+        algorithm: EncryptionAlgorithm,
+        context: &'a BTreeMap<String, String>,
+    ) -> Self {
+        self.context(context).condition("kms:EncryptionAlgorithm", algorithm.as_str())
+    }
+
     /// Sets the tags that the request adds.
     pub fn tags(mut self, tags: &'a [kms::Tag]) -> Self {
         self.condition_values.set_tags(tags.iter().map(|tag| (tag.tag_key(), tag.tag_value())));
@@ -176,21 +128,8 @@ impl<'a> Target<'a> {
         self
     }
 
-    /// Targets the key that an alias points at.
-    pub fn alias_target(name: &'a str, action: &'static str) -> Self {
-        Self {
-            action,
-            condition_values: ConditionValues::default(),
-            name: TargetName::AliasTarget(name),
-        }
-    }
-
     pub fn with_condition_values(self, condition_values: ConditionValues<'a>) -> Self {
         Self { condition_values, ..self }
-    }
-
-    pub fn condition_values(&self) -> &ConditionValues<'a> {
-        &self.condition_values
     }
 
     pub fn is_key(&self) -> bool {
@@ -202,7 +141,7 @@ impl<'a> Target<'a> {
     pub fn non_key_description(&self) -> Option<&'static str> {
         match self.name {
             TargetName::Account => Some("*"),
-            TargetName::Alias { .. } => Some("the alias"),
+            TargetName::Alias(_) | TargetName::NewAlias(_) => Some("the alias"),
             _ => None,
         }
     }

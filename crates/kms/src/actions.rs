@@ -7,7 +7,7 @@ use keystead_access::condition_values::ConditionValues;
 use keystead_access::resource::Resource;
 use keystead_api::Message;
 
-use crate::operations::Operation;
+use crate::operations::{Operation, Plan, Rules};
 use crate::registry::{OperationVisitor, visit_all};
 
 /// An action on keys.
@@ -21,7 +21,7 @@ pub struct Action {
     pub accepts_alias: bool,
     /// Describes the resource other than the key (`*` or an alias) that also needs this action.
     pub other_resource: Option<&'static str>,
-    /// The operation's [`Operation::add_cross_resource_conditions`].
+    /// Adds the condition keys that depend on several resources, as the operation does.
     pub add_cross_resource_conditions: fn(&mut [Resource<'_>]),
 }
 
@@ -44,16 +44,22 @@ struct Actions {
 impl OperationVisitor for Actions {
     fn visit<O: Operation>(&mut self) {
         let input = minimal_request::<O::Input>();
-        // `targets` fails for operations that need more input, like RetireGrant. Skip those.
-        let targets = O::targets(&input).unwrap_or_default();
+        self.add(O::prepare(&input).1, &O::RULES);
+    }
+}
+
+impl Actions {
+    fn add(&mut self, plan: Plan<'_>, rules: &Rules) {
+        // Operations that need more input, like RetireGrant, have no targets. Skip those.
+        let targets = plan.targets.unwrap_or_default();
         for target in targets.iter().filter(|target| target.is_key()) {
             let related = || targets.iter().filter(|other| other.action == target.action);
             let action = Action {
                 name: target.action,
-                condition_values: target.condition_values().to_static(),
+                condition_values: target.condition_values.to_static(),
                 accepts_alias: related().any(|other| other.accepts_alias()),
                 other_resource: related().find_map(|other| other.non_key_description()),
-                add_cross_resource_conditions: O::add_cross_resource_conditions,
+                add_cross_resource_conditions: rules.add_cross_resource_conditions,
             };
             self.by_name.insert(target.action.to_ascii_lowercase(), action);
         }

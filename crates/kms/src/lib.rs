@@ -13,3 +13,4 @@ pub mod published;
 pub mod publishing;
 mod recipient;
 pub mod registry;
+mod steps;

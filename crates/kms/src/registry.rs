@@ -5,21 +5,7 @@ use std::collections::HashMap;
 use keystead_api::Error;
 
 use crate::handle::{KmsRequest, ReplyFuture, handle};
-use crate::operations::generate_data_key_pair_without_plaintext::GenerateDataKeyPairWithoutPlaintext;
-use crate::operations::{
-    Operation, cancel_key_deletion, connect_custom_key_store, create_alias,
-    create_custom_key_store, create_grant, create_key, decapsulate, decrypt, delete_alias,
-    delete_custom_key_store, delete_imported_key_material, derive_shared_secret,
-    describe_custom_key_stores, describe_key, disable_key, disable_key_rotation,
-    disconnect_custom_key_store, enable_key, enable_key_rotation, encapsulate, encrypt,
-    generate_data_key, generate_data_key_pair, generate_data_key_without_plaintext, generate_mac,
-    generate_random, get_key_last_usage, get_key_policy, get_key_rotation_status,
-    get_parameters_for_import, get_public_key, import_key_material, list_aliases, list_grants,
-    list_key_policies, list_key_rotations, list_keys, list_resource_tags, list_retirable_grants,
-    put_key_policy, re_encrypt, replicate_key, retire_grant, revoke_grant, rotate_key_on_demand,
-    schedule_key_deletion, sign, tag_resource, untag_resource, update_alias,
-    update_custom_key_store, update_key_description, update_primary_region, verify, verify_mac,
-};
+use crate::operations::*;
 
 /// Handles one operation, from the encoded request to the encoded response.
 type Handler = fn(KmsRequest) -> ReplyFuture;
@@ -89,7 +75,8 @@ pub(super) fn visit_all(visitor: &mut impl OperationVisitor) {
     visitor.visit::<encrypt::Encrypt>();
     visitor.visit::<generate_data_key::GenerateDataKey>();
     visitor.visit::<generate_data_key_pair::GenerateDataKeyPair>();
-    visitor.visit::<GenerateDataKeyPairWithoutPlaintext>();
+    visitor
+        .visit::<generate_data_key_pair_without_plaintext::GenerateDataKeyPairWithoutPlaintext>();
     visitor.visit::<generate_data_key_without_plaintext::GenerateDataKeyWithoutPlaintext>();
     visitor.visit::<generate_mac::GenerateMac>();
     visitor.visit::<generate_random::GenerateRandom>();

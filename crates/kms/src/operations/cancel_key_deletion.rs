@@ -1,13 +1,11 @@
 //! CancelKeyDeletion: cancels a scheduled deletion and leaves the key disabled.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
-use keystead_state::proto::{self, outcome};
+use keystead_api::kms;
+use keystead_state::proto;
 
-use super::{Operation, StateRule};
-use crate::call::Call;
+use super::{
+    Call, Failure, Operation, Outcome, Parameters, Plan, Record, Rules, StateRule, Target,
+};
 use crate::propose;
 
 pub struct CancelKeyDeletion;
@@ -18,33 +16,29 @@ impl Operation for CancelKeyDeletion {
 
     const NAME: &'static str = "CancelKeyDeletion";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::PendingDeletion;
+    const RULES: Rules = Rules::new(StateRule::PendingDeletion);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::id_or_arn(input.key_id(), "kms:CancelKeyDeletion")])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:CancelKeyDeletion")]))
     }
 
-    async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         propose::commit(call, proto::CancelKeyDeletion { key: Some(key.id.into()) }).await?;
         Ok(kms::CancelKeyDeletionResponse { key_id: Some(call.key_arn(key).to_string()) })
     }
 
-    fn replay_response(
-        call: &Call<'_>,
-        _: &Self::Input,
-        first: &outcome::Result,
-    ) -> Option<Self::Output> {
-        let outcome::Result::Done(_) = first else { return None };
+    fn replay_response(call: &Call<'_>, _: &Self::Input, first: &Outcome) -> Option<Self::Output> {
+        let Outcome::Done(_) = first else { return None };
         let key = call.key(0).ok()?;
         Some(kms::CancelKeyDeletionResponse { key_id: Some(call.key_arn(key).to_string()) })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id)
     }
 
-    fn audit_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
-        Parameters::new().text("keyId", &output.key_id)
+    fn audit_response(_: &Call<'_>, output: &Self::Output, record: &mut Record) {
+        record.set_response(Parameters::new().text("keyId", &output.key_id));
     }
 }

@@ -1,134 +1,138 @@
-//! Symmetric and asymmetric encryption, shared by Encrypt, Decrypt and ReEncrypt.
+//! Symmetric and asymmetric encryption, shared by all operations that encrypt or decrypt.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::blob::ParsedBlob;
+use keystead_crypto::context::CanonicalContext;
+use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec;
+use keystead_region::convert;
 use keystead_state::Key;
 use keystead_types::{EncryptionAlgorithm, KeySpec};
 use zeroize::Zeroizing;
 
-use super::key_material::{self, parse_name, to_api_error};
 use super::symmetric::{self, Ciphertext};
-use crate::call::Call;
+use super::{Call, Deferred, key_material, parsed};
 
-/// Parses the algorithm of a request. The default is `SYMMETRIC_DEFAULT`.
-pub(super) fn algorithm(
-    algorithm: kms::EncryptionAlgorithmSpec,
-) -> Result<EncryptionAlgorithm, Error> {
-    match algorithm {
-        kms::EncryptionAlgorithmSpec::Unspecified => Ok(EncryptionAlgorithm::SymmetricDefault),
-        stated => parse_name(stated.as_text()),
+/// The encryption algorithm and the encryption context of a request.
+pub(super) struct Cipher {
+    pub(super) algorithm: EncryptionAlgorithm,
+    /// `None` for an asymmetric algorithm, which takes no context.
+    context: Deferred<Option<CanonicalContext>>,
+}
+
+impl Cipher {
+    /// Parses the algorithm and the context. The default algorithm is `SYMMETRIC_DEFAULT`.
+    pub(super) fn parse(
+        algorithm: kms::EncryptionAlgorithmSpec,
+        context: &BTreeMap<String, String>,
+    ) -> Self {
+        use kms::EncryptionAlgorithmSpec as Requested;
+        let algorithm = match algorithm {
+            Requested::Unspecified | Requested::SymmetricDefault => {
+                return Self::symmetric(context);
+            }
+            Requested::RsaesOaepSha1 => EncryptionAlgorithm::RsaesOaepSha1,
+            Requested::RsaesOaepSha256 => EncryptionAlgorithm::RsaesOaepSha256,
+            Requested::Sm2pke => EncryptionAlgorithm::Sm2Pke,
+        };
+        let context = match context.is_empty() {
+            true => Ok(None),
+            false => Err(messages::context_not_supported(algorithm)),
+        };
+        Self { algorithm, context }
     }
-}
 
-/// Returns the name of the request's algorithm, for the audit record.
-pub(super) fn audit_name(algorithm: kms::EncryptionAlgorithmSpec) -> &'static str {
-    self::algorithm(algorithm).map_or("", EncryptionAlgorithm::as_str)
-}
-
-/// Converts an algorithm to its enum value in a response.
-pub(super) fn to_response(algorithm: EncryptionAlgorithm) -> Option<i32> {
-    keystead_region::convert::enum_number(kms::EncryptionAlgorithmSpec::from_text(
-        algorithm.as_str(),
-    ))
-}
-
-/// Rejects an encryption context that is invalid, or that the algorithm does not support.
-pub(super) fn check_context(
-    algorithm: EncryptionAlgorithm,
-    context: &BTreeMap<String, String>,
-) -> Result<(), Error> {
-    match algorithm {
-        EncryptionAlgorithm::SymmetricDefault => symmetric::context(context).map(|_| ()),
-        _ if context.is_empty() => Ok(()),
-        _ => Err(messages::context_not_supported(algorithm)),
+    pub(super) fn symmetric(context: &BTreeMap<String, String>) -> Self {
+        let context = CanonicalContext::from_map(context)
+            .map_err(|error| Error::new(ErrorCode::ValidationException, error.to_string()));
+        Self { algorithm: EncryptionAlgorithm::SymmetricDefault, context: context.map(Some) }
     }
-}
 
-/// Rejects a symmetric ciphertext whose header names a different key than the request does.
-pub(super) fn check_ciphertext_key(
-    call: &Call<'_>,
-    key: &Key,
-    algorithm: EncryptionAlgorithm,
-    ciphertext: &[u8],
-) -> Result<(), Error> {
-    if algorithm != EncryptionAlgorithm::SymmetricDefault {
-        return Ok(());
+    /// Returns the algorithm as the enum value of a response.
+    pub(super) fn response_algorithm(&self) -> Option<i32> {
+        convert::enum_number(kms::EncryptionAlgorithmSpec::from_text(self.algorithm.as_str()))
     }
-    match ParsedBlob::parse(ciphertext) {
-        Ok(blob) if blob.key_id() == key.id => Ok(()),
-        Ok(_) => Err(messages::incorrect_key())
-            .inspect_err(|_| tracing::debug!(request = %call.request_id(), "another key's blob")),
-        Err(_) if key.spec == KeySpec::SymmetricDefault => {
-            Err(Error::bare(ErrorCode::InvalidCiphertextException))
+
+    /// Rejects an encryption context that is invalid, or that the algorithm does not support.
+    pub(super) fn check_context(&self) -> Result<(), Error> {
+        parsed(&self.context).map(|_| ())
+    }
+
+    /// Rejects a symmetric ciphertext whose header names a different key than the request does.
+    pub(super) fn check_ciphertext_key(
+        &self,
+        call: &Call<'_>,
+        ciphertext: &[u8],
+    ) -> Result<(), Error> {
+        if self.algorithm != EncryptionAlgorithm::SymmetricDefault {
+            return Ok(());
         }
-        // The key is not symmetric: a later check reports the more useful algorithm error.
-        Err(_) => Ok(()),
+        let key = call.key(0)?;
+        match ParsedBlob::parse(ciphertext) {
+            Ok(blob) if blob.key_id() == key.id => Ok(()),
+            Ok(_) => {
+                tracing::debug!(request = %call.request_id(), "another key's blob");
+                Err(messages::incorrect_key())
+            }
+            Err(_) if key.spec == KeySpec::SymmetricDefault => {
+                Err(Error::bare(ErrorCode::InvalidCiphertextException))
+            }
+            // The key is not symmetric: a later check reports the more useful algorithm error.
+            Err(_) => Ok(()),
+        }
     }
-}
 
-/// Rejects an algorithm that the key does not support.
-pub(super) fn check_key_supports(
-    key: &Key,
-    algorithm: EncryptionAlgorithm,
-) -> Result<&'static spec::Encryption, Error> {
-    spec::of(key.spec)
-        .encryption(algorithm)
-        .ok_or_else(|| messages::algorithm_incompatible(algorithm, key.spec))
-}
-
-/// Rejects an unsupported algorithm, or a plaintext that is too long for it.
-pub(super) fn check_plaintext_len(
-    key: &Key,
-    algorithm: EncryptionAlgorithm,
-    plaintext: &[u8],
-) -> Result<(), Error> {
-    let max = check_key_supports(key, algorithm)?.max_plaintext;
-    if plaintext.len() <= max {
-        return Ok(());
+    /// Rejects an algorithm that the key does not support.
+    pub(super) fn check_key_supports(&self, key: &Key) -> Result<(), Error> {
+        self.check_plaintext_len(key, &[])
     }
-    Err(messages::plaintext_too_long(algorithm, key.spec, max))
-}
 
-/// Encrypts under a key's current material.
-pub(super) async fn encrypt(
-    call: &Call<'_>,
-    key: &Key,
-    algorithm: EncryptionAlgorithm,
-    context: &BTreeMap<String, String>,
-    plaintext: &[u8],
-) -> Result<(Bytes, Option<String>), Error> {
-    if algorithm == EncryptionAlgorithm::SymmetricDefault {
-        let Ciphertext { blob, material_id } =
-            symmetric::encrypt(call, key, context, plaintext).await?;
-        return Ok((blob, material_id));
+    /// Rejects an unsupported algorithm, or a plaintext that is too long for it.
+    pub(super) fn check_plaintext_len(&self, key: &Key, plaintext: &[u8]) -> Result<(), Error> {
+        let Some(encryption) = spec::of(key.spec).encryption(self.algorithm) else {
+            return Err(messages::algorithm_incompatible(self.algorithm, key.spec));
+        };
+        if plaintext.len() <= encryption.max_plaintext {
+            return Ok(());
+        }
+        Err(messages::plaintext_too_long(self.algorithm, key.spec, encryption.max_plaintext))
     }
-    check_plaintext_len(key, algorithm, plaintext)?;
-    let material = key_material::material(call, key)?;
-    let ciphertext = material.encrypt(algorithm, plaintext).map_err(to_api_error)?;
-    Ok((ciphertext.into(), None))
-}
 
-/// Decrypts a ciphertext. Also returns the key material id if the ciphertext names one.
-///
-/// # Errors
-/// `InvalidCiphertextException`, which gives no reason.
-pub(super) async fn decrypt(
-    call: &Call<'_>,
-    key: &Key,
-    algorithm: EncryptionAlgorithm,
-    context: &BTreeMap<String, String>,
-    ciphertext: &Bytes,
-) -> Result<(Zeroizing<Vec<u8>>, Option<String>), Error> {
-    if algorithm == EncryptionAlgorithm::SymmetricDefault {
-        return symmetric::decrypt(call, key, context, ciphertext).await;
+    /// Encrypts under a key's current material.
+    pub(super) async fn encrypt(
+        &self,
+        call: &Call<'_>,
+        key: &Key,
+        plaintext: &[u8],
+    ) -> Result<Ciphertext, Error> {
+        if let Some(context) = parsed(&self.context)? {
+            return symmetric::encrypt(call, key, context, plaintext).await;
+        }
+        self.check_plaintext_len(key, plaintext)?;
+        let material = key_material::material(call, key)?;
+        let blob =
+            material.encrypt(self.algorithm, plaintext).map_err(key_material::to_api_error)?;
+        Ok(Ciphertext { blob: blob.into(), material_id: None })
     }
-    let ciphertext = ciphertext.clone();
-    let work = move |material: &keystead_crypto::material::KeyMaterial| {
-        material.decrypt(algorithm, &ciphertext)
-    };
-    Ok((key_material::with_material(call, key, work).await?, None))
+
+    /// Decrypts a ciphertext. Also returns the key material id if the ciphertext names one.
+    ///
+    /// # Errors
+    /// `InvalidCiphertextException`, which gives no reason.
+    pub(super) async fn decrypt(
+        &self,
+        call: &Call<'_>,
+        key: &Key,
+        ciphertext: Bytes,
+    ) -> Result<(Zeroizing<Vec<u8>>, Option<String>), Error> {
+        if let Some(context) = parsed(&self.context)? {
+            return symmetric::decrypt(call, key, context, &ciphertext).await;
+        }
+        let algorithm = self.algorithm;
+        let work = move |material: &KeyMaterial| material.decrypt(algorithm, &ciphertext);
+        Ok((key_material::with_material(call, key, work).await?, None))
+    }
 }

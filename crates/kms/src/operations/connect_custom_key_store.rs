@@ -1,14 +1,9 @@
 //! ConnectCustomKeyStore: starts to connect a store. The leader completes the connection.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
+use keystead_api::kms;
 use keystead_state::proto::Connection::{Connected, Connecting, Disconnected};
-use keystead_state::proto::outcome;
 
-use super::{Operation, key_store};
-use crate::call::Call;
+use super::{Call, Failure, Operation, Outcome, Parameters, Plan, Target, key_store};
 use crate::propose;
 
 pub struct ConnectCustomKeyStore;
@@ -20,11 +15,11 @@ impl Operation for ConnectCustomKeyStore {
     const NAME: &'static str = "ConnectCustomKeyStore";
     const READ_ONLY: bool = false;
 
-    fn targets(_: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::account("kms:ConnectCustomKeyStore")])
+    fn prepare(_: &Self::Input) -> (Self, Plan<'_>) {
+        (Self, Plan::new([Target::account("kms:ConnectCustomKeyStore")]))
     }
 
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let store = key_store::find_in_account(call, input.custom_key_store_id())?;
         key_store::require(store, &[Disconnected, Connecting, Connected])?;
         if store.connection == Disconnected {
@@ -33,15 +28,11 @@ impl Operation for ConnectCustomKeyStore {
         Ok(Self::Output::default())
     }
 
-    fn replay_response(
-        _: &Call<'_>,
-        _: &Self::Input,
-        first: &outcome::Result,
-    ) -> Option<Self::Output> {
-        matches!(first, outcome::Result::Done(_)).then(Self::Output::default)
+    fn replay_response(_: &Call<'_>, _: &Self::Input, first: &Outcome) -> Option<Self::Output> {
+        matches!(first, Outcome::Done(_)).then(Self::Output::default)
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new().text("customKeyStoreId", &input.custom_key_store_id)
     }
 }

@@ -1,17 +1,19 @@
 //! CreateCustomKeyStore: creates a store in the disconnected state.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, kms, messages};
-use keystead_region::audit::Parameters;
-use keystead_state::proto::{self, Connection, outcome};
+use keystead_state::proto::{self, Connection};
 use keystead_state::{Backend, KeyStore};
 
-use super::{Operation, key_store_settings as settings};
-use crate::call::Call;
+use super::{
+    Call, Failure, Operation, Outcome, Parameters, Plan, Record, Target,
+    key_store_settings as settings,
+};
 use crate::propose;
 
-pub struct CreateCustomKeyStore;
+pub struct CreateCustomKeyStore {
+    /// The settings, as changes to an empty store.
+    changes: kms::UpdateCustomKeyStoreRequest,
+}
 
 impl Operation for CreateCustomKeyStore {
     type Input = kms::CreateCustomKeyStoreRequest;
@@ -20,24 +22,24 @@ impl Operation for CreateCustomKeyStore {
     const NAME: &'static str = "CreateCustomKeyStore";
     const READ_ONLY: bool = false;
 
-    fn targets(_: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::account("kms:CreateCustomKeyStore")])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let target = Target::account("kms:CreateCustomKeyStore");
+        (Self { changes: as_update_request(input) }, Plan::new([target]))
     }
 
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let changes = as_update_request(input);
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let empty = KeyStore {
             id: format!("cks-{:.17}", hex::encode(call.region.entropy()?)),
             account: call.account(),
             created: call.now(),
             name: String::new(),
             sealed_secret: Vec::new(),
-            backend: empty_backend(input, &changes)?,
+            backend: empty_backend(input, &self.changes)?,
             connection: Connection::Disconnected,
             error_code: String::new(),
             revision: 0,
         };
-        let store = settings::apply_changes(call, empty, &changes)?;
+        let store = settings::apply_changes(call, empty, &self.changes)?;
         settings::verify(call, &store).await?;
         let (account, settings) = (store.account.number(), Some(store.settings()));
         let result =
@@ -46,25 +48,22 @@ impl Operation for CreateCustomKeyStore {
         Ok(Self::replay_response(call, input, &result).ok_or_else(messages::internal)?)
     }
 
-    fn replay_response(
-        _: &Call<'_>,
-        _: &Self::Input,
-        first: &outcome::Result,
-    ) -> Option<Self::Output> {
-        let outcome::Result::KeyStoreCreated(created) = first else { return None };
+    fn replay_response(_: &Call<'_>, _: &Self::Input, first: &Outcome) -> Option<Self::Output> {
+        let Outcome::KeyStoreCreated(created) = first else { return None };
         Some(Self::Output { custom_key_store_id: Some(created.id.clone()) })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         let kind = input.custom_key_store_type.map(|_| input.custom_key_store_type().as_text());
         let named = Parameters::new()
             .text("customKeyStoreName", &input.custom_key_store_name)
             .name("customKeyStoreType", kind.unwrap_or("AWS_CLOUDHSM"));
-        settings::audit_parameters(named, &as_update_request(input))
+        settings::audit_parameters(named, &self.changes)
     }
 
-    fn audit_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
-        Parameters::new().text("customKeyStoreId", &output.custom_key_store_id)
+    fn audit_response(_: &Call<'_>, output: &Self::Output, record: &mut Record) {
+        record
+            .set_response(Parameters::new().text("customKeyStoreId", &output.custom_key_store_id));
     }
 }
 

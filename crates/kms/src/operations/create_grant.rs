@@ -2,21 +2,23 @@
 
 use keystead_access::authorisation_query::PreparedGrant;
 use keystead_access::grant_token;
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::random;
-use keystead_region::audit::Parameters;
-use keystead_state::proto::{self, outcome};
+use keystead_state::proto;
 use keystead_state::{Grant, Key};
 use keystead_types::{GrantId, GrantOperation, KeySpec, KeyUsage};
 
 use super::key_material::parse_name;
-use super::{Operation, StateRule, grants};
-use crate::call::Call;
+use super::{
+    Call, Deferred, Failure, Operation, Outcome, Parameters, Plan, Record, Rules, StateRule,
+    Target, grants, parsed,
+};
 use crate::propose;
 
-pub struct CreateGrant;
+pub struct CreateGrant {
+    principals: Deferred<Principals>,
+    operations: Deferred<Vec<GrantOperation>>,
+}
 
 impl Operation for CreateGrant {
     type Input = kms::CreateGrantRequest;
@@ -24,9 +26,9 @@ impl Operation for CreateGrant {
 
     const NAME: &'static str = "CreateGrant";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::UsableOrUnavailable;
+    const RULES: Rules = Rules::new(StateRule::UsableOrUnavailable);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let mut target = Target::id_or_arn(input.key_id(), "kms:CreateGrant")
             .flag("kms:GrantIsForAWSResource", Some(false))
             .condition("kms:GranteePrincipal", input.grantee_principal())
@@ -49,22 +51,20 @@ impl Operation for CreateGrant {
             }
             target = target.context(if equals.is_empty() { subset } else { equals });
         }
-        Ok(vec![target])
+        let operations = input.operations().map(|name| parse_name(name.as_text())).collect();
+        let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
+        (Self { principals: principals(input), operations }, plan)
     }
 
-    fn grant_tokens(input: &Self::Input) -> &[String] {
-        &input.grant_tokens
-    }
-
-    fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        principals(input)?;
+    fn check(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
+        parsed(&self.principals)?;
         let symmetric = call.key(0)?.spec == KeySpec::SymmetricDefault;
         grants::check_constraints(input.constraints.as_ref(), symmetric)
     }
 
-    fn check_key_supports(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
+    fn check_key_supports(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
         let key = call.key(0)?;
-        for operation in operations(input)? {
+        for &operation in parsed(&self.operations)? {
             if !supports(key, operation) {
                 let text = format!(
                     "The operation {operation} is not valid for a grant on a key of spec {} and \
@@ -74,32 +74,27 @@ impl Operation for CreateGrant {
                 return Err(Error::new(ErrorCode::ValidationException, text));
             }
         }
-        check_no_escalation(call, input)
+        match call.authorising_grant(0) {
+            Some(_) => check_no_escalation(call, self.grant_record(call, input)?),
+            None => Ok(()),
+        }
     }
 
-    fn dry_run(input: &Self::Input) -> bool {
-        input.dry_run()
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let grant = Some(grant_record(call, input)?);
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+        let grant = Some(self.grant_record(call, input)?);
         let result = propose::submit(call, proto::CreateGrant { grant }).await?;
         Ok(Self::replay_response(call, input, &result).ok_or_else(messages::internal)?)
     }
 
-    fn replay_response(
-        call: &Call<'_>,
-        _: &Self::Input,
-        first: &outcome::Result,
-    ) -> Option<Self::Output> {
-        let outcome::Result::GrantCreated(created) = first else { return None };
+    fn replay_response(call: &Call<'_>, _: &Self::Input, first: &Outcome) -> Option<Self::Output> {
+        let Outcome::GrantCreated(created) = first else { return None };
         let id = GrantId::new(created.grant_id.as_slice().try_into().ok()?);
         // The grant need not exist any more, because a token only holds its id.
         let token = grant_token::create(call.region, call.key(0).ok()?.id, id).ok()?;
         Some(kms::CreateGrantResponse { grant_token: Some(token), grant_id: Some(id.to_string()) })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         let operations = input.operations().map(|op| op.as_text().to_owned());
         let operations: Vec<String> = operations.collect();
         Parameters::new()
@@ -114,20 +109,47 @@ impl Operation for CreateGrant {
             .flag("dryRun", input.dry_run)
     }
 
-    fn audit_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
-        Parameters::new().text("grantId", &output.grant_id)
+    fn audit_response(_: &Call<'_>, output: &Self::Output, record: &mut Record) {
+        record.set_response(Parameters::new().text("grantId", &output.grant_id));
     }
 }
 
-/// The grantee and the optional retiring principal, each as (name, is a service).
-type Principals = ((String, bool), Option<(String, bool)>);
+impl CreateGrant {
+    fn grant_record(
+        &self,
+        call: &Call<'_>,
+        input: &kms::CreateGrantRequest,
+    ) -> Result<proto::GrantRecord, Error> {
+        let key = call.key(0)?.id;
+        let (grantee, retiring) = parsed(&self.principals)?.clone();
+        let name = |name: String| proto::GrantPrincipalRecord { name, unique_id: String::new() };
+        let constraints = input.constraints.as_ref();
+        Ok(proto::GrantRecord {
+            id: random::bytes::<32>().map_err(|_| messages::internal())?.to_vec(),
+            key_id: key.bytes().to_vec(),
+            key_multi_region: key.multi_region(),
+            issuing_account: call.account().number(),
+            name: input.name().to_owned(),
+            grantee: Some(name(grantee)),
+            retiring: retiring.map(name),
+            operations: parsed(&self.operations)?.iter().map(|op| op.code().into()).collect(),
+            constraints: constraints.map(|constraints| proto::GrantConstraintsRecord {
+                equals: grants::context(&constraints.encryption_context_equals),
+                subset: grants::context(&constraints.encryption_context_subset),
+                source_arn: constraints.source_arn().to_owned(),
+            }),
+            created_ms: 0,
+        })
+    }
+}
+
+/// The grantee and the optional retiring principal.
+type Principals = (String, Option<String>);
 
 fn principals(input: &kms::CreateGrantRequest) -> Result<Principals, Error> {
     let choose = |one: &Option<String>, service: &Option<String>, names: [&str; 2]| {
         let given = grants::at_most_one_of(one.as_deref(), service.as_deref(), names[0], names[1])?;
-        let is_service = service.is_some();
-        let named = given.map(|name| grants::principal(name, is_service)).transpose()?;
-        Ok::<_, Error>(named.map(|name| (name, is_service)))
+        given.map(|name| grants::principal(name, service.is_some())).transpose()
     };
     let grantee = choose(
         &input.grantee_principal,
@@ -141,16 +163,12 @@ fn principals(input: &kms::CreateGrantRequest) -> Result<Principals, Error> {
         ["RetiringPrincipal", "RetiringServicePrincipal"],
     )?;
     let source = input.constraints.as_ref().and_then(|c| c.source_arn.as_ref());
-    if grantee.1 && (source.is_none() || retiring.is_none()) {
+    if input.grantee_service_principal.is_some() && (source.is_none() || retiring.is_none()) {
         let text = "A grant to a service principal needs a SourceArn constraint and a retiring \
                     principal.";
         return Err(Error::new(ErrorCode::ValidationException, text));
     }
     Ok((grantee, retiring))
-}
-
-fn operations(input: &kms::CreateGrantRequest) -> Result<Vec<GrantOperation>, Error> {
-    input.operations().map(|operation| parse_name(operation.as_text())).collect()
 }
 
 /// Returns whether a grant on this key may include the operation.
@@ -174,12 +192,9 @@ fn supports(key: &Key, operation: GrantOperation) -> bool {
     }
 }
 
-/// Rejects a new grant that allows more than the caller's own, if only a grant authorised the call.
-fn check_no_escalation(call: &Call<'_>, input: &kms::CreateGrantRequest) -> Result<(), Error> {
-    if call.authorising_grant(0).is_none() {
-        return Ok(());
-    }
-    let child = Grant::from_record(grant_record(call, input)?).ok_or_else(messages::internal)?;
+/// Rejects a new grant that allows more than the caller's own, for calls that only a grant allows.
+fn check_no_escalation(call: &Call<'_>, new: proto::GrantRecord) -> Result<(), Error> {
+    let child = Grant::from_record(new).ok_or_else(messages::internal)?;
     let child = PreparedGrant::new(&child);
     let included = call
         .caller_grants(0, GrantOperation::CreateGrant)
@@ -191,30 +206,4 @@ fn check_no_escalation(call: &Call<'_>, input: &kms::CreateGrantRequest) -> Resu
     let arn = call.key_arn(call.key(0)?);
     let (principal, missing) = (&call.caller.principal, "identity-based policy");
     Err(messages::access_denied(principal, "kms:CreateGrant", arn, missing))
-}
-
-fn grant_record(
-    call: &Call<'_>,
-    input: &kms::CreateGrantRequest,
-) -> Result<proto::GrantRecord, Error> {
-    let key = call.key(0)?.id;
-    let ((grantee, _), retiring) = principals(input)?;
-    let name = |name: String| proto::GrantPrincipalRecord { name, unique_id: String::new() };
-    let constraints = input.constraints.as_ref();
-    Ok(proto::GrantRecord {
-        id: random::bytes::<32>().map_err(|_| messages::internal())?.to_vec(),
-        key_id: key.bytes().to_vec(),
-        key_multi_region: key.multi_region(),
-        issuing_account: call.account().number(),
-        name: input.name().to_owned(),
-        grantee: Some(name(grantee)),
-        retiring: retiring.map(|(retiring, _)| name(retiring)),
-        operations: operations(input)?.into_iter().map(|op| op.code().into()).collect(),
-        constraints: constraints.map(|constraints| proto::GrantConstraintsRecord {
-            equals: grants::context(&constraints.encryption_context_equals),
-            subset: grants::context(&constraints.encryption_context_subset),
-            source_arn: constraints.source_arn().to_owned(),
-        }),
-        created_ms: 0,
-    })
 }

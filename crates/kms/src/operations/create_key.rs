@@ -1,23 +1,27 @@
 //! CreateKey: creates a key, which is usable at once unless its key material must be imported.
 
 use keystead_access::conditions::KeyProperties;
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec;
-use keystead_region::audit::Parameters;
 use keystead_region::region::KeyAttributes;
-use keystead_state::proto::{self, outcome};
+use keystead_state::proto;
 use keystead_types::{KeyArn, KeyId, KeySpec, KeyUsage, Origin};
 
 use super::fixed_key::{self, FixedKey};
 use super::key_material::parse_name;
-use super::{Operation, custom_store_key, metadata, put_key_policy, tags};
-use crate::call::Call;
+use super::{
+    Call, Failure, Operation, Outcome, Parameters, Plan, Record, Target, custom_store_key,
+    metadata, put_key_policy, tags,
+};
 use crate::propose;
 
-pub struct CreateKey;
+pub struct CreateKey {
+    /// The names of the key spec and the key usage, which are validated after authorisation.
+    spec: &'static str,
+    usage: &'static str,
+    origin: Origin,
+}
 
 impl Operation for CreateKey {
     type Input = kms::CreateKeyRequest;
@@ -26,49 +30,54 @@ impl Operation for CreateKey {
     const NAME: &'static str = "CreateKey";
     const READ_ONLY: bool = false;
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        // `CustomerMasterKeySpec` is the old name of `KeySpec`.
+        let spec = match (input.key_spec, input.customer_master_key_spec) {
+            (Some(_), _) => input.key_spec().as_text(),
+            (None, Some(_)) => input.customer_master_key_spec().as_text(),
+            (None, None) => KeySpec::SymmetricDefault.as_str(),
+        };
+        let usage = input.key_usage.map_or("ENCRYPT_DECRYPT", |_| input.key_usage().as_text());
+        let origin = match input.origin() {
+            kms::OriginType::Unspecified | kms::OriginType::AwsKms => Origin::AwsKms,
+            kms::OriginType::External => Origin::External,
+            kms::OriginType::AwsCloudhsm => Origin::AwsCloudHsm,
+            kms::OriginType::ExternalKeyStore => Origin::ExternalKeyStore,
+        };
+        let bypass = input.bypass_policy_lockout_safety_check;
+        let key_type = if input.multi_region() { "PRIMARY" } else { "" };
         let described = |action| {
-            let (spec, usage) = named_spec_and_usage(input);
             Target::account(action)
                 .condition("kms:KeySpec", spec)
                 .condition("kms:CustomerMasterKeySpec", spec)
                 .condition("kms:KeyUsage", usage)
                 .condition("kms:CustomerMasterKeyUsage", usage)
-                .condition("kms:KeyOrigin", origin(input).as_str())
+                .condition("kms:KeyOrigin", origin.as_str())
                 .flag("kms:MultiRegion", Some(input.multi_region()))
-                .condition(
-                    "kms:MultiRegionKeyType",
-                    if input.multi_region() { "PRIMARY" } else { "" },
-                )
-                .flag(
-                    "kms:BypassPolicyLockoutSafetyCheck",
-                    input.bypass_policy_lockout_safety_check,
-                )
+                .condition("kms:MultiRegionKeyType", key_type)
+                .flag("kms:BypassPolicyLockoutSafetyCheck", bypass)
                 .tags(&input.tags)
         };
         let mut targets = vec![described("kms:CreateKey")];
         if !input.tags.is_empty() {
             targets.push(described("kms:TagResource"));
         }
-        Ok(targets)
+        (Self { spec, usage, origin }, Plan::new(targets))
     }
 
-    fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        let (spec, _) = spec_and_usage(input)?;
-        if origin(input) == Origin::External && !KeyMaterial::is_importable(spec) {
-            return Err(messages::not_importable(spec));
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+        let (spec, usage) = self.spec_and_usage(input)?;
+        let (region, account, origin) = (call.region, call.account(), self.origin);
+        if origin == Origin::External && !KeyMaterial::is_importable(spec) {
+            return Err(messages::not_importable(spec).into());
         }
-        custom_store_key::check_create_key_parameters(call, input, origin(input), spec)?;
+        custom_store_key::check_create_key_parameters(call, input, origin, spec)?;
         if let Some(given) = &input.policy {
             put_key_policy::check_document(call, given)?;
         }
-        tags::to_map(call, &input.tags).map(|_| ())
-    }
+        let mut tags = tags::parse(&input.tags)?;
+        tags::check_count(call, &tags)?;
 
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let (spec, usage) = spec_and_usage(input)?;
-        let (mut tags, origin) = (tags::to_map(call, &input.tags)?, origin(input));
-        let (region, account) = (call.region, call.account());
         let fixed = match region.allows_fixed_keys {
             true => FixedKey::take(&mut tags, spec, origin, input.multi_region())?,
             false => FixedKey::default(),
@@ -105,10 +114,7 @@ impl Operation for CreateKey {
             origin: origin.code().into(),
             description: input.description().to_owned(),
             material,
-            policy: input
-                .policy
-                .clone()
-                .unwrap_or_else(|| keystead_policy::default_key_policy(call.account())),
+            policy: put_key_policy::given_or_default(&input.policy, account),
             policy_given: input.policy.is_some(),
             lockout_check,
             tags,
@@ -120,113 +126,76 @@ impl Operation for CreateKey {
             Box::pin(custom_store_key::release(call, &stored)).await;
         }
         let created = match result? {
-            outcome::Result::KeyCreated(created) => created,
-            outcome::Result::Rejected(no) if no.reason() == proto::Reason::KeyExists => {
+            Outcome::KeyCreated(created) => created,
+            Outcome::Rejected(no) if no.reason() == proto::Reason::KeyExists => {
                 return Err(fixed_key::already_exists_error(id).into());
             }
-            outcome::Result::Rejected(no) => {
+            Outcome::Rejected(no) => {
                 return Err(propose::rejection(call, no.reason()).into());
             }
             _ => return Err(messages::internal().into()),
         };
         // For a retry, the outcome names the key that the original request created.
-        let id =
-            created.key.as_ref().and_then(proto::KeyRef::key_id).ok_or_else(messages::internal)?;
         let view = call.region.view();
-        let key = view.key(&id).ok_or_else(messages::internal)?;
+        let id = created.key.as_ref().and_then(proto::KeyRef::key_id);
+        let key = id.and_then(|id| view.key(&id)).ok_or_else(messages::internal)?;
         let key_metadata = Some(metadata::key_metadata(key, call.region.name(), &view));
         Ok(kms::CreateKeyResponse { key_metadata })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
+        let bypass = input.bypass_policy_lockout_safety_check();
         Parameters::new()
             .text("policy", &input.policy)
             .text("description", &input.description)
-            .name(
-                "keyUsage",
-                input.key_usage.map_or("ENCRYPT_DECRYPT", |_| input.key_usage().as_text()),
-            )
-            .name(
-                "keySpec",
-                input.key_spec.map_or("SYMMETRIC_DEFAULT", |_| input.key_spec().as_text()),
-            )
-            .name("origin", input.origin.map_or("AWS_KMS", |_| input.origin().as_text()))
+            .name("keyUsage", self.usage)
+            .name("keySpec", self.spec)
+            .name("origin", self.origin.as_str())
             .flag("multiRegion", Some(input.multi_region()))
-            .flag(
-                "bypassPolicyLockoutSafetyCheck",
-                Some(input.bypass_policy_lockout_safety_check()),
-            )
+            .flag("bypassPolicyLockoutSafetyCheck", Some(bypass))
             .text("customKeyStoreId", &input.custom_key_store_id)
             .text("xksKeyId", &input.xks_key_id)
             .list("tags", tags::audit_parameters(&input.tags))
     }
 
-    fn created_key_arn(_: &Call<'_>, output: &Self::Output) -> Option<KeyArn> {
-        output.key_metadata.as_ref()?.arn.as_ref()?.parse().ok()
+    fn audit_response(_: &Call<'_>, output: &Self::Output, record: &mut Record) {
+        let metadata = output.key_metadata.as_ref();
+        record.set_response(Parameters::new().message("keyMetadata", metadata));
+        if let Some(arn) = metadata.and_then(|metadata| metadata.arn().parse::<KeyArn>().ok()) {
+            record.add_resource(arn.account, arn.into());
+        }
     }
+}
 
-    fn audit_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
-        Parameters::new().message("keyMetadata", output.key_metadata.as_ref())
+impl CreateKey {
+    /// Validates the key spec and the key usage.
+    fn spec_and_usage(&self, input: &kms::CreateKeyRequest) -> Result<(KeySpec, KeyUsage), Error> {
+        if input.key_spec.is_some() && input.customer_master_key_spec.is_some() {
+            let text = "You cannot specify KeySpec and CustomerMasterKeySpec in the same \
+                        request. CustomerMasterKeySpec is deprecated.";
+            return Err(Error::new(ErrorCode::ValidationException, text));
+        }
+        let spec: KeySpec = parse_name(self.spec)?;
+        if !spec::of(spec).supported() {
+            return Err(messages::unsupported_spec(spec));
+        }
+        if input.key_usage.is_none() && spec != KeySpec::SymmetricDefault {
+            return Err(messages::usage_required());
+        }
+        let usage = parse_name(self.usage)?;
+        match spec::of(spec).usage(usage) {
+            Some(_) => Ok((spec, usage)),
+            None => Err(messages::usage_incompatible(usage, spec)),
+        }
     }
 }
 
 /// Returns true only if the key was certainly not created. A command without an outcome may still
 /// be applied.
-fn is_not_created(result: &Result<outcome::Result, Failure>, id: KeyId) -> bool {
+fn is_not_created(result: &Result<Outcome, Failure>, id: KeyId) -> bool {
     match result {
-        Ok(outcome::Result::KeyCreated(created)) => created.key != Some(id.into()),
-        Ok(outcome::Result::Rejected(_)) | Err(Failure::Stale) => true,
+        Ok(Outcome::KeyCreated(created)) => created.key != Some(id.into()),
+        Ok(Outcome::Rejected(_)) | Err(Failure::Stale) => true,
         _ => false,
     }
-}
-
-/// Returns the origin of the key material. The default is `AWS_KMS`.
-fn origin(input: &kms::CreateKeyRequest) -> Origin {
-    match input.origin() {
-        kms::OriginType::External => Origin::External,
-        kms::OriginType::AwsCloudhsm => Origin::AwsCloudHsm,
-        kms::OriginType::ExternalKeyStore => Origin::ExternalKeyStore,
-        _ => Origin::AwsKms,
-    }
-}
-
-/// Validates the key spec and key usage. `CustomerMasterKeySpec` is the old name of `KeySpec`.
-fn spec_and_usage(input: &kms::CreateKeyRequest) -> Result<(KeySpec, KeyUsage), Error> {
-    let spec = match (input.key_spec, input.customer_master_key_spec) {
-        (Some(_), Some(_)) => {
-            let text = "You cannot specify KeySpec and CustomerMasterKeySpec in the same \
-                        request. CustomerMasterKeySpec is deprecated.";
-            return Err(Error::new(ErrorCode::ValidationException, text));
-        }
-        (Some(_), None) => input.key_spec().as_text(),
-        (None, Some(_)) => input.customer_master_key_spec().as_text(),
-        (None, None) => KeySpec::SymmetricDefault.as_str(),
-    };
-    let spec: KeySpec = parse_name(spec)?;
-    if !spec::of(spec).supported() {
-        return Err(messages::unsupported_spec(spec));
-    }
-    let usage = match input.key_usage {
-        Some(_) => parse_name(input.key_usage().as_text())?,
-        None if spec == KeySpec::SymmetricDefault => KeyUsage::EncryptDecrypt,
-        None => return Err(messages::usage_required()),
-    };
-    match spec::of(spec).usage(usage) {
-        Some(_) => Ok((spec, usage)),
-        None => Err(messages::usage_incompatible(usage, spec)),
-    }
-}
-
-/// Returns the names of the key spec and key usage for condition keys, without validating them.
-fn named_spec_and_usage(input: &kms::CreateKeyRequest) -> (&'static str, &'static str) {
-    let spec = match (input.key_spec, input.customer_master_key_spec) {
-        (Some(_), _) => input.key_spec().as_text(),
-        (None, Some(_)) => input.customer_master_key_spec().as_text(),
-        (None, None) => KeySpec::SymmetricDefault.as_str(),
-    };
-    let usage = match input.key_usage {
-        Some(_) => input.key_usage().as_text(),
-        None => KeyUsage::EncryptDecrypt.as_str(),
-    };
-    (spec, usage)
 }

@@ -10,8 +10,8 @@ use keystead_state::{Backend, Key};
 use keystead_types::{KeyId, KeySpec, MaterialId, Origin};
 use zeroize::Zeroizing;
 
+use super::Call;
 use super::key_store::{self, invalid};
-use crate::call::Call;
 
 /// Rejects a key in a custom key store, for operations that do not support such keys.
 pub(super) fn reject_custom_key_store(call: &Call<'_>) -> Result<(), Error> {

@@ -2,17 +2,16 @@
 //! different secret instead of an error (FIPS 203, implicit rejection).
 
 use bytes::Bytes;
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
-use keystead_types::KeyUsage;
+use keystead_api::kms;
+use keystead_crypto::spec::Spec;
+use keystead_types::{EncapsulationAlgorithm, KeyUsage};
 
-use super::encapsulate::supported_algorithm;
-use super::{Operation, StateRule, key_material};
-use crate::call::Call;
+use super::key_material::{self, parse_name, supported_algorithm};
+use super::{Call, Deferred, Failure, Operation, Parameters, Plan, Rules, Target};
 
-pub struct Decapsulate;
+pub struct Decapsulate {
+    algorithm: Deferred<EncapsulationAlgorithm>,
+}
 
 impl Operation for Decapsulate {
     type Input = kms::DecapsulateRequest;
@@ -20,36 +19,19 @@ impl Operation for Decapsulate {
 
     const NAME: &'static str = "Decapsulate";
     const READ_ONLY: bool = true;
-    const STATES: StateRule = StateRule::Usable;
-    const USAGE: Option<KeyUsage> = Some(KeyUsage::EncapsulateDecapsulate);
+    const RULES: Rules = Rules::cryptographic(KeyUsage::EncapsulateDecapsulate);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let algorithm = input.encapsulation_algorithm().as_text();
-        Ok(vec![
-            Target::key_or_alias(input.key_id(), "kms:Decapsulate")
-                .condition("kms:EncapsulationAlgorithm", algorithm),
-        ])
+        let target = Target::key_or_alias(input.key_id(), "kms:Decapsulate")
+            .condition("kms:EncapsulationAlgorithm", algorithm);
+        let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
+        (Self { algorithm: parse_name(algorithm) }, plan.executes_in_dry_run(true))
     }
 
-    fn grant_tokens(input: &Self::Input) -> &[String] {
-        &input.grant_tokens
-    }
-
-    fn check_key_supports(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        supported_algorithm(call.key(0)?, input.encapsulation_algorithm()).map(|_| ())
-    }
-
-    fn dry_run(input: &Self::Input) -> bool {
-        input.dry_run()
-    }
-
-    fn executes_in_dry_run(_: &Self::Input) -> bool {
-        true
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        let algorithm = supported_algorithm(key, input.encapsulation_algorithm())?;
+        let algorithm = supported_algorithm(key, &self.algorithm, Spec::encapsulation)?;
         let secret = key_material::material(call, key)?
             .decapsulate(algorithm, input.shared_secret_ciphertext_blob())
             .map_err(key_material::to_api_error)?;
@@ -60,7 +42,7 @@ impl Operation for Decapsulate {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name("encapsulationAlgorithm", input.encapsulation_algorithm().as_text())

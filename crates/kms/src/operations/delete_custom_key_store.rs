@@ -1,13 +1,9 @@
 //! DeleteCustomKeyStore: removes a store that is disconnected and has no keys.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
-use keystead_state::proto::{self, Connection, outcome};
+use keystead_api::kms;
+use keystead_state::proto::{self, Connection};
 
-use super::{Operation, key_store};
-use crate::call::Call;
+use super::{Call, Failure, Operation, Outcome, Parameters, Plan, Target, key_store};
 use crate::propose;
 
 pub struct DeleteCustomKeyStore;
@@ -19,26 +15,22 @@ impl Operation for DeleteCustomKeyStore {
     const NAME: &'static str = "DeleteCustomKeyStore";
     const READ_ONLY: bool = false;
 
-    fn targets(_: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::account("kms:DeleteCustomKeyStore")])
+    fn prepare(_: &Self::Input) -> (Self, Plan<'_>) {
+        (Self, Plan::new([Target::account("kms:DeleteCustomKeyStore")]))
     }
 
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let store = key_store::find_in_account(call, input.custom_key_store_id())?;
         key_store::require(store, &[Connection::Disconnected])?;
         propose::commit(call, proto::DeleteKeyStore { id: store.id.clone() }).await?;
         Ok(Self::Output::default())
     }
 
-    fn replay_response(
-        _: &Call<'_>,
-        _: &Self::Input,
-        first: &outcome::Result,
-    ) -> Option<Self::Output> {
-        matches!(first, outcome::Result::Done(_)).then(Self::Output::default)
+    fn replay_response(_: &Call<'_>, _: &Self::Input, first: &Outcome) -> Option<Self::Output> {
+        matches!(first, Outcome::Done(_)).then(Self::Output::default)
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new().text("customKeyStoreId", &input.custom_key_store_id)
     }
 }

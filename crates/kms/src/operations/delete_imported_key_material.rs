@@ -1,14 +1,10 @@
 //! DeleteImportedKeyMaterial: deletes key material. The same material can be imported again.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms, messages};
-use keystead_region::audit::Parameters;
-use keystead_state::proto::{self, Reason, outcome};
+use keystead_api::{kms, messages};
+use keystead_state::proto::{self, Reason};
 use keystead_types::{KeySpec, MaterialId};
 
-use super::{Operation, StateRule};
-use crate::call::Call;
+use super::{Call, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target};
 use crate::propose;
 
 pub struct DeleteImportedKeyMaterial;
@@ -19,13 +15,13 @@ impl Operation for DeleteImportedKeyMaterial {
 
     const NAME: &'static str = "DeleteImportedKeyMaterial";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::DeleteImport;
+    const RULES: Rules = Rules::new(StateRule::DeleteImport);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::id_or_arn(input.key_id(), "kms:DeleteImportedKeyMaterial")])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:DeleteImportedKeyMaterial")]))
     }
 
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let named = input.key_material_id.as_deref();
         let arn = call.key_arn(key);
@@ -39,8 +35,8 @@ impl Operation for DeleteImportedKeyMaterial {
         };
         let command = proto::DeleteMaterial { key: Some(key.id.into()), material_id };
         let deleted = match propose::submit_raw(call, command).await? {
-            outcome::Result::MaterialDeleted(deleted) => deleted,
-            outcome::Result::Rejected(rejected) => {
+            Outcome::MaterialDeleted(deleted) => deleted,
+            Outcome::Rejected(rejected) => {
                 return Err(match rejected.reason() {
                     Reason::MaterialNotFound => not_found(),
                     reason => propose::rejection(call, reason),
@@ -59,7 +55,7 @@ impl Operation for DeleteImportedKeyMaterial {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id).text("keyMaterialId", &input.key_material_id)
     }
 }

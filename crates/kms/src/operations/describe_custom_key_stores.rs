@@ -1,15 +1,11 @@
 //! DescribeCustomKeyStores: describes one or all stores of the caller's account.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
+use keystead_api::kms;
 use keystead_region::{convert, paging};
 use keystead_state::proto::ProxyBackend;
 use keystead_state::{Backend, KeyStore};
 
-use super::{Operation, key_store};
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Target, key_store};
 
 pub struct DescribeCustomKeyStores;
 
@@ -20,11 +16,11 @@ impl Operation for DescribeCustomKeyStores {
     const NAME: &'static str = "DescribeCustomKeyStores";
     const READ_ONLY: bool = true;
 
-    fn targets(_: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::account("kms:DescribeCustomKeyStores")])
+    fn prepare(_: &Self::Input) -> (Self, Plan<'_>) {
+        (Self, Plan::new([Target::account("kms:DescribeCustomKeyStores")]))
     }
 
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let (id, name) =
             (input.custom_key_store_id.as_deref(), input.custom_key_store_name.as_deref());
         if id.is_some() && name.is_some() {
@@ -54,7 +50,7 @@ impl Operation for DescribeCustomKeyStores {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("customKeyStoreId", &input.custom_key_store_id)
             .text("customKeyStoreName", &input.custom_key_store_name)

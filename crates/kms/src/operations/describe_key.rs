@@ -1,12 +1,8 @@
 //! DescribeKey: returns the metadata of a key. Creates an AWS managed key on first use.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
+use keystead_api::kms;
 
-use super::{Operation, metadata};
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target, TargetName, metadata};
 
 pub struct DescribeKey;
 
@@ -16,23 +12,20 @@ impl Operation for DescribeKey {
 
     const NAME: &'static str = "DescribeKey";
     const READ_ONLY: bool = true;
-    const ALLOWED_VIA_SERVICE: bool = true;
+    const RULES: Rules = Rules::ANY_STATE.allowed_via_service();
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::key_alias_or_pending(input.key_id(), "kms:DescribeKey")])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let key = TargetName::KeyOrPendingManagedKey(input.key_id());
+        (Self, Plan::new([Target::new(key, "kms:DescribeKey")]).grant_tokens(&input.grant_tokens))
     }
 
-    fn grant_tokens(input: &Self::Input) -> &[String] {
-        &input.grant_tokens
-    }
-
-    async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key_metadata =
             Some(metadata::key_metadata(call.key(0)?, call.region.name(), &call.view));
         Ok(kms::DescribeKeyResponse { key_metadata })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id)
     }
 }

@@ -1,16 +1,12 @@
 //! DisconnectCustomKeyStore: all keys of the store are unavailable as soon as this returns.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
+use keystead_api::kms;
 use keystead_state::proto::Connection::{
     Connected, Connecting, Disconnected, Disconnecting, Failed,
 };
-use keystead_state::proto::{command, outcome};
+use keystead_state::proto::command;
 
-use super::{Operation, key_store};
-use crate::call::Call;
+use super::{Call, Failure, Operation, Outcome, Parameters, Plan, Target, key_store};
 use crate::propose;
 
 pub struct DisconnectCustomKeyStore;
@@ -22,11 +18,11 @@ impl Operation for DisconnectCustomKeyStore {
     const NAME: &'static str = "DisconnectCustomKeyStore";
     const READ_ONLY: bool = false;
 
-    fn targets(_: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::account("kms:DisconnectCustomKeyStore")])
+    fn prepare(_: &Self::Input) -> (Self, Plan<'_>) {
+        (Self, Plan::new([Target::account("kms:DisconnectCustomKeyStore")]))
     }
 
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let store = key_store::find_in_account(call, input.custom_key_store_id())?;
         key_store::require(store, &[Connected, Connecting, Failed])?;
         propose::commit(call, key_store::set_connection(store, Disconnecting)).await?;
@@ -43,15 +39,11 @@ impl Operation for DisconnectCustomKeyStore {
         Ok(Self::Output::default())
     }
 
-    fn replay_response(
-        _: &Call<'_>,
-        _: &Self::Input,
-        first: &outcome::Result,
-    ) -> Option<Self::Output> {
-        matches!(first, outcome::Result::Done(_)).then(Self::Output::default)
+    fn replay_response(_: &Call<'_>, _: &Self::Input, first: &Outcome) -> Option<Self::Output> {
+        matches!(first, Outcome::Done(_)).then(Self::Output::default)
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new().text("customKeyStoreId", &input.custom_key_store_id)
     }
 }

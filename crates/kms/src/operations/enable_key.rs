@@ -1,13 +1,9 @@
 //! EnableKey: enables a key.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
+use keystead_api::kms;
 use keystead_state::proto;
 
-use super::{Operation, StateRule};
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, StateRule, Target};
 use crate::propose;
 
 pub struct EnableKey;
@@ -18,20 +14,20 @@ impl Operation for EnableKey {
 
     const NAME: &'static str = "EnableKey";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::EnableOrDisable;
     const EMPTY_REPLY: bool = true;
+    const RULES: Rules = Rules::new(StateRule::EnableOrDisable);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::id_or_arn(input.key_id(), "kms:EnableKey")])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:EnableKey")]))
     }
 
-    async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = Some(call.key(0)?.id.into());
         propose::commit(call, proto::EnableKey { key }).await?;
         Ok(Self::Output::default())
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id)
     }
 }

@@ -1,15 +1,14 @@
 //! Encrypt: encrypts up to 4,096 bytes under a key.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
 use keystead_types::KeyUsage;
 
-use super::{Operation, StateRule, cipher};
-use crate::call::Call;
+use super::cipher::Cipher;
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target};
 
-pub struct Encrypt;
+pub struct Encrypt {
+    cipher: Cipher,
+}
 
 impl Operation for Encrypt {
     type Input = kms::EncryptRequest;
@@ -17,53 +16,39 @@ impl Operation for Encrypt {
 
     const NAME: &'static str = "Encrypt";
     const READ_ONLY: bool = true;
-    const STATES: StateRule = StateRule::Usable;
-    const USAGE: Option<KeyUsage> = Some(KeyUsage::EncryptDecrypt);
+    const RULES: Rules = Rules::cryptographic(KeyUsage::EncryptDecrypt);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        let algorithm = cipher::audit_name(input.encryption_algorithm());
-        Ok(vec![
-            Target::key_or_alias(input.key_id(), "kms:Encrypt")
-                .context(&input.encryption_context)
-                .condition("kms:EncryptionAlgorithm", algorithm),
-        ])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let cipher = Cipher::parse(input.encryption_algorithm(), &input.encryption_context);
+        let target = Target::key_or_alias(input.key_id(), "kms:Encrypt")
+            .encryption(cipher.algorithm, &input.encryption_context);
+        let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
+        (Self { cipher }, plan)
     }
 
-    fn grant_tokens(input: &Self::Input) -> &[String] {
-        &input.grant_tokens
+    fn check(&self, _: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+        self.cipher.check_context()
     }
 
-    fn check(_: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        let algorithm = cipher::algorithm(input.encryption_algorithm())?;
-        cipher::check_context(algorithm, &input.encryption_context)
+    fn check_key_supports(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
+        self.cipher.check_plaintext_len(call.key(0)?, input.plaintext())
     }
 
-    fn check_key_supports(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        let algorithm = cipher::algorithm(input.encryption_algorithm())?;
-        cipher::check_plaintext_len(call.key(0)?, algorithm, input.plaintext())
-    }
-
-    fn dry_run(input: &Self::Input) -> bool {
-        input.dry_run()
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        let (algorithm, context) =
-            (cipher::algorithm(input.encryption_algorithm())?, &input.encryption_context);
-        let (blob, _) = cipher::encrypt(call, key, algorithm, context, input.plaintext()).await?;
+        let ciphertext = self.cipher.encrypt(call, key, input.plaintext()).await?;
         Ok(kms::EncryptResponse {
-            ciphertext_blob: Some(blob),
+            ciphertext_blob: Some(ciphertext.blob),
             key_id: Some(call.key_arn(key).to_string()),
-            encryption_algorithm: cipher::to_response(algorithm),
+            encryption_algorithm: self.cipher.response_algorithm(),
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .map("encryptionContext", &input.encryption_context)
-            .name("encryptionAlgorithm", cipher::audit_name(input.encryption_algorithm()))
+            .name("encryptionAlgorithm", self.cipher.algorithm.as_str())
             .flag("dryRun", input.dry_run)
     }
 }

@@ -1,21 +1,18 @@
 //! GenerateDataKey: returns a new data key, both as plaintext and encrypted.
 
-use std::collections::BTreeMap;
-
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, ErrorCode, kms, messages};
-use keystead_region::audit::Parameters;
-use keystead_types::{EncryptionAlgorithm, KeyUsage};
+use keystead_types::KeyUsage;
 use zeroize::Zeroizing;
 
-use super::symmetric::{self, Ciphertext};
-use super::{Operation, StateRule};
-use crate::call::Call;
-use crate::operations::cipher;
+use super::cipher::Cipher;
+use super::symmetric::Ciphertext;
+use super::{Call, Deferred, Failure, Operation, Parameters, Plan, Rules, Target, parsed};
 use crate::recipient;
 
-pub struct GenerateDataKey;
+pub struct GenerateDataKey {
+    cipher: Cipher,
+    length: Deferred<usize>,
+}
 
 impl Operation for GenerateDataKey {
     type Input = kms::GenerateDataKeyRequest;
@@ -23,44 +20,28 @@ impl Operation for GenerateDataKey {
 
     const NAME: &'static str = "GenerateDataKey";
     const READ_ONLY: bool = true;
-    const STATES: StateRule = StateRule::Usable;
-    const USAGE: Option<KeyUsage> = Some(KeyUsage::EncryptDecrypt);
+    const RULES: Rules = Rules::cryptographic(KeyUsage::EncryptDecrypt);
 
-    fn recipient(input: &Self::Input) -> Option<&kms::RecipientInfo> {
-        input.recipient.as_ref()
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let cipher = Cipher::symmetric(&input.encryption_context);
+        let length = data_key_length(input.key_spec(), input.number_of_bytes);
+        let target = Target::key_or_alias(input.key_id(), "kms:GenerateDataKey")
+            .encryption(cipher.algorithm, &input.encryption_context);
+        let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
+        (Self { cipher, length }, plan.recipient(&input.recipient))
     }
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![
-            Target::key_or_alias(input.key_id(), "kms:GenerateDataKey")
-                .context(&input.encryption_context)
-                .condition(
-                    "kms:EncryptionAlgorithm",
-                    EncryptionAlgorithm::SymmetricDefault.as_str(),
-                ),
-        ])
+    fn check(&self, _: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+        self.cipher.check_context()?;
+        parsed(&self.length).map(|_| ())
     }
 
-    fn grant_tokens(input: &Self::Input) -> &[String] {
-        &input.grant_tokens
+    fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+        self.cipher.check_key_supports(call.key(0)?)
     }
 
-    fn check(_: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        symmetric::context(&input.encryption_context)?;
-        data_key_length(input.key_spec(), input.number_of_bytes).map(|_| ())
-    }
-
-    fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
-        cipher::check_key_supports(call.key(0)?, EncryptionAlgorithm::SymmetricDefault).map(|_| ())
-    }
-
-    fn dry_run(input: &Self::Input) -> bool {
-        input.dry_run()
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let length = data_key_length(input.key_spec(), input.number_of_bytes)?;
-        let (data_key, sealed) = new_data_key(call, &input.encryption_context, length).await?;
+    async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
+        let (data_key, sealed) = new_data_key(call, &self.cipher, self.length?).await?;
         let (plaintext, ciphertext_for_recipient) =
             recipient::encrypt_if_attested(call, &data_key)?;
         Ok(kms::GenerateDataKeyResponse {
@@ -72,10 +53,10 @@ impl Operation for GenerateDataKey {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
-            .name("keySpec", input.key_spec.map_or("", |_| input.key_spec().as_text()))
+            .name("keySpec", input.key_spec().as_text())
             .number("numberOfBytes", input.number_of_bytes)
             .map("encryptionContext", &input.encryption_context)
             .flag("dryRun", input.dry_run)
@@ -103,11 +84,11 @@ pub(super) fn data_key_length(
 /// Generates a data key of `length` bytes. Returns it as plaintext and encrypted under the KMS key.
 pub(super) async fn new_data_key(
     call: &Call<'_>,
-    context: &BTreeMap<String, String>,
+    cipher: &Cipher,
     length: usize,
 ) -> Result<(Zeroizing<Vec<u8>>, Ciphertext), Error> {
     let mut data_key = Zeroizing::new(vec![0; length]);
     keystead_crypto::random::fill(&mut data_key).map_err(|_| messages::internal())?;
-    let sealed = symmetric::encrypt(call, call.key(0)?, context, &data_key).await?;
+    let sealed = cipher.encrypt(call, call.key(0)?, &data_key).await?;
     Ok((data_key, sealed))
 }

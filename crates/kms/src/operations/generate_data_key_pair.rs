@@ -1,22 +1,21 @@
 //! GenerateDataKeyPair: returns a new key pair, with the private key as plaintext and encrypted.
 
-use std::collections::BTreeMap;
-
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, kms, messages};
-use keystead_crypto::material::{DataKeyPair, MaterialError};
+use keystead_crypto::material::DataKeyPair;
 use keystead_crypto::spec;
-use keystead_region::audit::Parameters;
-use keystead_types::{EncryptionAlgorithm, KeySpec, KeyUsage};
+use keystead_types::{KeySpec, KeyUsage};
 
-use super::symmetric::{self, Ciphertext};
-use super::{Operation, StateRule, custom_store_key};
-use crate::call::Call;
-use crate::operations::cipher;
+use super::cipher::Cipher;
+use super::symmetric::Ciphertext;
+use super::{
+    Call, Deferred, Failure, Operation, Parameters, Plan, Rules, Target, custom_store_key, parsed,
+};
 use crate::recipient;
 
-pub struct GenerateDataKeyPair;
+pub struct GenerateDataKeyPair {
+    cipher: Cipher,
+    spec: Deferred<KeySpec>,
+}
 
 impl Operation for GenerateDataKeyPair {
     type Input = kms::GenerateDataKeyPairRequest;
@@ -24,50 +23,31 @@ impl Operation for GenerateDataKeyPair {
 
     const NAME: &'static str = "GenerateDataKeyPair";
     const READ_ONLY: bool = true;
-    const STATES: StateRule = StateRule::Usable;
-    const USAGE: Option<KeyUsage> = Some(KeyUsage::EncryptDecrypt);
+    const RULES: Rules = Rules::cryptographic(KeyUsage::EncryptDecrypt);
 
-    fn recipient(input: &Self::Input) -> Option<&kms::RecipientInfo> {
-        input.recipient.as_ref()
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let cipher = Cipher::symmetric(&input.encryption_context);
+        let spec = pair_spec(input.key_pair_spec());
+        let target = Target::key_or_alias(input.key_id(), "kms:GenerateDataKeyPair")
+            .encryption(cipher.algorithm, &input.encryption_context)
+            .condition("kms:DataKeyPairSpec", input.key_pair_spec().as_text());
+        let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
+        let plan = Plan { pair_spec: spec.clone().ok(), ..plan };
+        (Self { cipher, spec }, plan.recipient(&input.recipient))
     }
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![
-            Target::key_or_alias(input.key_id(), "kms:GenerateDataKeyPair")
-                .context(&input.encryption_context)
-                .condition(
-                    "kms:EncryptionAlgorithm",
-                    EncryptionAlgorithm::SymmetricDefault.as_str(),
-                )
-                .condition("kms:DataKeyPairSpec", input.key_pair_spec().as_text()),
-        ])
+    fn check(&self, _: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+        self.cipher.check_context()?;
+        parsed(&self.spec).map(|_| ())
     }
 
-    fn grant_tokens(input: &Self::Input) -> &[String] {
-        &input.grant_tokens
-    }
-
-    fn check(_: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        symmetric::context(&input.encryption_context)?;
-        pair_spec(input.key_pair_spec()).map(|_| ())
-    }
-
-    fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+    fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
         custom_store_key::reject_custom_key_store(call)?;
-        cipher::check_key_supports(call.key(0)?, EncryptionAlgorithm::SymmetricDefault).map(|_| ())
+        self.cipher.check_key_supports(call.key(0)?)
     }
 
-    fn pair_spec(input: &Self::Input) -> Option<KeySpec> {
-        pair_spec(input.key_pair_spec()).ok()
-    }
-
-    fn dry_run(input: &Self::Input) -> bool {
-        input.dry_run()
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let spec = pair_spec(input.key_pair_spec())?;
-        let (pair, sealed) = new_pair(call, &input.encryption_context, spec).await?;
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+        let (pair, sealed) = new_pair(call, &self.cipher, self.spec?).await?;
         let (private_key_plaintext, ciphertext_for_recipient) =
             recipient::encrypt_if_attested(call, &pair.private_key)?;
         Ok(kms::GenerateDataKeyPairResponse {
@@ -81,7 +61,7 @@ impl Operation for GenerateDataKeyPair {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name("keyPairSpec", input.key_pair_spec().as_text())
@@ -99,7 +79,7 @@ pub(super) fn pair_spec(spec: kms::DataKeyPairSpec) -> Result<KeySpec, Error> {
 /// Generates a key pair and encrypts its private key under the KMS key.
 pub(super) async fn new_pair(
     call: &Call<'_>,
-    context: &BTreeMap<String, String>,
+    cipher: &Cipher,
     spec: KeySpec,
 ) -> Result<(DataKeyPair, Ciphertext), Error> {
     let generate = move || DataKeyPair::generate(spec);
@@ -108,7 +88,7 @@ pub(super) async fn new_pair(
     } else {
         generate()
     };
-    let pair = pair.map_err(|_: MaterialError| messages::internal())?;
-    let sealed = symmetric::encrypt(call, call.key(0)?, context, &pair.private_key).await?;
+    let pair = pair.map_err(|_| messages::internal())?;
+    let sealed = cipher.encrypt(call, call.key(0)?, &pair.private_key).await?;
     Ok((pair, sealed))
 }

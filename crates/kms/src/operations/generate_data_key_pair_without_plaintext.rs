@@ -1,17 +1,18 @@
 //! GenerateDataKeyPairWithoutPlaintext: returns a new key pair with the private key encrypted.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
-use keystead_types::{EncryptionAlgorithm, KeySpec, KeyUsage};
+use keystead_types::{KeySpec, KeyUsage};
 
+use super::cipher::Cipher;
 use super::generate_data_key_pair::{new_pair, pair_spec};
-use super::{Operation, StateRule, custom_store_key, symmetric};
-use crate::call::Call;
-use crate::operations::cipher;
+use super::{
+    Call, Deferred, Failure, Operation, Parameters, Plan, Rules, Target, custom_store_key, parsed,
+};
 
-pub struct GenerateDataKeyPairWithoutPlaintext;
+pub struct GenerateDataKeyPairWithoutPlaintext {
+    cipher: Cipher,
+    spec: Deferred<KeySpec>,
+}
 
 impl Operation for GenerateDataKeyPairWithoutPlaintext {
     type Input = kms::GenerateDataKeyPairWithoutPlaintextRequest;
@@ -19,46 +20,32 @@ impl Operation for GenerateDataKeyPairWithoutPlaintext {
 
     const NAME: &'static str = "GenerateDataKeyPairWithoutPlaintext";
     const READ_ONLY: bool = true;
-    const STATES: StateRule = StateRule::Usable;
-    const USAGE: Option<KeyUsage> = Some(KeyUsage::EncryptDecrypt);
+    const RULES: Rules = Rules::cryptographic(KeyUsage::EncryptDecrypt);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let cipher = Cipher::symmetric(&input.encryption_context);
+        let spec = pair_spec(input.key_pair_spec());
+        let target =
             Target::key_or_alias(input.key_id(), "kms:GenerateDataKeyPairWithoutPlaintext")
-                .context(&input.encryption_context)
-                .condition(
-                    "kms:EncryptionAlgorithm",
-                    EncryptionAlgorithm::SymmetricDefault.as_str(),
-                )
-                .condition("kms:DataKeyPairSpec", input.key_pair_spec().as_text()),
-        ])
+                .encryption(cipher.algorithm, &input.encryption_context)
+                .condition("kms:DataKeyPairSpec", input.key_pair_spec().as_text());
+        let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
+        let plan = Plan { pair_spec: spec.clone().ok(), ..plan };
+        (Self { cipher, spec }, plan)
     }
 
-    fn grant_tokens(input: &Self::Input) -> &[String] {
-        &input.grant_tokens
+    fn check(&self, _: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+        self.cipher.check_context()?;
+        parsed(&self.spec).map(|_| ())
     }
 
-    fn check(_: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        symmetric::context(&input.encryption_context)?;
-        pair_spec(input.key_pair_spec()).map(|_| ())
-    }
-
-    fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+    fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
         custom_store_key::reject_custom_key_store(call)?;
-        cipher::check_key_supports(call.key(0)?, EncryptionAlgorithm::SymmetricDefault).map(|_| ())
+        self.cipher.check_key_supports(call.key(0)?)
     }
 
-    fn pair_spec(input: &Self::Input) -> Option<KeySpec> {
-        pair_spec(input.key_pair_spec()).ok()
-    }
-
-    fn dry_run(input: &Self::Input) -> bool {
-        input.dry_run()
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let spec = pair_spec(input.key_pair_spec())?;
-        let (pair, sealed) = new_pair(call, &input.encryption_context, spec).await?;
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+        let (pair, sealed) = new_pair(call, &self.cipher, self.spec?).await?;
         Ok(kms::GenerateDataKeyPairWithoutPlaintextResponse {
             private_key_ciphertext_blob: Some(sealed.blob),
             public_key: Some(pair.public_key.into()),
@@ -68,7 +55,7 @@ impl Operation for GenerateDataKeyPairWithoutPlaintext {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name("keyPairSpec", input.key_pair_spec().as_text())

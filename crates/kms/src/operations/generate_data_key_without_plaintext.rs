@@ -1,17 +1,16 @@
 //! GenerateDataKeyWithoutPlaintext: returns a new data key in encrypted form only.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
-use keystead_types::{EncryptionAlgorithm, KeyUsage};
+use keystead_types::KeyUsage;
 
+use super::cipher::Cipher;
 use super::generate_data_key::{data_key_length, new_data_key};
-use super::{Operation, StateRule, symmetric};
-use crate::call::Call;
-use crate::operations::cipher;
+use super::{Call, Deferred, Failure, Operation, Parameters, Plan, Rules, Target, parsed};
 
-pub struct GenerateDataKeyWithoutPlaintext;
+pub struct GenerateDataKeyWithoutPlaintext {
+    cipher: Cipher,
+    length: Deferred<usize>,
+}
 
 impl Operation for GenerateDataKeyWithoutPlaintext {
     type Input = kms::GenerateDataKeyWithoutPlaintextRequest;
@@ -19,40 +18,28 @@ impl Operation for GenerateDataKeyWithoutPlaintext {
 
     const NAME: &'static str = "GenerateDataKeyWithoutPlaintext";
     const READ_ONLY: bool = true;
-    const STATES: StateRule = StateRule::Usable;
-    const USAGE: Option<KeyUsage> = Some(KeyUsage::EncryptDecrypt);
+    const RULES: Rules = Rules::cryptographic(KeyUsage::EncryptDecrypt);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![
-            Target::key_or_alias(input.key_id(), "kms:GenerateDataKeyWithoutPlaintext")
-                .context(&input.encryption_context)
-                .condition(
-                    "kms:EncryptionAlgorithm",
-                    EncryptionAlgorithm::SymmetricDefault.as_str(),
-                ),
-        ])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let cipher = Cipher::symmetric(&input.encryption_context);
+        let length = data_key_length(input.key_spec(), input.number_of_bytes);
+        let target = Target::key_or_alias(input.key_id(), "kms:GenerateDataKeyWithoutPlaintext")
+            .encryption(cipher.algorithm, &input.encryption_context);
+        let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
+        (Self { cipher, length }, plan)
     }
 
-    fn grant_tokens(input: &Self::Input) -> &[String] {
-        &input.grant_tokens
+    fn check(&self, _: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+        self.cipher.check_context()?;
+        parsed(&self.length).map(|_| ())
     }
 
-    fn check(_: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        symmetric::context(&input.encryption_context)?;
-        data_key_length(input.key_spec(), input.number_of_bytes).map(|_| ())
+    fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+        self.cipher.check_key_supports(call.key(0)?)
     }
 
-    fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
-        cipher::check_key_supports(call.key(0)?, EncryptionAlgorithm::SymmetricDefault).map(|_| ())
-    }
-
-    fn dry_run(input: &Self::Input) -> bool {
-        input.dry_run()
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let length = data_key_length(input.key_spec(), input.number_of_bytes)?;
-        let (_, sealed) = new_data_key(call, &input.encryption_context, length).await?;
+    async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
+        let (_, sealed) = new_data_key(call, &self.cipher, self.length?).await?;
         Ok(kms::GenerateDataKeyWithoutPlaintextResponse {
             ciphertext_blob: Some(sealed.blob),
             key_id: Some(call.key_arn(call.key(0)?).to_string()),
@@ -60,10 +47,10 @@ impl Operation for GenerateDataKeyWithoutPlaintext {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
-            .name("keySpec", input.key_spec.map_or("", |_| input.key_spec().as_text()))
+            .name("keySpec", input.key_spec().as_text())
             .number("numberOfBytes", input.number_of_bytes)
             .map("encryptionContext", &input.encryption_context)
             .flag("dryRun", input.dry_run)

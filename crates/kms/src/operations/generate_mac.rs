@@ -1,17 +1,15 @@
 //! GenerateMac: computes the MAC of a message.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms, messages};
-use keystead_crypto::spec;
-use keystead_region::audit::Parameters;
-use keystead_state::Key;
+use keystead_api::{Error, kms};
+use keystead_crypto::spec::Spec;
 use keystead_types::{KeyUsage, MacAlgorithm};
 
-use super::{Operation, StateRule, key_material};
-use crate::call::Call;
+use super::key_material::{self, parse_name, supported_algorithm};
+use super::{Call, Deferred, Failure, Operation, Parameters, Plan, Rules, Target};
 
-pub struct GenerateMac;
+pub struct GenerateMac {
+    algorithm: Deferred<MacAlgorithm>,
+}
 
 impl Operation for GenerateMac {
     type Input = kms::GenerateMacRequest;
@@ -19,32 +17,23 @@ impl Operation for GenerateMac {
 
     const NAME: &'static str = "GenerateMac";
     const READ_ONLY: bool = true;
-    const STATES: StateRule = StateRule::Usable;
-    const USAGE: Option<KeyUsage> = Some(KeyUsage::GenerateVerifyMac);
+    const RULES: Rules = Rules::cryptographic(KeyUsage::GenerateVerifyMac);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let algorithm = input.mac_algorithm().as_text();
-        Ok(vec![
-            Target::key_or_alias(input.key_id(), "kms:GenerateMac")
-                .condition("kms:MacAlgorithm", algorithm),
-        ])
+        let target = Target::key_or_alias(input.key_id(), "kms:GenerateMac")
+            .condition("kms:MacAlgorithm", algorithm);
+        let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
+        (Self { algorithm: parse_name(algorithm) }, plan)
     }
 
-    fn grant_tokens(input: &Self::Input) -> &[String] {
-        &input.grant_tokens
+    fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+        supported_algorithm(call.key(0)?, &self.algorithm, Spec::mac).map(|_| ())
     }
 
-    fn check_key_supports(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        supported_algorithm(call.key(0)?, input.mac_algorithm()).map(|_| ())
-    }
-
-    fn dry_run(input: &Self::Input) -> bool {
-        input.dry_run()
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        let algorithm = supported_algorithm(key, input.mac_algorithm())?;
+        let algorithm = supported_algorithm(key, &self.algorithm, Spec::mac)?;
         let material = key_material::material(call, key)?;
         let mac = material.mac(algorithm, input.message()).map_err(key_material::to_api_error)?;
         Ok(kms::GenerateMacResponse {
@@ -54,22 +43,10 @@ impl Operation for GenerateMac {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name("macAlgorithm", input.mac_algorithm().as_text())
             .flag("dryRun", input.dry_run)
-    }
-}
-
-/// Returns the requested algorithm, if the key supports it.
-pub(super) fn supported_algorithm(
-    key: &Key,
-    algorithm: kms::MacAlgorithmSpec,
-) -> Result<MacAlgorithm, Error> {
-    let algorithm = key_material::parse_name(algorithm.as_text())?;
-    match spec::of(key.spec).mac(algorithm) {
-        Some(_) => Ok(algorithm),
-        None => Err(messages::algorithm_incompatible(algorithm, key.spec)),
     }
 }

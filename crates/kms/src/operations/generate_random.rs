@@ -1,15 +1,11 @@
 //! GenerateRandom: returns random bytes from this node, or from the HSM of a key store.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, ErrorCode, kms, messages};
-use keystead_region::audit::Parameters;
 use keystead_region::key_stores::Fault;
 use keystead_state::Backend;
 use keystead_state::proto::Connection;
 
-use super::{Operation, key_store};
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target, key_store};
 use crate::recipient;
 
 pub struct GenerateRandom;
@@ -20,25 +16,17 @@ impl Operation for GenerateRandom {
 
     const NAME: &'static str = "GenerateRandom";
     const READ_ONLY: bool = true;
-    const ALLOWED_VIA_SERVICE: bool = true;
+    const RULES: Rules = Rules::ANY_STATE.allowed_via_service();
 
-    fn recipient(input: &Self::Input) -> Option<&kms::RecipientInfo> {
-        input.recipient.as_ref()
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let target = Target::account("kms:GenerateRandom");
+        (Self, Plan::new([target]).recipient(&input.recipient))
     }
 
-    fn targets(_: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::account("kms:GenerateRandom")])
-    }
-
-    fn check(_: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        match input.number_of_bytes {
-            Some(_) => Ok(()),
-            None => Err(Error::new(ErrorCode::ValidationException, "NumberOfBytes is required.")),
-        }
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let count = u16::try_from(input.number_of_bytes()).map_err(|_| messages::internal())?;
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+        let missing = || Error::new(ErrorCode::ValidationException, "NumberOfBytes is required.");
+        let count = input.number_of_bytes.ok_or_else(missing)?;
+        let count = u16::try_from(count).map_err(|_| messages::internal())?;
         let mut random = vec![0; count.into()];
         match &input.custom_key_store_id {
             Some(id) => random = Box::pin(from_hsm(call, id, count)).await?,
@@ -48,7 +36,7 @@ impl Operation for GenerateRandom {
         Ok(kms::GenerateRandomResponse { plaintext, ciphertext_for_recipient })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .number("numberOfBytes", input.number_of_bytes)
             .text("customKeyStoreId", &input.custom_key_store_id)

@@ -1,14 +1,10 @@
 //! GetKeyLastUsage: returns when a key was last used, and by which operation.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
+use keystead_api::kms;
 use keystead_region::convert;
 use keystead_state::KeyUse;
 
-use super::Operation;
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Target};
 
 pub struct GetKeyLastUsage;
 
@@ -19,11 +15,11 @@ impl Operation for GetKeyLastUsage {
     const NAME: &'static str = "GetKeyLastUsage";
     const READ_ONLY: bool = true;
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::id_or_arn(input.key_id(), "kms:GetKeyLastUsage")])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:GetKeyLastUsage")]))
     }
 
-    async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         // A new Region has no tracking start date until a node first reports key usage.
         let known_since = call.view.usage_tracked_since().unwrap_or(call.time());
@@ -36,7 +32,7 @@ impl Operation for GetKeyLastUsage {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id)
     }
 }
@@ -63,7 +59,7 @@ mod tests {
 
     impl OperationVisitor for CryptographicOperations {
         fn visit<O: Operation>(&mut self) {
-            self.0.extend(O::USAGE.map(|_| O::NAME));
+            self.0.extend(O::RULES.usage.map(|_| O::NAME));
         }
     }
 

@@ -1,14 +1,10 @@
 //! GetKeyPolicy: returns the key policy as it was submitted, with current principal names.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, ErrorCode, kms};
-use keystead_region::audit::Parameters;
 use keystead_region::naming;
 
-use super::Operation;
 use super::list_key_policies::DEFAULT_POLICY_NAME;
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Target};
 
 pub struct GetKeyPolicy;
 
@@ -19,25 +15,22 @@ impl Operation for GetKeyPolicy {
     const NAME: &'static str = "GetKeyPolicy";
     const READ_ONLY: bool = true;
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let name = input.policy_name.as_deref().unwrap_or(DEFAULT_POLICY_NAME);
-        Ok(vec![
-            Target::id_or_arn(input.key_id(), "kms:GetKeyPolicy").condition("kms:PolicyName", name),
-        ])
+        let target =
+            Target::id_or_arn(input.key_id(), "kms:GetKeyPolicy").condition("kms:PolicyName", name);
+        (Self, Plan::new([target]))
     }
 
-    fn check(_: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        check_name(input.policy_name.as_deref())
-    }
-
-    async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+        check_name(input.policy_name.as_deref())?;
         Ok(kms::GetKeyPolicyResponse {
             policy: Some(naming::policy_with_current_names(&call.view, &call.key(0)?.policy)),
             policy_name: Some(DEFAULT_POLICY_NAME.to_owned()),
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id).text("policyName", &input.policy_name)
     }
 }

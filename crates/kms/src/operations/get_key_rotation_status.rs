@@ -1,15 +1,11 @@
 //! GetKeyRotationStatus: returns whether automatic rotation is on, and the next rotation date.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms, messages};
-use keystead_region::audit::Parameters;
+use keystead_api::{kms, messages};
 use keystead_region::convert;
 use keystead_state::{Key, MaterialState};
 use keystead_types::{KeyState, UnixMillis};
 
-use super::{Operation, custom_store_key};
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Target, custom_store_key};
 
 pub struct GetKeyRotationStatus;
 
@@ -20,15 +16,12 @@ impl Operation for GetKeyRotationStatus {
     const NAME: &'static str = "GetKeyRotationStatus";
     const READ_ONLY: bool = true;
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::id_or_arn(input.key_id(), "kms:GetKeyRotationStatus")])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:GetKeyRotationStatus")]))
     }
 
-    fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
-        custom_store_key::reject_custom_key_store(call)
-    }
-
-    async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
+        custom_store_key::reject_custom_key_store(call)?;
         let key = call.key(0)?;
         let deleting =
             matches!(key.state, KeyState::PendingDeletion | KeyState::PendingReplicaDeletion);
@@ -43,7 +36,7 @@ impl Operation for GetKeyRotationStatus {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id)
     }
 }

@@ -1,17 +1,13 @@
 //! GetParametersForImport: returns a public key for wrapping key material, and an import token.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, kms, messages};
 use keystead_crypto::import::{WrappingAlgorithm, WrappingKey};
-use keystead_region::audit::Parameters;
 use keystead_region::convert;
 use keystead_state::Key;
 use keystead_state::proto::{self, command};
 use keystead_types::{KeySpec, UnixMillis};
 
-use super::{Operation, StateRule};
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, StateRule, Target};
 use crate::import_token::{self, ImportToken};
 
 pub struct GetParametersForImport;
@@ -25,21 +21,16 @@ impl Operation for GetParametersForImport {
 
     const NAME: &'static str = "GetParametersForImport";
     const READ_ONLY: bool = true;
-    const STATES: StateRule = StateRule::PrepareImport;
+    const RULES: Rules = Rules::new(StateRule::PrepareImport);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![
-            Target::id_or_arn(input.key_id(), "kms:GetParametersForImport")
-                .condition("kms:WrappingAlgorithm", input.wrapping_algorithm().as_text())
-                .condition("kms:WrappingKeySpec", input.wrapping_key_spec().as_text()),
-        ])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let target = Target::id_or_arn(input.key_id(), "kms:GetParametersForImport")
+            .condition("kms:WrappingAlgorithm", input.wrapping_algorithm().as_text())
+            .condition("kms:WrappingKeySpec", input.wrapping_key_spec().as_text());
+        (Self, Plan::new([target]))
     }
 
-    fn check_key_supports(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        wrapping_parameters(call.key(0)?, input).map(|_| ())
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let (algorithm, spec) = wrapping_parameters(key, input)?;
         let generate = move || WrappingKey::generate(spec);
@@ -55,7 +46,7 @@ impl Operation for GetParametersForImport {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name("wrappingAlgorithm", input.wrapping_algorithm().as_text())

@@ -1,16 +1,12 @@
 //! GetPublicKey: returns the public key of an asymmetric key, with its usage and algorithms.
 
 use bytes::Bytes;
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::spec;
-use keystead_region::audit::Parameters;
 use keystead_region::convert;
 
-use super::metadata::{Algorithms, customer_master_key_spec};
-use super::{Operation, StateRule, key_material};
-use crate::call::Call;
+use super::metadata::{algorithm_names, customer_master_key_spec, enum_values};
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, StateRule, Target, key_material};
 
 pub struct GetPublicKey;
 
@@ -20,45 +16,42 @@ impl Operation for GetPublicKey {
 
     const NAME: &'static str = "GetPublicKey";
     const READ_ONLY: bool = true;
-    const ALLOWED_VIA_SERVICE: bool = true;
-    const STATES: StateRule = StateRule::Usable;
+    const RULES: Rules = Rules::new(StateRule::Usable).allowed_via_service();
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::key_or_alias(input.key_id(), "kms:GetPublicKey")])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let target = Target::key_or_alias(input.key_id(), "kms:GetPublicKey");
+        (Self, Plan::new([target]).grant_tokens(&input.grant_tokens))
     }
 
-    fn grant_tokens(input: &Self::Input) -> &[String] {
-        &input.grant_tokens
-    }
-
-    fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
-        if spec::of(call.key(0)?.spec).public_key {
-            Ok(())
-        } else {
-            Err(Error::bare(ErrorCode::UnsupportedOperationException)
-                .with_cause("This key has no public key."))
-        }
-    }
-
-    async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
+        if !spec::of(key.spec).public_key {
+            let error = Error::bare(ErrorCode::UnsupportedOperationException);
+            return Err(error.with_cause("This key has no public key.").into());
+        }
         let material = key_material::material(call, key)?;
         let public_key = material.public_key().ok_or_else(messages::internal)?;
-        let algorithms = Algorithms::of(key);
+        let names = algorithm_names(key);
         Ok(kms::GetPublicKeyResponse {
             key_id: Some(call.key_arn(key).to_string()),
             public_key: Some(Bytes::copy_from_slice(public_key.der())),
             customer_master_key_spec: customer_master_key_spec(key),
             key_spec: convert::enum_number(kms::KeySpec::from_text(key.spec.as_str())),
             key_usage: convert::enum_number(kms::KeyUsageType::from_text(key.usage.as_str())),
-            encryption_algorithms: algorithms.encryption,
-            signing_algorithms: algorithms.signing,
-            key_agreement_algorithms: algorithms.agreement,
-            encapsulation_algorithms: algorithms.encapsulation,
+            encryption_algorithms: enum_values(&names, kms::EncryptionAlgorithmSpec::from_text),
+            signing_algorithms: enum_values(&names, kms::SigningAlgorithmSpec::from_text),
+            key_agreement_algorithms: enum_values(
+                &names,
+                kms::KeyAgreementAlgorithmSpec::from_text,
+            ),
+            encapsulation_algorithms: enum_values(
+                &names,
+                kms::EncapsulationAlgorithmSpec::from_text,
+            ),
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id)
     }
 }

@@ -5,15 +5,22 @@ use std::collections::BTreeMap;
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_policy::NamedPrincipal;
 use keystead_region::convert;
-use keystead_state::{Grant, GrantConstraints, GrantPrincipal};
+use keystead_state::{Grant, GrantConstraints, GrantPrincipal, proto};
 use keystead_types::{AccountId, KeyArn, Principal};
 
-use crate::call::Call;
+use super::Call;
 
 /// Limits of a constraint: the number of pairs, and the characters in a value.
 const MAX_PAIRS: usize = 8;
 
 const MAX_VALUE_CHARS: usize = 384;
+
+/// Looks up a grant on the key of the request.
+pub(super) fn find_on_key<'c>(call: &'c Call<'_>, id: &str) -> Result<&'c Grant, Error> {
+    let key = call.key(0)?.id;
+    let grant = id.parse().ok().and_then(|id| call.view.grant(&id));
+    Ok(grant.filter(|grant| grant.key == key).ok_or_else(|| messages::grant_not_found(id))?)
+}
 
 /// Converts a grant to an entry of ListGrants or ListRetirableGrants.
 pub(super) fn entry(call: &Call<'_>, grant: &Grant) -> kms::GrantListEntry {
@@ -124,9 +131,6 @@ pub(super) fn check_constraints(
 }
 
 /// Converts an encryption context constraint for storage. An empty one means no constraint.
-pub(super) fn context(
-    pairs: &BTreeMap<String, String>,
-) -> Option<keystead_state::proto::EncryptionContextRecord> {
-    (!pairs.is_empty())
-        .then(|| keystead_state::proto::EncryptionContextRecord { pairs: pairs.clone() })
+pub(super) fn context(pairs: &BTreeMap<String, String>) -> Option<proto::EncryptionContextRecord> {
+    (!pairs.is_empty()).then(|| proto::EncryptionContextRecord { pairs: pairs.clone() })
 }

@@ -1,21 +1,24 @@
 //! ImportKeyMaterial: imports externally generated key material into a key.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
+use keystead_api::kms::ExpirationModelType;
 use keystead_api::{Error, ErrorCode, Timestamp, kms, messages};
 use keystead_crypto::material::{KeyMaterial, MaterialError};
-use keystead_region::audit::Parameters;
 use keystead_region::region::KeyAttributes;
 use keystead_state::Key;
-use keystead_state::proto::{self, ImportIntent, Reason, outcome};
+use keystead_state::proto::{self, ImportIntent, Reason};
 use keystead_types::{KeySpec, MaterialId, UnixMillis};
 
-use super::{Operation, StateRule};
-use crate::call::Call;
+use super::{
+    Call, Deferred, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target, parsed,
+};
 use crate::import_token::ImportToken;
 use crate::propose;
 
-pub struct ImportKeyMaterial;
+pub struct ImportKeyMaterial {
+    model: ExpirationModelType,
+    /// When the key material expires; `None` if it never does.
+    expires: Deferred<Option<UnixMillis>>,
+}
 
 /// The longest allowed time until imported key material expires.
 const MAX_VALIDITY_MS: u64 = 365 * UnixMillis::DAY;
@@ -26,19 +29,26 @@ impl Operation for ImportKeyMaterial {
 
     const NAME: &'static str = "ImportKeyMaterial";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::Import;
+    const RULES: Rules = Rules::new(StateRule::Import);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let model = match input.expiration_model() {
+            ExpirationModelType::Unspecified => ExpirationModelType::KeyMaterialExpires,
+            stated => stated,
+        };
         let mut target = Target::id_or_arn(input.key_id(), "kms:ImportKeyMaterial")
-            .condition("kms:ExpirationModel", expiration_model(input).as_text());
+            .condition("kms:ExpirationModel", model.as_text());
         if let Some(valid_to) = &input.valid_to {
             target = target.condition("kms:ValidTo", valid_to.seconds.to_string());
         }
-        Ok(vec![target])
+        (Self { model, expires: expiry(model, input.valid_to) }, Plan::new([target]))
     }
 
-    fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        expiry(input, call.now()).map(|_| ())?;
+    fn check(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
+        let (now, expires) = (call.now(), parsed(&self.expires)?);
+        if expires.is_some_and(|time| time <= now || time > now.plus(MAX_VALIDITY_MS)) {
+            return Err(messages::valid_to_out_of_range());
+        }
         if input.import_type() == kms::ImportType::NewKeyMaterial && input.key_material_id.is_some()
         {
             let text = "KeyMaterialId cannot be specified for new key material.";
@@ -47,7 +57,7 @@ impl Operation for ImportKeyMaterial {
         Ok(())
     }
 
-    fn check_key_supports(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
+    fn check_key_supports(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
         let key = call.key(0)?;
         let symmetric_only = [
             ("ImportType", input.import_type.is_some()),
@@ -62,7 +72,7 @@ impl Operation for ImportKeyMaterial {
         }
     }
 
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let token = ImportToken::open(call.region, key, input.import_token(), call.now())?;
         let token_expires_ms = token.expires.0;
@@ -71,26 +81,29 @@ impl Operation for ImportKeyMaterial {
         if input.key_material_id.as_ref().is_some_and(|named| *named != id.to_string()) {
             return Err(messages::incorrect_key_material().into());
         }
+        let Key { account, spec, usage, origin, .. } = **key;
+        let of = KeyAttributes { account, id: key.id, spec, usage, origin };
+        let record = proto::MaterialRecord {
+            expires_ms: self.expires?.map(|expires| expires.0),
+            description: input.key_material_description().to_owned(),
+            ..call.region.wrap_material(&call.view, &of, &material)?
+        };
         let command = proto::ImportMaterial {
             key: Some(key.id.into()),
-            material: Some(material_record(call, key, &material, input)?),
+            material: Some(record),
             intent: intent(input).into(),
             description_given: input.key_material_description.is_some(),
             token_expires_ms,
         };
         let result = propose::submit_raw(call, command).await?;
-        if let outcome::Result::Rejected(rejected) = &result {
+        if let Outcome::Rejected(rejected) = &result {
             return Err(rejection(call, key, id, rejected.reason()).into());
         }
         Ok(Self::replay_response(call, input, &result).ok_or_else(messages::internal)?)
     }
 
-    fn replay_response(
-        call: &Call<'_>,
-        _: &Self::Input,
-        first: &outcome::Result,
-    ) -> Option<Self::Output> {
-        let outcome::Result::MaterialImported(imported) = first else { return None };
+    fn replay_response(call: &Call<'_>, _: &Self::Input, first: &Outcome) -> Option<Self::Output> {
+        let Outcome::MaterialImported(imported) = first else { return None };
         let id = MaterialId::new(imported.material_id.as_slice().try_into().ok()?);
         let key = call.key(0).ok()?;
         let named = key.spec == KeySpec::SymmetricDefault;
@@ -100,10 +113,10 @@ impl Operation for ImportKeyMaterial {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
-            .name("expirationModel", expiration_model(input).as_text())
+            .name("expirationModel", self.model.as_text())
             .time("validTo", input.valid_to)
             .name("importType", input.import_type().as_text())
             .text("keyMaterialDescription", &input.key_material_description)
@@ -111,32 +124,16 @@ impl Operation for ImportKeyMaterial {
     }
 }
 
-/// Returns the expiration model. The default is `KEY_MATERIAL_EXPIRES`.
-fn expiration_model(input: &kms::ImportKeyMaterialRequest) -> kms::ExpirationModelType {
-    match input.expiration_model() {
-        kms::ExpirationModelType::Unspecified => kms::ExpirationModelType::KeyMaterialExpires,
-        stated => stated,
-    }
-}
-
-/// Validates `ValidTo`. Returns when the key material expires, or `None` if it never does.
-fn expiry(
-    input: &kms::ImportKeyMaterialRequest,
-    now: UnixMillis,
-) -> Result<Option<UnixMillis>, Error> {
-    let expires = expiration_model(input) == kms::ExpirationModelType::KeyMaterialExpires;
-    match &input.valid_to {
-        None if expires => Err(messages::valid_to_required()),
-        None => Ok(None),
-        Some(_) if !expires => {
+/// Parses `ValidTo`, which must be set exactly if the key material expires.
+fn expiry(model: ExpirationModelType, at: Option<Timestamp>) -> Result<Option<UnixMillis>, Error> {
+    match (model == ExpirationModelType::KeyMaterialExpires, at) {
+        (true, Some(at)) => millis(&at).map(Some).ok_or_else(messages::valid_to_out_of_range),
+        (true, None) => Err(messages::valid_to_required()),
+        (false, None) => Ok(None),
+        (false, Some(_)) => {
             let text = "A validTo date must not be set if the ExpirationModel is \
                         KEY_MATERIAL_DOES_NOT_EXPIRE";
             Err(Error::new(ErrorCode::ValidationException, text))
-        }
-        Some(valid_to) => {
-            let time =
-                millis(valid_to).filter(|time| *time > now && *time <= now.plus(MAX_VALIDITY_MS));
-            time.map(Some).ok_or_else(messages::valid_to_out_of_range)
         }
     }
 }
@@ -174,22 +171,6 @@ async fn unwrap_material(
         })
     };
     call.region.private_key_pool.run(call.account(), work).await?
-}
-
-/// Wraps the key material under the domain key, and returns the record to store.
-fn material_record(
-    call: &Call<'_>,
-    key: &Key,
-    material: &KeyMaterial,
-    input: &kms::ImportKeyMaterialRequest,
-) -> Result<proto::MaterialRecord, Error> {
-    let Key { account, id, spec, usage, origin, .. } = *key;
-    let of = KeyAttributes { account, id, spec, usage, origin };
-    Ok(proto::MaterialRecord {
-        expires_ms: expiry(input, call.now())?.map(|expires| expires.0),
-        description: input.key_material_description().to_owned(),
-        ..call.region.wrap_material(&call.view, &of, material)?
-    })
 }
 
 fn rejection(call: &Call<'_>, key: &Key, id: MaterialId, reason: Reason) -> Error {

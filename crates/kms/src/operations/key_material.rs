@@ -1,18 +1,33 @@
 //! Helpers for the operations on asymmetric keys and HMAC keys.
 
+use std::fmt::Display;
 use std::str::FromStr;
 use std::sync::Arc;
 
 use keystead_api::{Error, ErrorCode, messages};
+use keystead_crypto::OperationError;
 use keystead_crypto::material::KeyMaterial;
-use keystead_crypto::{OperationError, spec};
+use keystead_crypto::spec::{self, Spec};
 use keystead_state::Key;
 
-use crate::call::Call;
+use super::{Call, Deferred, parsed};
 
 /// Parses the name of an API enum value. The decoder has already rejected unknown names.
 pub(super) fn parse_name<T: FromStr>(name: &str) -> Result<T, Error> {
     name.parse().map_err(|_| messages::internal())
+}
+
+/// Returns the requested algorithm, if `find` finds it in the spec of the key.
+pub(super) fn supported_algorithm<A: Copy + Display, T>(
+    key: &Key,
+    algorithm: &Deferred<A>,
+    find: fn(&Spec, A) -> Option<T>,
+) -> Result<A, Error> {
+    let algorithm = *parsed(algorithm)?;
+    match find(spec::of(key.spec), algorithm) {
+        Some(_) => Ok(algorithm),
+        None => Err(messages::algorithm_incompatible(algorithm, key.spec)),
+    }
 }
 
 /// Returns the current key material.

@@ -7,7 +7,7 @@ use keystead_region::key_stores::{Fault, KeyStoreClient, RequestMetadata};
 use keystead_state::KeyStore;
 use keystead_state::proto::{self, Connection};
 
-use crate::call::Call;
+use super::Call;
 
 /// Looks up a store in the caller's account.
 pub(super) fn find_in_account<'c>(call: &'c Call<'_>, id: &str) -> Result<&'c KeyStore, Error> {

@@ -2,13 +2,12 @@
 
 use keystead_api::kms::{UpdateCustomKeyStoreRequest as Changes, XksProxyConnectivityType};
 use keystead_api::{Error, ErrorCode};
-use keystead_region::audit::Parameters;
 use keystead_region::key_stores::{AttemptReason, Fault, seal_secret};
 use keystead_state::proto::ProxyBackend;
 use keystead_state::{Backend, KeyStore};
 
 use super::key_store::{self, invalid};
-use crate::call::Call;
+use super::{Call, Parameters};
 
 /// The maximum combined length of the endpoint and the path, in characters.
 const MAX_URI_LEN: usize = 128;
@@ -141,10 +140,9 @@ pub(super) async fn verify(call: &Call<'_>, store: &KeyStore) -> Result<(), Erro
 
 /// Adds the settings to an audit record, without password and credential.
 pub(super) fn audit_parameters(parameters: Parameters, changes: &Changes) -> Parameters {
-    let connectivity = changes.xks_proxy_connectivity.map(|_| changes.xks_proxy_connectivity());
     parameters
         .text("clusterId", &changes.cloud_hsm_cluster_id)
-        .name("xksProxyConnectivity", connectivity.map_or("", |stated| stated.as_text()))
+        .name("xksProxyConnectivity", changes.xks_proxy_connectivity().as_text())
         .text("xksProxyUriEndpoint", &changes.xks_proxy_uri_endpoint)
         .text("xksProxyUriPath", &changes.xks_proxy_uri_path)
         .text("xksProxyVpcEndpointServiceName", &changes.xks_proxy_vpc_endpoint_service_name)

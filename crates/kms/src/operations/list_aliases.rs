@@ -1,17 +1,14 @@
 //! ListAliases: lists the aliases of the caller's account, or of one key.
 
 use keystead_access::pending_managed_key::predefined_aliases;
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::{Resolver, Target};
+use keystead_access::resolve::Resolver;
 use keystead_access::resource::ResolvedTarget;
 use keystead_api::{Error, kms, messages};
-use keystead_region::audit::Parameters;
 use keystead_region::{convert, paging};
 use keystead_state::Alias;
 use keystead_types::{AliasArn, AliasName, KeyId};
 
-use super::Operation;
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Target};
 
 pub struct ListAliases;
 
@@ -21,13 +18,12 @@ impl Operation for ListAliases {
 
     const NAME: &'static str = "ListAliases";
     const READ_ONLY: bool = true;
-    const RECORDS_RESOURCES: bool = false;
 
-    fn targets(_: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::account("kms:ListAliases")])
+    fn prepare(_: &Self::Input) -> (Self, Plan<'_>) {
+        (Self, Plan::new([Target::account("kms:ListAliases")]))
     }
 
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = input.key_id.as_deref().map(|key| own_key(call, key)).transpose()?;
         let argument = key.map(|key| key.to_string());
         let list = call.paginator(Self::NAME, &[argument.as_deref()]);
@@ -45,7 +41,7 @@ impl Operation for ListAliases {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .number("limit", input.limit)

@@ -1,15 +1,11 @@
 //! ListGrants: lists the grants of a key.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms, messages};
-use keystead_region::audit::Parameters;
-use keystead_region::paging::{self, List};
+use keystead_api::kms;
+use keystead_region::paging;
 use keystead_state::Grant;
 use keystead_types::GrantId;
 
-use super::{Operation, grants};
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Target, grants};
 
 pub struct ListGrants;
 
@@ -20,32 +16,24 @@ impl Operation for ListGrants {
     const NAME: &'static str = "ListGrants";
     const READ_ONLY: bool = true;
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![
-            Target::id_or_arn(input.key_id(), "kms:ListGrants")
-                .flag("kms:GrantIsForAWSResource", Some(false)),
-        ])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let target = Target::id_or_arn(input.key_id(), "kms:ListGrants")
+            .flag("kms:GrantIsForAWSResource", Some(false));
+        (Self, Plan::new([target]))
     }
 
-    fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        paginator(call, input)?.after::<GrantId>(input.marker.as_deref())?;
-        let Some(id) = &input.grant_id else { return Ok(()) };
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?.id;
-        let grant = id.parse().ok().and_then(|id| call.view.grant(&id));
-        match grant.filter(|grant| grant.key == key) {
-            Some(_) => Ok(()),
-            None => Err(messages::grant_not_found(id)),
-        }
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let list = paginator(call, input)?;
+        let filters = [&input.grant_id, &input.grantee_principal, &input.grantee_service_principal];
+        let [id, grantee, service] = filters.map(Option::as_deref);
+        let list = call.paginator(Self::NAME, &[Some(&key.to_string()), id, grantee, service]);
         let after: Option<GrantId> = list.after(input.marker.as_deref())?;
+        if let Some(id) = id {
+            grants::find_on_key(call, id)?;
+        }
         let page = list.sized_page(
             paging::limit(input.limit, 50, 100),
-            call.view
-                .grants_on(call.key(0)?.id, after)
-                .filter(|grant| matches_filters(call, grant, input)),
+            call.view.grants_on(key, after).filter(|grant| matches_filters(call, grant, input)),
             |grant| grant.id.to_string(),
             |grant| grants::entry(call, grant),
         )?;
@@ -56,7 +44,7 @@ impl Operation for ListGrants {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .text("grantId", &input.grant_id)
@@ -65,13 +53,6 @@ impl Operation for ListGrants {
             .number("limit", input.limit)
             .text("marker", &input.marker)
     }
-}
-
-fn paginator<'a>(call: &'a Call<'_>, input: &kms::ListGrantsRequest) -> Result<List<'a>, Error> {
-    let key = call.key(0)?.id.to_string();
-    let filters = [&input.grant_id, &input.grantee_principal, &input.grantee_service_principal];
-    let [id, grantee, service] = filters.map(Option::as_deref);
-    Ok(call.paginator(ListGrants::NAME, &[Some(&key), id, grantee, service]))
 }
 
 /// Returns whether a grant matches the request's filters. Users match by their current names.

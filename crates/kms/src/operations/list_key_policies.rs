@@ -1,12 +1,8 @@
 //! ListKeyPolicies: lists the names of a key's policies. The only name is `default`.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
+use keystead_api::kms;
 
-use super::Operation;
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Target};
 
 pub struct ListKeyPolicies;
 
@@ -19,17 +15,14 @@ impl Operation for ListKeyPolicies {
     const NAME: &'static str = "ListKeyPolicies";
     const READ_ONLY: bool = true;
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::id_or_arn(input.key_id(), "kms:ListKeyPolicies")])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:ListKeyPolicies")]))
     }
 
-    fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         // There is never a second page, so no marker is valid.
         let list = call.paginator(Self::NAME, &[Some(&call.key(0)?.id.to_string())]);
-        list.after::<String>(input.marker.as_deref()).map(|_| ())
-    }
-
-    async fn execute(_: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
+        list.after::<String>(input.marker.as_deref())?;
         Ok(kms::ListKeyPoliciesResponse {
             policy_names: vec![DEFAULT_POLICY_NAME.to_owned()],
             truncated: Some(false),
@@ -37,7 +30,7 @@ impl Operation for ListKeyPolicies {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .number("limit", input.limit)

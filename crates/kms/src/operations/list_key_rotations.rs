@@ -1,16 +1,11 @@
 //! ListKeyRotations: lists the rotations and key materials of a key, oldest first.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, kms, messages};
-use keystead_region::audit::Parameters;
-use keystead_region::convert;
-use keystead_region::paging::{self, List};
+use keystead_region::{convert, paging};
 use keystead_state::{Key, Material, MaterialState};
 use keystead_types::{MaterialId, Origin};
 
-use super::{Operation, rotation};
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Target, rotation};
 
 pub struct ListKeyRotations;
 
@@ -21,32 +16,27 @@ impl Operation for ListKeyRotations {
     const NAME: &'static str = "ListKeyRotations";
     const READ_ONLY: bool = true;
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::id_or_arn(input.key_id(), "kms:ListKeyRotations")])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:ListKeyRotations")]))
     }
 
-    fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        let list = paginator(call, input)?;
-        page_start(&list, call.key(0)?, input).map(|_| ())
-    }
-
-    fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
-        // A key in a custom key store gets an empty list, not an error.
-        if call.key(0)?.stored.is_some() {
-            return Ok(());
-        }
-        rotation::check_key_supports(call, Self::NAME)
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
+        let include = input.include_key_material.map(|_| input.include_key_material().as_text());
+        let list = call.paginator(Self::NAME, &[Some(&key.id.to_string()), include]);
+        let start = page_start(key, list.after(input.marker.as_deref())?)?;
+        // A key in a custom key store gets an empty list, not an error.
+        if key.stored.is_none() {
+            rotation::check_key_supports(call, Self::NAME)?;
+        }
         let all = input.include_key_material() == kms::IncludeKeyMaterial::AllKeyMaterial
             && key.stored.is_none();
-        let list = paginator(call, input)?;
-        let later = key.materials.iter().skip(page_start(&list, key, input)?);
         let page = list.page(
             paging::limit(input.limit, 100, 1000),
-            later.filter(|material| all || is_rotation_complete(material)),
+            key.materials
+                .iter()
+                .skip(start)
+                .filter(|material| all || is_rotation_complete(material)),
             |material| material.id.to_string(),
             |material| entry(key, material),
         )?;
@@ -57,25 +47,13 @@ impl Operation for ListKeyRotations {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
-            .name(
-                "includeKeyMaterial",
-                input.include_key_material.map_or("", |_| input.include_key_material().as_text()),
-            )
+            .name("includeKeyMaterial", input.include_key_material().as_text())
             .number("limit", input.limit)
             .text("marker", &input.marker)
     }
-}
-
-fn paginator<'a>(
-    call: &'a Call<'_>,
-    input: &kms::ListKeyRotationsRequest,
-) -> Result<List<'a>, Error> {
-    let key = call.key(0)?.id.to_string();
-    let which = input.include_key_material.map(|_| input.include_key_material().as_text());
-    Ok(call.paginator(ListKeyRotations::NAME, &[Some(&key), which]))
 }
 
 /// Returns whether the rotation to this material is complete, including on all replicas.
@@ -84,12 +62,7 @@ fn is_rotation_complete(material: &Material) -> bool {
 }
 
 /// Returns the index of the first key material on the page.
-fn page_start(
-    list: &List<'_>,
-    key: &Key,
-    input: &kms::ListKeyRotationsRequest,
-) -> Result<usize, Error> {
-    let after: Option<MaterialId> = list.after(input.marker.as_deref())?;
+fn page_start(key: &Key, after: Option<MaterialId>) -> Result<usize, Error> {
     let Some(after) = after else { return Ok(0) };
     let at = key.materials.iter().position(|material| material.id == after);
     at.map(|at| at + 1).ok_or_else(messages::invalid_marker)

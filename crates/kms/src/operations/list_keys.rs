@@ -1,14 +1,10 @@
 //! ListKeys: lists the keys of the caller's account.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
+use keystead_api::kms;
 use keystead_region::paging;
-use keystead_types::{KeyArn, KeyId};
+use keystead_types::KeyId;
 
-use super::Operation;
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Target};
 
 pub struct ListKeys;
 
@@ -19,24 +15,20 @@ impl Operation for ListKeys {
     const NAME: &'static str = "ListKeys";
     const READ_ONLY: bool = true;
 
-    fn targets(_: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::account("kms:ListKeys")])
+    fn prepare(_: &Self::Input) -> (Self, Plan<'_>) {
+        (Self, Plan::new([Target::account("kms:ListKeys")]))
     }
 
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let list = call.paginator(Self::NAME, &[]);
         let after: Option<KeyId> = list.after(input.marker.as_deref())?;
         let page = list.page(
             paging::limit(input.limit, 100, 1000),
             call.view.keys_of(call.account(), after).filter(|_| includes_own_keys(input)),
             |key| key.id.to_string(),
-            |key| {
-                let region = call.region.name().clone();
-                let arn = KeyArn { region, account: key.account, id: key.id };
-                kms::KeyListEntry {
-                    key_id: Some(key.id.to_string()),
-                    key_arn: Some(arn.to_string()),
-                }
+            |key| kms::KeyListEntry {
+                key_id: Some(key.id.to_string()),
+                key_arn: Some(call.key_arn(key).to_string()),
             },
         )?;
         Ok(kms::ListKeysResponse {
@@ -46,7 +38,7 @@ impl Operation for ListKeys {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new().number("limit", input.limit).text("marker", &input.marker)
     }
 }

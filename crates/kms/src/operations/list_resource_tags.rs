@@ -2,14 +2,10 @@
 
 use std::ops::Bound;
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
+use keystead_api::kms;
 use keystead_region::paging;
 
-use super::Operation;
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Target};
 
 pub struct ListResourceTags;
 
@@ -20,11 +16,11 @@ impl Operation for ListResourceTags {
     const NAME: &'static str = "ListResourceTags";
     const READ_ONLY: bool = true;
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::id_or_arn(input.key_id(), "kms:ListResourceTags")])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        (Self, Plan::new([Target::id_or_arn(input.key_id(), "kms:ListResourceTags")]))
     }
 
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let list = call.paginator(Self::NAME, &[Some(&key.id.to_string())]);
         let after: Option<String> = list.after(input.marker.as_deref())?;
@@ -45,7 +41,7 @@ impl Operation for ListResourceTags {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .number("limit", input.limit)

@@ -1,14 +1,10 @@
 //! ListRetirableGrants: lists the grants, on any key, that a principal may retire.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, kms, messages};
-use keystead_region::audit::Parameters;
-use keystead_region::paging::{self, List};
+use keystead_region::paging;
 use keystead_types::GrantId;
 
-use super::{Operation, grants};
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Target, TargetName, grants};
 
 pub struct ListRetirableGrants;
 
@@ -18,18 +14,16 @@ impl Operation for ListRetirableGrants {
 
     const NAME: &'static str = "ListRetirableGrants";
     const READ_ONLY: bool = true;
-    const RECORDS_RESOURCES: bool = false;
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::retiring_principal(retiring_principal(input)?, "kms:ListRetirableGrants")])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let name = retiring_principal(input).map(TargetName::RetiringPrincipal);
+        let targets = name.map(|name| [Target::new(name, "kms:ListRetirableGrants")]);
+        (Self, targets.map_or_else(Plan::invalid, Plan::new))
     }
 
-    fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        paginator(call, input).after::<GrantId>(input.marker.as_deref()).map(|_| ())
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let list = paginator(call, input);
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+        let filters = [&input.retiring_principal, &input.retiring_service_principal];
+        let list = call.paginator(Self::NAME, &filters.map(Option::as_deref));
         let after: Option<GrantId> = list.after(input.marker.as_deref())?;
         let (account, service) = (call.account(), call.caller.principal.service());
         let itself =
@@ -55,19 +49,13 @@ impl Operation for ListRetirableGrants {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("retiringPrincipal", &input.retiring_principal)
             .text("retiringServicePrincipal", &input.retiring_service_principal)
             .number("limit", input.limit)
             .text("marker", &input.marker)
     }
-}
-
-fn paginator<'a>(call: &'a Call<'_>, input: &kms::ListRetirableGrantsRequest) -> List<'a> {
-    let (principal, service) = (&input.retiring_principal, &input.retiring_service_principal);
-    let arguments = [principal.as_deref(), service.as_deref()];
-    call.paginator(ListRetirableGrants::NAME, &arguments)
 }
 
 /// Returns the retiring principal or retiring service principal that the request names.

@@ -4,12 +4,12 @@ use keystead_api::kms;
 use keystead_crypto::spec;
 use keystead_region::convert;
 use keystead_state::{Backend, Key, View};
-use keystead_types::{KeyArn, KeyState, KeyUsage, Origin, Region, UnixMillis};
+use keystead_types::{KeyArn, KeyState, Origin, Region, UnixMillis};
 
 pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyMetadata {
     let arn = KeyArn { region: region.clone(), account: key.account, id: key.id };
     let store = key.stored.as_ref().and_then(|stored| view.key_stores().get(&stored.store_id));
-    let algorithms = Algorithms::of(key);
+    let names = algorithm_names(key);
     kms::KeyMetadata {
         aws_account_id: Some(key.account.to_string()),
         key_id: Some(key.id.to_string()),
@@ -24,11 +24,11 @@ pub(super) fn key_metadata(key: &Key, region: &Region, view: &View) -> kms::KeyM
         key_manager: convert::enum_number(kms::KeyManagerType::from_text(key.manager.as_str())),
         customer_master_key_spec: customer_master_key_spec(key),
         key_spec: convert::enum_number(kms::KeySpec::from_text(key.spec.as_str())),
-        encryption_algorithms: algorithms.encryption,
-        signing_algorithms: algorithms.signing,
-        mac_algorithms: algorithms.mac,
-        key_agreement_algorithms: algorithms.agreement,
-        encapsulation_algorithms: algorithms.encapsulation,
+        encryption_algorithms: enum_values(&names, kms::EncryptionAlgorithmSpec::from_text),
+        signing_algorithms: enum_values(&names, kms::SigningAlgorithmSpec::from_text),
+        mac_algorithms: enum_values(&names, kms::MacAlgorithmSpec::from_text),
+        key_agreement_algorithms: enum_values(&names, kms::KeyAgreementAlgorithmSpec::from_text),
+        encapsulation_algorithms: enum_values(&names, kms::EncapsulationAlgorithmSpec::from_text),
         multi_region: Some(key.id.multi_region()),
         current_key_material_id: material_id(key),
         expiration_model: convert::enum_number(expiration_model(key)),
@@ -96,46 +96,12 @@ fn material_id(key: &Key) -> Option<String> {
     Some(material.id.to_string())
 }
 
-/// The algorithms of a key as protobuf enum values. Only the list for its key usage is filled.
-#[derive(Default)]
-pub(super) struct Algorithms {
-    pub(super) encryption: Vec<i32>,
-    pub(super) signing: Vec<i32>,
-    pub(super) mac: Vec<i32>,
-    pub(super) agreement: Vec<i32>,
-    pub(super) encapsulation: Vec<i32>,
+/// Returns the names of the algorithms for the key's spec and usage, in AWS's order.
+pub(super) fn algorithm_names(key: &Key) -> Vec<&'static str> {
+    spec::of(key.spec).usage(key.usage).map(spec::Use::algorithms).unwrap_or_default()
 }
 
-impl Algorithms {
-    /// Returns the algorithms for the key's spec and usage, in AWS's order.
-    pub(super) fn of(key: &Key) -> Self {
-        let names = spec::of(key.spec).usage(key.usage).map(spec::Use::algorithms);
-        let names = names.unwrap_or_default();
-        match key.usage {
-            KeyUsage::EncryptDecrypt => Self {
-                encryption: enum_values(&names, kms::EncryptionAlgorithmSpec::from_text),
-                ..Self::default()
-            },
-            KeyUsage::SignVerify => Self {
-                signing: enum_values(&names, kms::SigningAlgorithmSpec::from_text),
-                ..Self::default()
-            },
-            KeyUsage::GenerateVerifyMac => Self {
-                mac: enum_values(&names, kms::MacAlgorithmSpec::from_text),
-                ..Self::default()
-            },
-            KeyUsage::KeyAgreement => Self {
-                agreement: enum_values(&names, kms::KeyAgreementAlgorithmSpec::from_text),
-                ..Self::default()
-            },
-            KeyUsage::EncapsulateDecapsulate => Self {
-                encapsulation: enum_values(&names, kms::EncapsulationAlgorithmSpec::from_text),
-                ..Self::default()
-            },
-        }
-    }
-}
-
-fn enum_values<E: Into<i32>>(names: &[&str], member: impl Fn(&str) -> Option<E>) -> Vec<i32> {
-    names.iter().filter_map(|name| member(name)).map(Into::into).collect()
+/// Returns the algorithms that are values of one enum. Each key usage has an enum of its own.
+pub(super) fn enum_values<E: Into<i32>>(names: &[&str], value: fn(&str) -> Option<E>) -> Vec<i32> {
+    names.iter().filter_map(|name| value(name)).map(Into::into).collect()
 }

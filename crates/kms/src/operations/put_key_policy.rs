@@ -1,16 +1,13 @@
 //! PutKeyPolicy: replaces the key policy.
 
 use keystead_access::conditions::KeyProperties;
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, kms, messages};
 use keystead_policy::{Document, Kind, MAX_KEY_POLICY_BYTES, Reason};
-use keystead_region::audit::Parameters;
 use keystead_state::proto;
+use keystead_types::AccountId;
 
 use super::list_key_policies::DEFAULT_POLICY_NAME;
-use super::{Operation, get_key_policy};
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Target, get_key_policy};
 use crate::propose;
 
 pub struct PutKeyPolicy;
@@ -23,22 +20,18 @@ impl Operation for PutKeyPolicy {
     const READ_ONLY: bool = false;
     const EMPTY_REPLY: bool = true;
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let name = input.policy_name.as_deref().unwrap_or(DEFAULT_POLICY_NAME);
         let bypass = input.bypass_policy_lockout_safety_check;
-        Ok(vec![
-            Target::id_or_arn(input.key_id(), "kms:PutKeyPolicy")
-                .condition("kms:PolicyName", name)
-                .flag("kms:BypassPolicyLockoutSafetyCheck", bypass),
-        ])
+        let target = Target::id_or_arn(input.key_id(), "kms:PutKeyPolicy")
+            .condition("kms:PolicyName", name)
+            .flag("kms:BypassPolicyLockoutSafetyCheck", bypass);
+        (Self, Plan::new([target]))
     }
 
-    fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         get_key_policy::check_name(input.policy_name.as_deref())?;
-        check_document(call, input.policy())
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+        check_document(call, input.policy())?;
         let key = call.key(0)?;
         let checked = !input.bypass_policy_lockout_safety_check();
         let lockout_check =
@@ -52,15 +45,13 @@ impl Operation for PutKeyPolicy {
         Ok(Self::Output::default())
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
+        let bypass = input.bypass_policy_lockout_safety_check();
         Parameters::new()
             .text("keyId", &input.key_id)
             .text("policyName", &input.policy_name)
             .text("policy", &input.policy)
-            .flag(
-                "bypassPolicyLockoutSafetyCheck",
-                Some(input.bypass_policy_lockout_safety_check()),
-            )
+            .flag("bypassPolicyLockoutSafetyCheck", Some(bypass))
     }
 }
 
@@ -77,4 +68,9 @@ pub(super) fn check_document(call: &Call<'_>, text: &str) -> Result<(), Error> {
             _ => messages::malformed_policy(error),
         }),
     }
+}
+
+/// Returns the key policy that a request gives for a new key, or else the default one.
+pub(super) fn given_or_default(given: &Option<String>, owner: AccountId) -> String {
+    given.clone().unwrap_or_else(|| keystead_policy::default_key_policy(owner))
 }

@@ -1,17 +1,18 @@
 //! ReEncrypt: changes the key or context of a ciphertext without exposing the plaintext.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_access::resource::Resource;
 use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
-use keystead_types::{EncryptionAlgorithm, KeyUsage};
+use keystead_types::KeyUsage;
 
-use super::decrypt::dry_run_without_ciphertext;
-use super::{Operation, StateRule, cipher};
-use crate::call::Call;
+use super::cipher::Cipher;
+use super::decrypt::blob_with_key_id;
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, Target};
 
-pub struct ReEncrypt;
+pub struct ReEncrypt {
+    source: Cipher,
+    destination: Cipher,
+    ignores_ciphertext: bool,
+}
 
 impl Operation for ReEncrypt {
     type Input = kms::ReEncryptRequest;
@@ -19,93 +20,61 @@ impl Operation for ReEncrypt {
 
     const NAME: &'static str = "ReEncrypt";
     const READ_ONLY: bool = true;
-    const STATES: StateRule = StateRule::Usable;
-    const USAGE: Option<KeyUsage> = Some(KeyUsage::EncryptDecrypt);
+    const RULES: Rules = Rules::cryptographic(KeyUsage::EncryptDecrypt)
+        .cross_resource_conditions(add_same_key_condition);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        let ignored = ignores_ciphertext(input)?;
-        let algorithm = cipher::algorithm(input.source_encryption_algorithm())?;
-        let names_key = !ignored && algorithm == EncryptionAlgorithm::SymmetricDefault;
-        let blob = names_key.then(|| input.ciphertext_blob());
-        let source = input.source_key_id.as_deref();
-        Ok(vec![
-            Target::ciphertext(blob, source, "sourceKeyId", "kms:ReEncryptFrom")?
-                .context(&input.source_encryption_context)
-                .condition("kms:EncryptionAlgorithm", algorithm.as_str()),
-            Target::key_or_alias(input.destination_key_id(), "kms:ReEncryptTo")
-                .context(&input.destination_encryption_context)
-                .condition(
-                    "kms:EncryptionAlgorithm",
-                    cipher::audit_name(input.destination_encryption_algorithm()),
-                ),
-        ])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let (from, to) = (&input.source_encryption_context, &input.destination_encryption_context);
+        let source = Cipher::parse(input.source_encryption_algorithm(), from);
+        let destination = Cipher::parse(input.destination_encryption_algorithm(), to);
+        let ignores_ciphertext = !input.dry_run_modifiers.is_empty();
+        let (blob, key_id) = (input.ciphertext_blob.as_deref(), input.source_key_id.as_deref());
+        let destination_key = Target::key_or_alias(input.destination_key_id(), "kms:ReEncryptTo")
+            .encryption(destination.algorithm, to);
+        let targets = blob_with_key_id(&source, blob, ignores_ciphertext, input.dry_run())
+            .and_then(|blob| Target::ciphertext(blob, key_id, "sourceKeyId", "kms:ReEncryptFrom"))
+            .map(|source_key| [source_key.encryption(source.algorithm, from), destination_key]);
+        let plan = targets
+            .map_or_else(Plan::invalid, Plan::new)
+            .grant_tokens(&input.grant_tokens)
+            .dry_run(input.dry_run())
+            .executes_in_dry_run(!ignores_ciphertext);
+        (Self { source, destination, ignores_ciphertext }, plan)
     }
 
-    fn add_cross_resource_conditions(resources: &mut [Resource<'_>]) {
-        let keys: Vec<_> = resources.iter().filter_map(Resource::key).map(|key| key.id).collect();
-        let same = matches!(keys.as_slice(), [source, destination] if source == destination);
-        for resource in resources {
-            resource.condition_values.add_flag("kms:ReEncryptOnSameKey", Some(same));
+    fn check(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
+        if !self.ignores_ciphertext {
+            self.source.check_ciphertext_key(call, input.ciphertext_blob())?;
         }
+        self.source.check_context()?;
+        self.destination.check_context()
     }
 
-    fn grant_tokens(input: &Self::Input) -> &[String] {
-        &input.grant_tokens
+    fn check_key_supports(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+        self.source.check_key_supports(call.key(0)?)?;
+        self.destination.check_key_supports(call.key(1)?)
     }
 
-    fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        let (from, to) = algorithms(input)?;
-        if !ignores_ciphertext(input)? {
-            cipher::check_ciphertext_key(call, call.key(0)?, from, input.ciphertext_blob())?;
-        }
-        cipher::check_context(from, &input.source_encryption_context)?;
-        cipher::check_context(to, &input.destination_encryption_context)
-    }
-
-    fn check_key_supports(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        let (from, to) = algorithms(input)?;
-        cipher::check_key_supports(call.key(0)?, from)?;
-        cipher::check_key_supports(call.key(1)?, to).map(|_| ())
-    }
-
-    fn dry_run(input: &Self::Input) -> bool {
-        input.dry_run()
-    }
-
-    fn executes_in_dry_run(input: &Self::Input) -> bool {
-        ignores_ciphertext(input).is_ok_and(|ignored| !ignored)
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let (source, destination) = (call.key(0)?, call.key(1)?);
-        let (from, to) = algorithms(input)?;
-        let ciphertext = input.ciphertext_blob.clone().unwrap_or_default();
-        let context = &input.source_encryption_context;
-        let (plaintext, source_material) =
-            cipher::decrypt(call, source, from, context, &ciphertext).await?;
-        let context = &input.destination_encryption_context;
-        let (blob, material) = cipher::encrypt(call, destination, to, context, &plaintext).await?;
+        let blob = input.ciphertext_blob.clone().unwrap_or_default();
+        let (plaintext, source_key_material_id) = self.source.decrypt(call, source, blob).await?;
+        let ciphertext = self.destination.encrypt(call, destination, &plaintext).await?;
         Ok(kms::ReEncryptResponse {
-            ciphertext_blob: Some(blob),
+            ciphertext_blob: Some(ciphertext.blob),
             source_key_id: Some(call.key_arn(source).to_string()),
             key_id: Some(call.key_arn(destination).to_string()),
-            source_encryption_algorithm: cipher::to_response(from),
-            destination_encryption_algorithm: cipher::to_response(to),
-            source_key_material_id: source_material,
-            destination_key_material_id: material,
+            source_encryption_algorithm: self.source.response_algorithm(),
+            destination_encryption_algorithm: self.destination.response_algorithm(),
+            source_key_material_id,
+            destination_key_material_id: ciphertext.material_id,
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
-            .name(
-                "sourceEncryptionAlgorithm",
-                cipher::audit_name(input.source_encryption_algorithm()),
-            )
-            .name(
-                "destinationEncryptionAlgorithm",
-                cipher::audit_name(input.destination_encryption_algorithm()),
-            )
+            .name("sourceEncryptionAlgorithm", self.source.algorithm.as_str())
+            .name("destinationEncryptionAlgorithm", self.destination.algorithm.as_str())
             .map("sourceEncryptionContext", &input.source_encryption_context)
             .map("destinationEncryptionContext", &input.destination_encryption_context)
             .text("sourceKeyId", &input.source_key_id)
@@ -114,18 +83,11 @@ impl Operation for ReEncrypt {
     }
 }
 
-fn algorithms(
-    input: &kms::ReEncryptRequest,
-) -> Result<(EncryptionAlgorithm, EncryptionAlgorithm), Error> {
-    let from = cipher::algorithm(input.source_encryption_algorithm())?;
-    Ok((from, cipher::algorithm(input.destination_encryption_algorithm())?))
-}
-
-/// Returns whether to ignore the ciphertext, which only a dry run may request.
-fn ignores_ciphertext(input: &kms::ReEncryptRequest) -> Result<bool, Error> {
-    dry_run_without_ciphertext(
-        input.dry_run(),
-        !input.dry_run_modifiers.is_empty(),
-        input.ciphertext_blob.is_some(),
-    )
+/// Sets `kms:ReEncryptOnSameKey` on both keys.
+fn add_same_key_condition(resources: &mut [Resource<'_>]) {
+    let keys: Vec<_> = resources.iter().filter_map(Resource::key).map(|key| key.id).collect();
+    let same = matches!(keys.as_slice(), [source, destination] if source == destination);
+    for resource in resources {
+        resource.condition_values.add_flag("kms:ReEncryptOnSameKey", Some(same));
+    }
 }

@@ -3,18 +3,17 @@
 use std::time::Duration;
 
 use keystead_access::conditions::KeyProperties;
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_access::resource::Resource;
 use keystead_api::{Error, kms, messages};
-use keystead_region::audit::Parameters;
-use keystead_state::proto::{self, Reason, outcome};
+use keystead_state::proto::{self, Reason};
 use keystead_state::{Key, MultiRegion, Replica, Revision};
 use keystead_types::{KeyState, Region};
 use tokio::time::Instant;
 
-use super::{Operation, StateRule, metadata, put_key_policy, tags};
-use crate::call::Call;
+use super::{
+    Call, Deferred, Failure, Operation, Outcome, Parameters, Plan, Record, Rules, StateRule,
+    Target, metadata, parsed, put_key_policy, tags,
+};
 use crate::propose;
 
 /// How long a request waits for the other Region to accept or reject the replica.
@@ -22,7 +21,9 @@ const REPLICA_TIMEOUT: Duration = Duration::from_secs(1);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-pub struct ReplicateKey;
+pub struct ReplicateKey {
+    tags: Deferred<tags::Tags>,
+}
 
 impl Operation for ReplicateKey {
     type Input = kms::ReplicateKeyRequest;
@@ -30,12 +31,13 @@ impl Operation for ReplicateKey {
 
     const NAME: &'static str = "ReplicateKey";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::Rotatable;
-    const CHANGES_SHARED_PROPERTIES: bool = true;
+    const RULES: Rules = Rules::new(StateRule::Rotatable)
+        .changes_shared_properties()
+        .cross_resource_conditions(add_replica_conditions);
 
     /// Also requires `kms:CreateKey` for the replica. This Region checks that action with its own
     /// policies, as if the request were sent to the replica's Region.
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let described = |action| {
             let bypass = input.bypass_policy_lockout_safety_check;
             Target::account(action)
@@ -52,47 +54,26 @@ impl Operation for ReplicateKey {
         if !input.tags.is_empty() {
             targets.push(described("kms:TagResource"));
         }
-        Ok(targets)
+        (Self { tags: tags::parse(&input.tags) }, Plan::new(targets))
     }
 
-    fn add_cross_resource_conditions(resources: &mut [Resource<'_>]) {
-        let Some(key) = resources.iter().find_map(Resource::key).cloned() else { return };
-        for resource in resources.iter_mut().filter(|resource| resource.key().is_none()) {
-            let condition_values = &mut resource.condition_values;
-            for name in ["kms:KeySpec", "kms:CustomerMasterKeySpec"] {
-                condition_values.add(name, key.spec.as_str());
-            }
-            for name in ["kms:KeyUsage", "kms:CustomerMasterKeyUsage"] {
-                condition_values.add(name, key.usage.as_str());
-            }
-            condition_values.add("kms:KeyOrigin", key.origin.as_str());
-            condition_values.add_flag("kms:MultiRegion", Some(true));
-            condition_values.add("kms:MultiRegionKeyType", "REPLICA");
-        }
-    }
-
-    fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
+    fn check(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
         if let Some(given) = &input.policy {
             put_key_policy::check_document(call, given)?;
         }
-        tags::to_map(call, &input.tags).map(|_| ())
+        tags::check_count(call, parsed(&self.tags)?)
     }
 
-    fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        let is_primary = key.as_primary().is_some();
-        if is_primary { Ok(()) } else { Err(messages::not_primary(call.key_arn(key))) }
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
-        let key = call.key(0)?;
+        key.as_primary().ok_or_else(|| messages::not_primary(call.key_arn(key)))?;
         let checked = input.policy.is_some() && !input.bypass_policy_lockout_safety_check();
         let command = proto::ReplicateKey {
             key: Some(key.id.into()),
             region: input.replica_region().to_owned(),
             description: input.description().to_owned(),
-            policy: policy(key, input),
-            tags: tags::to_map(call, &input.tags)?,
+            policy: put_key_policy::given_or_default(&input.policy, key.account),
+            tags: self.tags?,
             lockout_check: checked
                 .then(|| call.lockout_check(&KeyProperties::from(&**key), key.account)),
         };
@@ -104,36 +85,29 @@ impl Operation for ReplicateKey {
     fn replay_response(
         call: &Call<'_>,
         input: &Self::Input,
-        first: &outcome::Result,
+        first: &Outcome,
     ) -> Option<Self::Output> {
-        matches!(first, outcome::Result::Done(_))
-            .then(|| build_response(call, input).ok())
-            .flatten()
+        let Outcome::Done(_) = first else { return None };
+        build_response(call, input).ok()
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
+        let bypass = input.bypass_policy_lockout_safety_check();
         Parameters::new()
             .text("keyId", &input.key_id)
             .text("replicaRegion", &input.replica_region)
             .text("policy", &input.policy)
-            .flag(
-                "bypassPolicyLockoutSafetyCheck",
-                Some(input.bypass_policy_lockout_safety_check()),
-            )
+            .flag("bypassPolicyLockoutSafetyCheck", Some(bypass))
             .text("description", &input.description)
             .list("tags", tags::audit_parameters(&input.tags))
     }
 
-    fn audit_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
-        Parameters::new()
+    fn audit_response(_: &Call<'_>, output: &Self::Output, record: &mut Record) {
+        let elements = Parameters::new()
             .message("replicaKeyMetadata", output.replica_key_metadata.as_ref())
-            .text("replicaPolicy", &output.replica_policy)
+            .text("replicaPolicy", &output.replica_policy);
+        record.set_response(elements);
     }
-}
-
-fn policy(key: &Key, input: &kms::ReplicateKeyRequest) -> String {
-    let given = input.policy.clone();
-    given.unwrap_or_else(|| keystead_policy::default_key_policy(key.account))
 }
 
 /// Waits briefly until the other Region can use the replica or rejects it. A timeout is not an
@@ -189,7 +163,24 @@ fn build_response(
     };
     Ok(kms::ReplicateKeyResponse {
         replica_key_metadata: Some(metadata::key_metadata(&replica, &region, &call.view)),
-        replica_policy: Some(policy(primary, input)),
+        replica_policy: Some(put_key_policy::given_or_default(&input.policy, primary.account)),
         replica_tags: input.tags.clone(),
     })
+}
+
+/// Describes the future replica in the condition keys of `kms:CreateKey` and `kms:TagResource`.
+fn add_replica_conditions(resources: &mut [Resource<'_>]) {
+    let Some(key) = resources.iter().find_map(Resource::key).cloned() else { return };
+    for resource in resources.iter_mut().filter(|resource| resource.key().is_none()) {
+        let condition_values = &mut resource.condition_values;
+        for name in ["kms:KeySpec", "kms:CustomerMasterKeySpec"] {
+            condition_values.add(name, key.spec.as_str());
+        }
+        for name in ["kms:KeyUsage", "kms:CustomerMasterKeyUsage"] {
+            condition_values.add(name, key.usage.as_str());
+        }
+        condition_values.add("kms:KeyOrigin", key.origin.as_str());
+        condition_values.add_flag("kms:MultiRegion", Some(true));
+        condition_values.add("kms:MultiRegionKeyType", "REPLICA");
+    }
 }

@@ -1,13 +1,9 @@
 //! RetireGrant: deletes a grant, on behalf of a principal that the grant names.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, ErrorCode, kms};
-use keystead_region::audit::Parameters;
 use keystead_state::proto;
 
-use super::Operation;
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Target, TargetName};
 use crate::propose;
 
 pub struct RetireGrant;
@@ -20,30 +16,26 @@ impl Operation for RetireGrant {
     const READ_ONLY: bool = false;
     const EMPTY_REPLY: bool = true;
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        let token = input.grant_token.as_deref();
-        match (token, input.key_id.as_deref(), input.grant_id.as_deref()) {
-            (Some(token), None, None) => Ok(vec![Target::grant_token(token, "kms:RetireGrant")]),
-            (None, Some(key), Some(id)) => Ok(vec![Target::grant(key, id, "kms:RetireGrant")]),
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let name = match (&input.grant_token, &input.key_id, &input.grant_id) {
+            (Some(token), None, None) => TargetName::GrantToken(token),
+            (None, Some(key), Some(id)) => TargetName::Grant { key, id },
             _ => {
                 let text = "You must specify either a grant token, or a key ARN and a grant ID.";
-                Err(Error::new(ErrorCode::ValidationException, text))
+                return (Self, Plan::invalid(Error::new(ErrorCode::ValidationException, text)));
             }
-        }
+        };
+        (Self, Plan::new([Target::new(name, "kms:RetireGrant")]).dry_run(input.dry_run()))
     }
 
-    fn dry_run(input: &Self::Input) -> bool {
-        input.dry_run()
-    }
-
-    async fn execute(call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let (grant, key) = call.grant(0)?;
         let (key, grant_id) = (Some(key.id.into()), grant.id.bytes().to_vec());
         propose::commit(call, proto::RemoveGrant { key, grant_id }).await?;
         Ok(Self::Output::default())
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .text("grantId", &input.grant_id)

@@ -3,7 +3,7 @@
 use keystead_api::{Error, messages};
 use keystead_types::{KeySpec, Origin};
 
-use crate::call::Call;
+use super::Call;
 
 /// Rejects a key that cannot be rotated.
 pub(super) fn check_key_supports(call: &Call<'_>, operation: &str) -> Result<(), Error> {

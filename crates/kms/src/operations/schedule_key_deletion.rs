@@ -1,15 +1,13 @@
 //! ScheduleKeyDeletion: makes a key unusable at once, and deletes it after a waiting period.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, ErrorCode, kms, messages};
-use keystead_region::audit::Parameters;
 use keystead_region::convert;
-use keystead_state::proto::{self, outcome};
+use keystead_state::proto;
 use keystead_types::UnixMillis;
 
-use super::{Operation, StateRule};
-use crate::call::Call;
+use super::{
+    Call, Failure, Operation, Outcome, Parameters, Plan, Record, Rules, StateRule, Target,
+};
 use crate::propose;
 
 pub struct ScheduleKeyDeletion;
@@ -28,17 +26,16 @@ impl Operation for ScheduleKeyDeletion {
 
     const NAME: &'static str = "ScheduleKeyDeletion";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::Deletable;
+    const RULES: Rules = Rules::new(StateRule::Deletable);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let days = window_days(input).to_string();
-        Ok(vec![
-            Target::id_or_arn(input.key_id(), "kms:ScheduleKeyDeletion")
-                .condition("kms:ScheduleKeyDeletionPendingWindowInDays", days),
-        ])
+        let target = Target::id_or_arn(input.key_id(), "kms:ScheduleKeyDeletion")
+            .condition("kms:ScheduleKeyDeletionPendingWindowInDays", days);
+        (Self, Plan::new([target]))
     }
 
-    fn check(_: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
+    fn check(&self, _: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
         if WINDOW_DAYS.contains(&window_days(input)) {
             return Ok(());
         }
@@ -46,7 +43,7 @@ impl Operation for ScheduleKeyDeletion {
         Err(Error::new(ErrorCode::ValidationException, text))
     }
 
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
         let window_days = u32::try_from(window_days(input)).map_err(|_| messages::internal())?;
         let command = proto::ScheduleKeyDeletion { key: Some(key.id.into()), window_days };
@@ -57,14 +54,14 @@ impl Operation for ScheduleKeyDeletion {
     fn replay_response(
         call: &Call<'_>,
         input: &Self::Input,
-        first: &outcome::Result,
+        first: &Outcome,
     ) -> Option<Self::Output> {
         // A primary with replicas has no deletion date until all its replicas are deleted.
         let (date, state) = match first {
-            outcome::Result::DeletionScheduled(scheduled) => {
+            Outcome::DeletionScheduled(scheduled) => {
                 (Some(UnixMillis(scheduled.deletion_ms)), kms::KeyState::PendingDeletion)
             }
-            outcome::Result::Done(_) => (None, kms::KeyState::PendingReplicaDeletion),
+            Outcome::Done(_) => (None, kms::KeyState::PendingReplicaDeletion),
             _ => return None,
         };
         Some(kms::ScheduleKeyDeletionResponse {
@@ -75,25 +72,25 @@ impl Operation for ScheduleKeyDeletion {
         })
     }
 
-    fn audit_warning(call: &Call<'_>) -> Option<String> {
-        let last = call.last_use(call.key(0).ok()?)?;
-        let recent = last.at.plus(RECENT_USE_MS) > call.time();
-        let (at, operation) = (last.at, last.operation);
-        recent.then(|| format!("The key was used in the last 30 days: at {at} by {operation}."))
-    }
-
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .number("pendingWindowInDays", Some(window_days(input)))
     }
 
-    fn audit_response(_: &Call<'_>, output: &Self::Output) -> Parameters {
-        Parameters::new()
+    fn audit_response(call: &Call<'_>, output: &Self::Output, record: &mut Record) {
+        let elements = Parameters::new()
             .text("keyId", &output.key_id)
             .name("keyState", output.key_state().as_text())
             .time("deletionDate", output.deletion_date)
-            .number("pendingWindowInDays", output.pending_window_in_days)
+            .number("pendingWindowInDays", output.pending_window_in_days);
+        record.set_response(elements);
+        if let Some(last) = call.last_key().and_then(|key| call.last_use(key))
+            && last.at.plus(RECENT_USE_MS) > call.time()
+        {
+            let (at, name) = (last.at, last.operation);
+            record.warning(&format!("The key was used in the last 30 days: at {at} by {name}."));
+        }
     }
 }
 

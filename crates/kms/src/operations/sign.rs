@@ -1,17 +1,15 @@
 //! Sign: signs a message, a digest, or an ML-DSA message representative.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, kms};
 use keystead_crypto::material::KeyMaterial;
-use keystead_region::audit::Parameters;
 use keystead_types::KeyUsage;
 
-use super::signing::{self, Scheme};
-use super::{Operation, StateRule, key_material};
-use crate::call::Call;
+use super::signing::Scheme;
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, key_material};
 
-pub struct Sign;
+pub struct Sign {
+    scheme: Scheme,
+}
 
 impl Operation for Sign {
     type Input = kms::SignRequest;
@@ -19,33 +17,22 @@ impl Operation for Sign {
 
     const NAME: &'static str = "Sign";
     const READ_ONLY: bool = true;
-    const STATES: StateRule = StateRule::Usable;
-    const USAGE: Option<KeyUsage> = Some(KeyUsage::SignVerify);
+    const RULES: Rules = Rules::cryptographic(KeyUsage::SignVerify);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        let algorithm = input.signing_algorithm().as_text();
-        Ok(vec![
-            Target::key_or_alias(input.key_id(), "kms:Sign")
-                .condition("kms:SigningAlgorithm", algorithm)
-                .condition("kms:MessageType", signing::message_type(input.message_type())),
-        ])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let scheme = Scheme::parse(input.signing_algorithm(), input.message_type());
+        let target = scheme.target(input.key_id(), "kms:Sign");
+        let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
+        (Self { scheme }, plan)
     }
 
-    fn grant_tokens(input: &Self::Input) -> &[String] {
-        &input.grant_tokens
+    fn check_key_supports(&self, call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
+        self.scheme.check_key_supports(call.key(0)?, input.message())
     }
 
-    fn check_key_supports(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        scheme(input)?.check_key_supports(call.key(0)?, input.message())
-    }
-
-    fn dry_run(input: &Self::Input) -> bool {
-        input.dry_run()
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        let Scheme { algorithm, message_type } = scheme(input)?;
+        let (algorithm, message_type) = (self.scheme.algorithm?, self.scheme.message_type);
         let message = input.message.clone().unwrap_or_default();
         let sign = move |material: &KeyMaterial| material.sign(algorithm, message_type, &message);
         let signature = key_material::with_material(call, key, sign).await?;
@@ -56,12 +43,7 @@ impl Operation for Sign {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
-        let algorithm = input.signing_algorithm();
-        signing::audit_parameters(&input.key_id, algorithm, input.message_type(), input.dry_run)
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
+        self.scheme.audit_parameters(&input.key_id).flag("dryRun", input.dry_run)
     }
-}
-
-fn scheme(input: &kms::SignRequest) -> Result<Scheme, Error> {
-    Scheme::of(input.signing_algorithm(), input.message_type())
 }

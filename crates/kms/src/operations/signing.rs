@@ -1,36 +1,40 @@
-//! Helpers that Sign and Verify share.
+//! The signing algorithm and message type of Sign and Verify.
 
 use keystead_api::{Error, kms, messages};
 use keystead_crypto::spec;
-use keystead_region::audit::Parameters;
 use keystead_state::Key;
 use keystead_types::{MessageType, SigningAlgorithm};
 
 use super::key_material::parse_name;
+use super::{Deferred, Parameters, Target, parsed};
 
 /// A signing algorithm and a message type.
-#[derive(Clone, Copy)]
 pub(super) struct Scheme {
-    pub(super) algorithm: SigningAlgorithm,
+    pub(super) algorithm: Deferred<SigningAlgorithm>,
     pub(super) message_type: MessageType,
 }
 
 impl Scheme {
     /// Parses the scheme of a request. The default message type is `RAW`.
-    pub(super) fn of(
-        algorithm: kms::SigningAlgorithmSpec,
-        message_type: kms::MessageType,
-    ) -> Result<Self, Error> {
-        let message_type = match message_type {
-            kms::MessageType::Unspecified => MessageType::Raw,
-            stated => parse_name(stated.as_text())?,
+    pub(super) fn parse(algorithm: kms::SigningAlgorithmSpec, message: kms::MessageType) -> Self {
+        let message_type = match message {
+            kms::MessageType::Unspecified | kms::MessageType::Raw => MessageType::Raw,
+            kms::MessageType::Digest => MessageType::Digest,
+            kms::MessageType::ExternalMu => MessageType::ExternalMu,
         };
-        Ok(Self { algorithm: parse_name(algorithm.as_text())?, message_type })
+        Self { algorithm: parse_name(algorithm.as_text()), message_type }
+    }
+
+    /// Targets a key, with the condition keys of the scheme.
+    pub(super) fn target<'a>(&self, key_id: &'a str, action: &'static str) -> Target<'a> {
+        Target::key_or_alias(key_id, action)
+            .condition("kms:SigningAlgorithm", self.algorithm_name())
+            .condition("kms:MessageType", self.message_type.as_str())
     }
 
     /// Rejects an algorithm, message type or message length that the key does not support.
-    pub(super) fn check_key_supports(self, key: &Key, message: &[u8]) -> Result<(), Error> {
-        let Self { algorithm, message_type } = self;
+    pub(super) fn check_key_supports(&self, key: &Key, message: &[u8]) -> Result<(), Error> {
+        let (algorithm, message_type) = (*parsed(&self.algorithm)?, self.message_type);
         let signing = spec::of(key.spec)
             .signing(algorithm)
             .ok_or_else(|| messages::algorithm_incompatible(algorithm, key.spec))?;
@@ -44,25 +48,15 @@ impl Scheme {
             _ => Ok(()),
         }
     }
-}
 
-/// Returns the name of the message type. The default is `RAW`.
-pub(super) fn message_type(message_type: kms::MessageType) -> &'static str {
-    match message_type {
-        kms::MessageType::Unspecified => MessageType::Raw.as_str(),
-        stated => stated.as_text(),
+    pub(super) fn audit_parameters(&self, key_id: &Option<String>) -> Parameters {
+        Parameters::new()
+            .text("keyId", key_id)
+            .name("messageType", self.message_type.as_str())
+            .name("signingAlgorithm", self.algorithm_name())
     }
-}
 
-pub(super) fn audit_parameters(
-    key_id: &Option<String>,
-    algorithm: kms::SigningAlgorithmSpec,
-    message_type: kms::MessageType,
-    dry_run: Option<bool>,
-) -> Parameters {
-    Parameters::new()
-        .text("keyId", key_id)
-        .name("messageType", self::message_type(message_type))
-        .name("signingAlgorithm", algorithm.as_text())
-        .flag("dryRun", dry_run)
+    fn algorithm_name(&self) -> &'static str {
+        self.algorithm.as_ref().map_or("", |algorithm| algorithm.as_str())
+    }
 }

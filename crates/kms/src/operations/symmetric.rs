@@ -1,7 +1,5 @@
 //! Encryption and decryption with `SYMMETRIC_DEFAULT` keys.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use keystead_api::{Error, ErrorCode, messages};
 use keystead_crypto::blob::{self, ParsedBlob};
@@ -9,39 +7,31 @@ use keystead_crypto::context::CanonicalContext;
 use keystead_state::Key;
 use zeroize::Zeroizing;
 
-use super::custom_store_key;
-use crate::call::Call;
+use super::{Call, custom_store_key};
 
 /// A new ciphertext, with the id of the key material that encrypted it.
 pub(super) struct Ciphertext {
     pub(super) blob: Bytes,
-    /// `None` for a key in a custom key store, as in AWS.
+    /// `None` for an asymmetric key and for a key in a custom key store, as in AWS.
     pub(super) material_id: Option<String>,
-}
-
-/// Converts an encryption context to its canonical form.
-pub(super) fn context(pairs: &BTreeMap<String, String>) -> Result<CanonicalContext, Error> {
-    CanonicalContext::from_map(pairs)
-        .map_err(|error| Error::new(ErrorCode::ValidationException, error.to_string()))
 }
 
 /// Encrypts under a key's current material.
 pub(super) async fn encrypt(
     call: &Call<'_>,
     key: &Key,
-    context: &BTreeMap<String, String>,
+    context: &CanonicalContext,
     plaintext: &[u8],
 ) -> Result<Ciphertext, Error> {
-    let context = self::context(context)?;
     let record = key.current().ok_or_else(messages::internal)?;
     let material = call.region.material(&call.view, key, record)?;
     if key.stored.is_some() {
         // Box this large future, so that it does not enlarge the future of every request.
         let encrypting =
-            custom_store_key::encrypt(call, key, (&record.id, &material), &context, plaintext);
+            custom_store_key::encrypt(call, key, (&record.id, &material), context, plaintext);
         return Ok(Ciphertext { blob: Box::pin(encrypting).await?.into(), material_id: None });
     }
-    let blob = blob::encrypt(&material, &key.id, &record.id, &context, plaintext)
+    let blob = blob::encrypt(&material, &key.id, &record.id, context, plaintext)
         .map_err(|_| messages::internal())?;
     Ok(Ciphertext { blob: blob.into(), material_id: Some(record.id.to_string()) })
 }
@@ -53,18 +43,17 @@ pub(super) async fn encrypt(
 pub(super) async fn decrypt(
     call: &Call<'_>,
     key: &Key,
-    context: &BTreeMap<String, String>,
+    context: &CanonicalContext,
     ciphertext: &[u8],
 ) -> Result<(Zeroizing<Vec<u8>>, Option<String>), Error> {
     let invalid = || Error::bare(ErrorCode::InvalidCiphertextException);
-    let context = self::context(context)?;
     let parsed = ParsedBlob::parse(ciphertext).map_err(|_| invalid())?;
     let record = key.material_by_prefix(parsed.material_id_prefix()).ok_or_else(invalid)?;
     let material = call.region.material(&call.view, key, record)?;
     if key.stored.is_some() {
-        let decrypting = custom_store_key::decrypt(call, key, &material, &context, ciphertext);
+        let decrypting = custom_store_key::decrypt(call, key, &material, context, ciphertext);
         return Ok((Box::pin(decrypting).await?, None));
     }
-    let plaintext = blob::decrypt(&material, &parsed, &context).map_err(|_| invalid())?;
+    let plaintext = blob::decrypt(&material, &parsed, context).map_err(|_| invalid())?;
     Ok((plaintext, Some(record.id.to_string())))
 }

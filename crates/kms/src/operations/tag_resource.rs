@@ -1,16 +1,16 @@
 //! TagResource: adds tags to a key, or updates existing tags.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
 use keystead_state::proto;
 
-use super::{Operation, StateRule, tags};
-use crate::call::Call;
+use super::{
+    Call, Deferred, Failure, Operation, Parameters, Plan, Rules, StateRule, Target, parsed, tags,
+};
 use crate::propose;
 
-pub struct TagResource;
+pub struct TagResource {
+    tags: Deferred<tags::Tags>,
+}
 
 impl Operation for TagResource {
     type Input = kms::TagResourceRequest;
@@ -18,25 +18,25 @@ impl Operation for TagResource {
 
     const NAME: &'static str = "TagResource";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::NotPendingDeletion;
     const EMPTY_REPLY: bool = true;
+    const RULES: Rules = Rules::new(StateRule::NotPendingDeletion);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::id_or_arn(input.key_id(), "kms:TagResource").tags(&input.tags)])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let target = Target::id_or_arn(input.key_id(), "kms:TagResource").tags(&input.tags);
+        (Self { tags: tags::parse(&input.tags) }, Plan::new([target]))
     }
 
-    fn check(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        tags::to_map(call, &input.tags).map(|_| ())
+    fn check(&self, call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
+        tags::check_count(call, parsed(&self.tags)?)
     }
 
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, _: &Self::Input) -> Result<Self::Output, Failure> {
         let key = Some(call.key(0)?.id.into());
-        let tags = tags::to_map(call, &input.tags)?;
-        propose::commit(call, proto::TagKey { key, tags }).await?;
+        propose::commit(call, proto::TagKey { key, tags: self.tags? }).await?;
         Ok(Self::Output::default())
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .list("tags", tags::audit_parameters(&input.tags))

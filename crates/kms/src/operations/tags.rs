@@ -5,14 +5,12 @@ use std::collections::BTreeMap;
 use keystead_api::{Error, kms, messages};
 use serde_json::{Value, json};
 
-use super::fixed_key;
-use crate::call::Call;
+use super::{Call, fixed_key};
 
-/// Collects tags. Rejects reserved keys, invalid characters, duplicates and too many tags.
-pub(super) fn to_map(
-    call: &Call<'_>,
-    tags: &[kms::Tag],
-) -> Result<BTreeMap<String, String>, Error> {
+pub(super) type Tags = BTreeMap<String, String>;
+
+/// Collects tags. Rejects reserved keys, invalid characters and duplicates.
+pub(super) fn parse(tags: &[kms::Tag]) -> Result<Tags, Error> {
     let mut map = BTreeMap::new();
     for tag in tags {
         reject_reserved(tag.tag_key())?;
@@ -23,8 +21,13 @@ pub(super) fn to_map(
             return Err(messages::tags_duplicate());
         }
     }
+    Ok(map)
+}
+
+/// Rejects more tags than a key may have.
+pub(super) fn check_count(call: &Call<'_>, tags: &Tags) -> Result<(), Error> {
     let most = call.region.quotas.resources.tags_per_key;
-    if map.len() > most { Err(messages::tags_too_many()) } else { Ok(map) }
+    if tags.len() > most { Err(messages::tags_too_many()) } else { Ok(()) }
 }
 
 /// Returns whether AWS allows this character in tags. The rule is the same for all services.

@@ -1,13 +1,9 @@
 //! UntagResource: removes tags from a key. Ignores tags that the key does not have.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
 use keystead_state::proto;
 
-use super::{Operation, StateRule, tags};
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, StateRule, Target, tags};
 use crate::propose;
 
 pub struct UntagResource;
@@ -18,25 +14,26 @@ impl Operation for UntagResource {
 
     const NAME: &'static str = "UntagResource";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::NotPendingDeletion;
     const EMPTY_REPLY: bool = true;
+    const RULES: Rules = Rules::new(StateRule::NotPendingDeletion);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::id_or_arn(input.key_id(), "kms:UntagResource").tag_keys(&input.tag_keys)])
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let target = Target::id_or_arn(input.key_id(), "kms:UntagResource");
+        (Self, Plan::new([target.tag_keys(&input.tag_keys)]))
     }
 
-    fn check(_: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
+    fn check(&self, _: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
         input.tag_keys.iter().try_for_each(|name| tags::reject_reserved(name))
     }
 
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = Some(call.key(0)?.id.into());
         let tag_keys = input.tag_keys.clone();
         propose::commit(call, proto::UntagKey { key, tag_keys }).await?;
         Ok(Self::Output::default())
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id).texts("tagKeys", &input.tag_keys)
     }
 }

@@ -1,15 +1,13 @@
 //! UpdateCustomKeyStore: changes the name, the credential or the address of a store.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
+use keystead_api::kms;
+use keystead_state::proto;
 use keystead_state::proto::Connection::{Connected, Disconnected};
-use keystead_state::proto::{self, outcome};
 use keystead_state::{Backend, KeyStore};
 
-use super::{Operation, key_store, key_store_settings};
-use crate::call::Call;
+use super::{
+    Call, Failure, Operation, Outcome, Parameters, Plan, Target, key_store, key_store_settings,
+};
 use crate::propose;
 
 pub struct UpdateCustomKeyStore;
@@ -21,11 +19,11 @@ impl Operation for UpdateCustomKeyStore {
     const NAME: &'static str = "UpdateCustomKeyStore";
     const READ_ONLY: bool = false;
 
-    fn targets(_: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![Target::account("kms:UpdateCustomKeyStore")])
+    fn prepare(_: &Self::Input) -> (Self, Plan<'_>) {
+        (Self, Plan::new([Target::account("kms:UpdateCustomKeyStore")]))
     }
 
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let store = key_store::find_in_account(call, input.custom_key_store_id())?;
         let new = key_store_settings::apply_changes(call, store.clone(), input)?;
         let reconnects =
@@ -42,15 +40,11 @@ impl Operation for UpdateCustomKeyStore {
         Ok(Self::Output::default())
     }
 
-    fn replay_response(
-        _: &Call<'_>,
-        _: &Self::Input,
-        first: &outcome::Result,
-    ) -> Option<Self::Output> {
-        matches!(first, outcome::Result::Done(_)).then(Self::Output::default)
+    fn replay_response(_: &Call<'_>, _: &Self::Input, first: &Outcome) -> Option<Self::Output> {
+        matches!(first, Outcome::Done(_)).then(Self::Output::default)
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         let named = Parameters::new()
             .text("customKeyStoreId", &input.custom_key_store_id)
             .text("newCustomKeyStoreName", &input.new_custom_key_store_name);

@@ -5,17 +5,13 @@ use std::sync::Arc;
 use keystead_access::authorise::Authoriser;
 use keystead_access::condition_values::ConditionValues;
 use keystead_access::conditions::{ConditionContext, RequestSource};
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
 use keystead_access::resource::{RequestedName, ResolvedTarget, Resource};
 use keystead_api::{Error, kms, messages};
-use keystead_region::audit::Parameters;
 use keystead_region::peer_queries::ReplicaDetails;
 use keystead_state::{Key, Policy, proto};
 use keystead_types::{KeyArn, Region};
 
-use super::{Operation, StateRule, key_state};
-use crate::call::Call;
+use super::{Call, Failure, Operation, Parameters, Plan, Rules, StateRule, Target, key_state};
 use crate::propose;
 
 const ACTION: &str = "kms:UpdatePrimaryRegion";
@@ -28,27 +24,20 @@ impl Operation for UpdatePrimaryRegion {
 
     const NAME: &'static str = "UpdatePrimaryRegion";
     const READ_ONLY: bool = false;
-    const STATES: StateRule = StateRule::UsableOrUnavailable;
-    const CHANGES_SHARED_PROPERTIES: bool = true;
     const EMPTY_REPLY: bool = true;
+    const RULES: Rules = Rules::new(StateRule::UsableOrUnavailable).changes_shared_properties();
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
-        Ok(vec![
-            Target::id_or_arn(input.key_id(), ACTION)
-                .condition("kms:PrimaryRegion", input.primary_region()),
-        ])
-    }
-
-    fn check_key_supports(call: &Call<'_>, _: &Self::Input) -> Result<(), Error> {
-        let key = call.key(0)?;
-        let is_primary = key.as_primary().is_some();
-        if is_primary { Ok(()) } else { Err(messages::not_primary(call.key_arn(key))) }
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
+        let target = Target::id_or_arn(input.key_id(), ACTION)
+            .condition("kms:PrimaryRegion", input.primary_region());
+        (Self, Plan::new([target]))
     }
 
     /// The other Region becomes the primary shortly afterwards. Until then the key stays usable,
     /// but its shared properties cannot change.
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
+        key.as_primary().ok_or_else(|| messages::not_primary(call.key_arn(key)))?;
         let region = input.primary_region();
         if let Some(successor) =
             region.parse().ok().filter(|region| needs_replica_check(key, region))
@@ -61,7 +50,7 @@ impl Operation for UpdatePrimaryRegion {
         Ok(Self::Output::default())
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new().text("keyId", &input.key_id).text("primaryRegion", &input.primary_region)
     }
 }
@@ -90,7 +79,7 @@ async fn check_new_primary(call: &Call<'_>, key: &Key, region: &Region) -> Resul
     };
     let arn = KeyArn { region: region.clone(), account: key.account, id: key.id };
     authorise(call, key, &arn, &details)?;
-    key_state::check(UpdatePrimaryRegion::STATES, key.origin, details.state, &arn)
+    key_state::check(UpdatePrimaryRegion::RULES.states, key.origin, details.state, &arn)
 }
 
 /// Authorises the request on the replica, with the caller's identity policies from this Region.

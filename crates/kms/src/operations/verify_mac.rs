@@ -1,16 +1,15 @@
 //! VerifyMac: verifies a MAC. An invalid MAC is an error, not a negative response.
 
-use keystead_access::pipeline::Failure;
-use keystead_access::resolve::Target;
-use keystead_api::{Error, kms};
-use keystead_region::audit::Parameters;
-use keystead_types::KeyUsage;
+use keystead_api::kms;
+use keystead_crypto::spec::Spec;
+use keystead_types::{KeyUsage, MacAlgorithm};
 
-use super::generate_mac::supported_algorithm;
-use super::{Operation, StateRule, key_material};
-use crate::call::Call;
+use super::key_material::{self, parse_name, supported_algorithm};
+use super::{Call, Deferred, Failure, Operation, Parameters, Plan, Rules, Target};
 
-pub struct VerifyMac;
+pub struct VerifyMac {
+    algorithm: Deferred<MacAlgorithm>,
+}
 
 impl Operation for VerifyMac {
     type Input = kms::VerifyMacRequest;
@@ -18,36 +17,19 @@ impl Operation for VerifyMac {
 
     const NAME: &'static str = "VerifyMac";
     const READ_ONLY: bool = true;
-    const STATES: StateRule = StateRule::Usable;
-    const USAGE: Option<KeyUsage> = Some(KeyUsage::GenerateVerifyMac);
+    const RULES: Rules = Rules::cryptographic(KeyUsage::GenerateVerifyMac);
 
-    fn targets(input: &Self::Input) -> Result<Vec<Target<'_>>, Error> {
+    fn prepare(input: &Self::Input) -> (Self, Plan<'_>) {
         let algorithm = input.mac_algorithm().as_text();
-        Ok(vec![
-            Target::key_or_alias(input.key_id(), "kms:VerifyMac")
-                .condition("kms:MacAlgorithm", algorithm),
-        ])
+        let target = Target::key_or_alias(input.key_id(), "kms:VerifyMac")
+            .condition("kms:MacAlgorithm", algorithm);
+        let plan = Plan::new([target]).grant_tokens(&input.grant_tokens).dry_run(input.dry_run());
+        (Self { algorithm: parse_name(algorithm) }, plan.executes_in_dry_run(true))
     }
 
-    fn grant_tokens(input: &Self::Input) -> &[String] {
-        &input.grant_tokens
-    }
-
-    fn check_key_supports(call: &Call<'_>, input: &Self::Input) -> Result<(), Error> {
-        supported_algorithm(call.key(0)?, input.mac_algorithm()).map(|_| ())
-    }
-
-    fn dry_run(input: &Self::Input) -> bool {
-        input.dry_run()
-    }
-
-    fn executes_in_dry_run(_: &Self::Input) -> bool {
-        true
-    }
-
-    async fn execute(call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
+    async fn execute(self, call: &Call<'_>, input: &Self::Input) -> Result<Self::Output, Failure> {
         let key = call.key(0)?;
-        let algorithm = supported_algorithm(key, input.mac_algorithm())?;
+        let algorithm = supported_algorithm(key, &self.algorithm, Spec::mac)?;
         key_material::material(call, key)?
             .verify_mac(algorithm, input.message(), input.mac())
             .map_err(key_material::to_api_error)?;
@@ -58,7 +40,7 @@ impl Operation for VerifyMac {
         })
     }
 
-    fn audit_parameters(input: &Self::Input) -> Parameters {
+    fn audit_parameters(&self, input: &Self::Input) -> Parameters {
         Parameters::new()
             .text("keyId", &input.key_id)
             .name("macAlgorithm", input.mac_algorithm().as_text())

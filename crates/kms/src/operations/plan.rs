@@ -1,0 +1,55 @@
+//! The parts of a request that the steps around an operation need.
+
+use keystead_access::target::Target;
+use keystead_api::{Error, kms};
+use keystead_types::KeySpec;
+
+/// The targets and the options of one request.
+pub struct Plan<'a> {
+    /// The resources, each with the action to authorise; or why the request names none.
+    pub(crate) targets: Result<Vec<Target<'a>>, Error>,
+    /// Grants take effect at once in Keystead, so tokens are only checked for validity.
+    pub(crate) grant_tokens: &'a [String],
+    pub(crate) recipient: Option<&'a kms::RecipientInfo>,
+    /// The spec of the data key pair to generate. Throttling depends on it.
+    pub(crate) pair_spec: Option<KeySpec>,
+    /// A dry run always returns an error.
+    pub(crate) dry_run: bool,
+    /// Whether a dry run calls `execute` and discards the result. This is for operations that
+    /// change nothing and can only be validated by executing them.
+    pub(crate) executes_in_dry_run: bool,
+}
+
+impl<'a> Plan<'a> {
+    pub(super) fn new(targets: impl Into<Vec<Target<'a>>>) -> Self {
+        Self {
+            targets: Ok(targets.into()),
+            grant_tokens: &[],
+            recipient: None,
+            pair_spec: None,
+            dry_run: false,
+            executes_in_dry_run: false,
+        }
+    }
+
+    /// Creates the plan of a request that fails before its resources are resolved.
+    pub(super) fn invalid(error: Error) -> Self {
+        Self { targets: Err(error), ..Self::new([]) }
+    }
+
+    pub(super) fn grant_tokens(self, grant_tokens: &'a [String]) -> Self {
+        Self { grant_tokens, ..self }
+    }
+
+    pub(super) fn recipient(self, recipient: &'a Option<kms::RecipientInfo>) -> Self {
+        Self { recipient: recipient.as_ref(), ..self }
+    }
+
+    pub(super) fn dry_run(self, dry_run: bool) -> Self {
+        Self { dry_run, ..self }
+    }
+
+    pub(super) fn executes_in_dry_run(self, executes_in_dry_run: bool) -> Self {
+        Self { executes_in_dry_run, ..self }
+    }
+}

@@ -1,0 +1,60 @@
+//! The rules that are the same for all requests of an operation.
+
+use keystead_access::resource::Resource;
+use keystead_types::KeyUsage;
+
+use super::StateRule;
+use crate::publishing::Publishing;
+
+/// The rules of an operation for its callers and its keys.
+pub struct Rules {
+    /// The key states that the operation accepts.
+    pub(crate) states: StateRule,
+    /// The key usage that the operation requires.
+    pub(crate) usage: Option<KeyUsage>,
+    /// Whether a service may call this on behalf of a user. True for operations that use or
+    /// describe a key; others could change permissions or exceed the user's request.
+    pub(crate) allowed_via_service: bool,
+    /// Whether the operation changes properties that related multi-Region keys share.
+    pub(crate) changes_shared_properties: bool,
+    /// Whether the operation publishes or withdraws a key when used on a JWKS alias.
+    pub(crate) publishing: Publishing,
+    /// Adds condition keys that depend on several resources, such as `kms:ReEncryptOnSameKey`.
+    pub(crate) add_cross_resource_conditions: fn(&mut [Resource<'_>]),
+}
+
+impl Rules {
+    pub(super) const ANY_STATE: Self = Self {
+        states: StateRule::Any,
+        usage: None,
+        allowed_via_service: false,
+        changes_shared_properties: false,
+        publishing: Publishing::NoEffect,
+        add_cross_resource_conditions: |_| {},
+    };
+
+    pub(super) const fn new(states: StateRule) -> Self {
+        Self { states, ..Self::ANY_STATE }
+    }
+
+    /// Returns the rules of a cryptographic operation, which needs enabled keys of this usage.
+    pub(super) const fn cryptographic(usage: KeyUsage) -> Self {
+        Self { usage: Some(usage), ..Self::new(StateRule::Usable) }.allowed_via_service()
+    }
+
+    pub(super) const fn allowed_via_service(self) -> Self {
+        Self { allowed_via_service: true, ..self }
+    }
+
+    pub(super) const fn changes_shared_properties(self) -> Self {
+        Self { changes_shared_properties: true, ..self }
+    }
+
+    pub(super) const fn publishing(self, publishing: Publishing) -> Self {
+        Self { publishing, ..self }
+    }
+
+    pub(super) const fn cross_resource_conditions(self, add: fn(&mut [Resource<'_>])) -> Self {
+        Self { add_cross_resource_conditions: add, ..self }
+    }
+}

@@ -1,0 +1,193 @@
+//! The steps of a KMS request that are the same for all operations, in the order in which they run.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use keystead_access::authorise::Authoriser;
+use keystead_access::conditions::{ConditionContext, RequestSource};
+use keystead_access::grant_token;
+use keystead_access::pipeline::{self, Attempt, Failure};
+use keystead_access::record::Record;
+use keystead_access::request::WireRequest;
+use keystead_access::resolve::Resolver;
+use keystead_access::resource::{RequestedName, ResolvedTarget};
+use keystead_api::{Error, messages};
+use keystead_nitro::Attestation;
+use keystead_region::region::RegionServer;
+use keystead_region::security::UnsafeUse;
+use keystead_region::throttle::{Admitted, Class};
+use keystead_types::KmsArn;
+
+use crate::call::Call;
+use crate::operations::{Plan, Rules, StateRule, key_state};
+use crate::{managed_keys, publishing, recipient};
+
+/// Creates the call, still without resources. Also returns whether the request has been charged to
+/// its quota, which is not possible yet if its class depends on the keys.
+pub(crate) fn begin<'a>(
+    region: &'a RegionServer,
+    request: &'a WireRequest,
+    operation: &'static str,
+    Attempt { view, caller, is_first }: Attempt,
+) -> Result<(Call<'a>, bool), Error> {
+    let caller = caller.ok_or_else(messages::internal)?;
+    // Reject a caller that exceeds its quota before doing more work.
+    let class = Class::by_name(operation);
+    if let Some(class) = class.filter(|_| is_first) {
+        region.throttle.charge(caller.principal.account(), class)?;
+    }
+    let (index, resources) = (AtomicU64::new(view.applied()), Vec::new());
+    let call = Call { region, index, view, caller, request, operation, resources, recipient: None };
+    Ok((call, !is_first || class.is_some()))
+}
+
+/// Rejects a service that calls on behalf of a user, unless the operation allows that.
+pub(crate) fn check_via_service(call: &Call<'_>, rules: &Rules) -> Result<(), Error> {
+    if call.caller.via().is_some() && !rules.allowed_via_service {
+        return Err(messages::access_denied_through_service(
+            &call.caller.principal,
+            &call.action(),
+        ));
+    }
+    Ok(())
+}
+
+/// Returns whether this is a retry of a request that succeeded. The retry must succeed even if the
+/// original made that impossible, such as by retiring the grant or denying the caller in a policy.
+pub(crate) fn already_succeeded(call: &Call<'_>) -> Result<bool, Error> {
+    Ok(call.request.has_invocation_id() && call.view.is_done(&call.idempotency_key()?))
+}
+
+/// Resolves the targets, throttles the request, verifies its recipient and authorises it. The call
+/// borrows the verified recipient from `attestation`.
+pub(crate) async fn authorise<'a>(
+    call: &mut Call<'a>,
+    rules: &Rules,
+    plan: Plan<'a>,
+    is_charged: bool,
+    attestation: &'a mut Option<Attestation>,
+    record: &mut Record,
+) -> Result<(Admitted<'a>, Option<UnsafeUse>), Failure> {
+    let (region, account, now) = (call.region, call.account(), call.now());
+    let via_service = call.caller.via().is_some();
+    let resolver = Resolver { view: &call.view, region, account, via_service, now };
+    for target in plan.targets? {
+        call.resources.push(resolver.resolve(target)?);
+    }
+    (rules.add_cross_resource_conditions)(&mut call.resources);
+    record_resources(call, record);
+
+    if !is_charged {
+        let keys = call.resources.iter().filter_map(|resource| Some(resource.key()?.spec));
+        region.throttle.charge(account, Class::of(call.operation, keys, plan.pair_spec))?;
+    }
+    let admitted = region.throttle.admit(account)?;
+    grant_token::check_all(region, plan.grant_tokens)?;
+    if let Some(given) = plan.recipient {
+        let verified = Box::pin(recipient::verify(region, account, given, now)).await?;
+        let attested = &*attestation.insert(verified);
+        record.set_recipient(recipient::audit_fields(attested));
+        for resource in &mut call.resources {
+            resource.condition_values.set_claims(&attested.conditions);
+        }
+        call.recipient = Some(attested);
+    }
+
+    let unsafe_use = {
+        let condition_context = ConditionContext {
+            view: &call.view,
+            region: region.name(),
+            principal: Some(&call.caller.principal),
+            session: call.caller.session.as_ref(),
+            source: RequestSource::Request(call.request),
+        };
+        let authoriser = Authoriser::new(&call.caller.principal, condition_context);
+        let resources = &mut call.resources;
+        publishing::authorise(rules.publishing, region.security, &authoriser, resources, record)?
+    };
+    create_missing_managed_keys(call, plan.dry_run, record).await?;
+    Ok((admitted, unsafe_use))
+}
+
+fn record_resources(call: &Call<'_>, record: &mut Record) {
+    record.clear_resources();
+    for resource in &call.resources {
+        match (&resource.resolved, &resource.requested) {
+            (ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. }, _) => {
+                record.add_resource(key.account, KmsArn::Key(call.key_arn(key)));
+                if let Some(stored) = &key.stored {
+                    record.set_key_store(&stored.store_id, key.xks_key_id());
+                }
+            }
+            (ResolvedTarget::Alias(_), RequestedName::Arn(KmsArn::Alias(arn))) => {
+                record.add_resource(arn.account, KmsArn::Alias(arn.clone()));
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Creates the AWS managed keys that the caller may use and that do not exist yet.
+async fn create_missing_managed_keys(
+    call: &mut Call<'_>,
+    dry_run: bool,
+    record: &mut Record,
+) -> Result<(), Failure> {
+    for at in 0..call.resources.len() {
+        let ResolvedTarget::PendingManagedKey(pending) = &call.resources[at].resolved else {
+            continue;
+        };
+        let key = match dry_run {
+            true => pending.key.clone(),
+            false => managed_keys::create(call, pending).await?,
+        };
+        let arn = call.key_arn(&key);
+        record.add_resource(arn.account, KmsArn::Key(arn));
+        call.resources[at].resolved = ResolvedTarget::Key(key);
+    }
+    Ok(())
+}
+
+/// Checks the state and then the usage of every key that the operation uses.
+pub(crate) async fn check_keys(call: &Call<'_>, rules: &Rules) -> Result<(), Failure> {
+    if rules.states != StateRule::Any {
+        wait_for_related_keys(call, rules).await?;
+    }
+    for key in call.keys() {
+        let arn = call.key_arn(key);
+        key_state::check(rules.states, key.origin, key.state, &arn)?;
+        if rules.usage.is_some_and(|usage| usage != key.usage) {
+            return Err(messages::usage_not_valid(&arn, key.usage.as_str(), call.operation).into());
+        }
+    }
+    Ok(())
+}
+
+/// Waits until this Region has the latest changes of the related multi-Region keys, which it may
+/// lack after a restore. The wait is short, because the other Regions may be permanently down.
+async fn wait_for_related_keys(call: &Call<'_>, rules: &Rules) -> Result<(), Failure> {
+    for key in call.keys().filter(|key| key.multi_region.is_some()) {
+        let peers = &call.region.peer_tracker;
+        if peers.wait_for_peers(&call.view, key).await {
+            return Err(Failure::Stale);
+        }
+        let unsure =
+            rules.changes_shared_properties && !peers.peers_have_responded(&call.view, key);
+        if unsure || peers.is_catching_up(&call.view, key) {
+            return Err(messages::related_keys_not_synced(call.key_arn(key)).into());
+        }
+    }
+    Ok(())
+}
+
+/// Returns the error that tells the caller of a dry run that the request would succeed.
+pub(crate) fn end_dry_run(ends_here: bool) -> Result<(), Error> {
+    if ends_here { Err(messages::dry_run()) } else { Ok(()) }
+}
+
+/// Completes the audit record of a successful request.
+pub(crate) fn record_success(call: &Call<'_>, unsafe_use: Option<UnsafeUse>, record: &mut Record) {
+    if let Some(kind) = unsafe_use {
+        pipeline::record_unsafe_use(kind, record);
+    }
+    record.set_log_index(call.index.load(Ordering::Relaxed));
+}
