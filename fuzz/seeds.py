@@ -58,7 +58,7 @@ def values(statement):
 
 def signed_requests():
     """The requests of the signature suite."""
-    folder = ROOT / "crates/server/tests/data/sigv4"
+    folder = ROOT / "crates/sigv4/tests/data"
     for path in sorted(folder.glob("*/header-signed-request.txt")):
         yield path.read_bytes()
 

@@ -3,7 +3,7 @@
 #![no_main]
 
 use http::header::{HeaderMap, HeaderName, HeaderValue};
-use keystead_api::sigv4::{
+use keystead_sigv4::{
     Authorization, ExpectedScope, PathRule, Rejection, Request, canonical_request, parse,
     scoped_region, scoped_service, string_to_sign,
 };
@@ -151,6 +151,6 @@ fn lines_stay_lines(request: &Request<'_>, authorization: &Authorization<'_>) {
             assert!(segments.all(|segment| segment != b"." && segment != b".."));
         }
     }
-    let text = string_to_sign(&authorization.date, &authorization.scope(), HASH);
+    let text = string_to_sign(&authorization.date, &authorization.scope(), HASH.as_bytes());
     assert_eq!(text.split('\n').count(), 4);
 }

@@ -1,12 +1,14 @@
 //! Identifies the caller by signature, token or certificate, using the request's View.
 
-use keystead_api::query::{Fault, FaultCode};
+use keystead_api::query::FaultCode;
 use keystead_api::{Error, ErrorCode};
 use keystead_crypto::constant_time_eq;
 use keystead_net::client_certificate::{Certified, CertifiedRole};
 use keystead_net::workloads;
 use keystead_region::region::RegionServer;
-use keystead_region::sigv4::{self, Authorization, ExpectedScope, PathRule, Rejection, SigningKey};
+use keystead_sigv4::{
+    self as sigv4, Authorization, ExpectedScope, PathRule, Rejection, SigningKey,
+};
 use keystead_state::{Credential, View};
 use keystead_types::{
     AccessKeyId, AccountId, IamArn, Principal, PrincipalArn, ServiceName, UnixMillis, UserId,
@@ -15,7 +17,8 @@ use zeroize::Zeroizing;
 
 use crate::caller::Caller;
 use crate::certificate_session;
-use crate::request::{Authentication, WireRequest};
+use crate::context::RequestContext;
+use crate::credentials::{AuthenticationError, Credentials, ROLE_ARN_METADATA};
 use crate::sessions::{self, Session};
 use crate::token_proof;
 use crate::web_identity::WebIdentityContext;
@@ -24,45 +27,12 @@ use crate::web_identity::WebIdentityContext;
 /// services, and `Region.AWS_GLOBAL` of the AWS SDK for Java.
 const GLOBAL_REGIONS: [&str; 2] = ["us-east-1", "aws-global"];
 
-/// The gRPC metadata key that names the role to assume with an OIDC token.
-const ROLE_ARN_METADATA: &str = "keystead-role-arn";
-
 /// The service whose clients sign paths exactly as sent, without normalising them.
 const S3: &str = "s3";
 
-/// The reason why authentication failed.
-#[derive(Debug)]
-pub enum AuthenticationError {
-    /// The credentials or the signature were rejected.
-    Rejected(Rejection),
-    /// Any other failure, with the error to return.
-    Failed(Error),
-}
-
-impl From<Rejection> for AuthenticationError {
-    fn from(rejection: Rejection) -> Self {
-        Self::Rejected(rejection)
-    }
-}
-
-impl From<Error> for AuthenticationError {
-    fn from(error: Error) -> Self {
-        Self::Failed(error)
-    }
-}
-
-impl From<AuthenticationError> for Fault {
-    fn from(denied: AuthenticationError) -> Self {
-        match denied {
-            AuthenticationError::Rejected(rejection) => Error::from(rejection).into(),
-            AuthenticationError::Failed(error) => error.into(),
-        }
-    }
-}
-
 /// Authenticates a request whose protocol uses the error codes of AWS JSON.
 pub fn authenticate(
-    request: &WireRequest,
+    request: &RequestContext,
     region: &RegionServer,
     view: &View,
     service: &str,
@@ -79,24 +49,32 @@ pub fn authenticate(
 
 /// Identifies the caller with the authentication method that the request uses.
 fn identify_caller(
-    request: &WireRequest,
+    request: &RequestContext,
     region: &RegionServer,
     view: &View,
     service: &str,
     other_regions: &[&str],
 ) -> Result<Caller, AuthenticationError> {
-    match request.authentication {
-        Authentication::Signature => from_signature(request, region, view, service, other_regions),
-        Authentication::AccessKeyOrToken => from_bearer(request, region, view),
-        Authentication::Token => from_token(request, region, view, bearer_value(request)?),
-        Authentication::Certificate => from_certificate(request, region, view),
-        Authentication::Missing { is_secure } => Err(missing_credentials_error(is_secure).into()),
+    match &request.credentials {
+        Credentials::Signature(signed) => {
+            let signer = SignerLookup { region, view, time: request.time };
+            from_signature(&signed.as_request(), &signer, service, other_regions)
+        }
+        Credentials::AccessKey { id, secret } => from_access_key(region, view, id, secret),
+        Credentials::SessionToken { token, proof } => {
+            from_session_token(request, region, view, token, proof.as_deref().map(String::as_str))
+        }
+        Credentials::OidcToken { token, role_arn } => {
+            from_oidc_token(request, region, view, token, role_arn.as_deref())
+        }
+        Credentials::Certificate(certified) => from_certificate(request, region, view, certified),
+        Credentials::Invalid(error) => Err(error.clone()),
     }
 }
 
 /// Authenticates a request to a global service, which may also be signed for a global Region.
 pub fn authenticate_global_service(
-    request: &WireRequest,
+    request: &RequestContext,
     region: &RegionServer,
     view: &View,
     service: &str,
@@ -105,22 +83,19 @@ pub fn authenticate_global_service(
 }
 
 fn from_signature(
-    request: &WireRequest,
-    region: &RegionServer,
-    view: &View,
+    signed: &sigv4::Request<'_>,
+    signer: &SignerLookup<'_>,
     service: &str,
     other_regions: &[&str],
 ) -> Result<Caller, AuthenticationError> {
-    let signed = request.to_sigv4();
-    let authorization = sigv4::parse(&signed)?;
-    let mut regions = vec![region.name().as_str()];
+    let authorization = sigv4::parse(signed)?;
+    let mut regions = vec![signer.region.name().as_str()];
     regions.extend_from_slice(other_regions);
     let services = [service];
     let expect = ExpectedScope::new(&regions, &services);
-    authorization.check(request.time, &expect)?;
-    let signer = SignerLookup { region, view, time: request.time };
+    authorization.check(signer.time, &expect)?;
     signer.identify(&authorization, |key| {
-        sigv4::verify(&signed, &authorization, key, request.time, &expect)
+        sigv4::verify(signed, &authorization, key, signer.time, &expect)
     })
 }
 
@@ -128,8 +103,11 @@ fn from_signature(
 ///
 /// # Errors
 /// The signature is missing or malformed.
-pub fn signature(request: &WireRequest) -> Result<(String, UnixMillis), Rejection> {
-    let signed = request.to_sigv4();
+pub fn signature(request: &RequestContext) -> Result<(String, UnixMillis), Rejection> {
+    let Credentials::Signature(signed) = &request.credentials else {
+        return Err(Rejection::MissingAuthentication);
+    };
+    let signed = signed.as_request();
     let authorization = sigv4::parse(&signed)?;
     Ok((authorization.signature.to_owned(), signed_at(&authorization)))
 }
@@ -191,22 +169,20 @@ impl SignerLookup<'_> {
             return Ok(session_caller(self.time, self.view, session)?);
         }
         let credential = active_credential(self.view, authorization.access_key_id)?;
-        let key = self.region.signing_key(credential, scope_date, region, service)?;
+        let secret = || self.region.secret(credential);
+        let key =
+            self.region.signing_keys.get(credential, [scope_date, region, service], secret)?;
         verify(&key)?;
         Ok(access_key_caller(self.view, credential)?)
     }
 }
 
-/// Authenticates `Bearer ACCESS_KEY:SECRET` or a token, on listeners that accept both.
-fn from_bearer(
-    request: &WireRequest,
+fn from_access_key(
     region: &RegionServer,
     view: &View,
+    id: &str,
+    secret: &str,
 ) -> Result<Caller, AuthenticationError> {
-    let given = bearer_value(request)?;
-    let Some((id, secret)) = given.split_once(':') else {
-        return from_token(request, region, view, given);
-    };
     let credential = active_credential(view, id)?;
     let expected = region.secret(credential)?;
     if constant_time_eq(&expected, secret.as_bytes()) {
@@ -216,86 +192,52 @@ fn from_bearer(
     }
 }
 
-/// Returns the OIDC token that identifies the caller, if the request has one.
-pub fn oidc_token(request: &WireRequest) -> Option<&str> {
-    bearer_token(request).filter(|token| token.contains('.'))
-}
-
-/// Returns whether the caller sent a session token without proof of its secret access key.
-pub fn lacks_token_proof(request: &WireRequest) -> bool {
-    let session_token = bearer_token(request).filter(|token| !token.contains('.'));
-    session_token.is_some_and(|token| split_proof(request, token).1.is_none())
-}
-
-/// Returns the bearer token that identifies the caller, unless it is an access key.
-fn bearer_token(request: &WireRequest) -> Option<&str> {
-    let takes_tokens =
-        matches!(request.authentication, Authentication::Token | Authentication::AccessKeyOrToken);
-    let given = takes_tokens.then(|| bearer_value(request).ok()).flatten()?;
-    (!given.contains(':')).then_some(given)
-}
-
-/// Returns the session token and its proof, which is in the bearer token or in the metadata.
-fn split_proof<'a>(request: &'a WireRequest, bearer: &'a str) -> (&'a str, Option<&'a str>) {
-    let (token, proof) = token_proof::split(bearer);
-    (token, proof.or_else(|| request.header(token_proof::METADATA)))
-}
-
-/// Returns the text after `Bearer`. The scheme is case-insensitive (RFC 9110, section 11.1).
-fn bearer_value(request: &WireRequest) -> Result<&str, AuthenticationError> {
-    let header = request.header("authorization").ok_or(Rejection::MissingAuthentication)?;
-    let given = header.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-    let given = given.map(|(_, given)| given.trim()).filter(|given| !given.is_empty());
-    given.ok_or_else(|| token_error("The metadata 'authorization' must be 'Bearer TOKEN'."))
-}
-
-/// Creates an error that explains why a token was rejected.
-fn token_error(text: impl Into<String>) -> AuthenticationError {
-    Error::new(ErrorCode::UnrecognizedClientException, text.into()).into()
-}
-
 /// Authenticates a session token and checks the proof that the caller knows its secret access key.
 fn from_session_token(
-    request: &WireRequest,
+    request: &RequestContext,
     region: &RegionServer,
     view: &View,
-    bearer: &str,
+    token: &str,
+    proof: Option<&str>,
 ) -> Result<Caller, AuthenticationError> {
-    let (token, proof) = split_proof(request, bearer);
     let (session, secret) = open_session(region, token).map_err(|denied| match denied {
-        AuthenticationError::Rejected(_) => {
-            token_error("The token is not a session token of this Region, or it is incomplete.")
-        }
+        AuthenticationError::Rejected(_) => AuthenticationError::unrecognised(
+            "The token is not a session token of this Region, or it is incomplete.",
+        ),
         failed => failed,
     })?;
     match proof {
         Some(proof) if !token_proof::is_valid(proof, &secret) => {
-            Err(token_error("The proof does not match the secret access key of the session token."))
+            Err(AuthenticationError::unrecognised(
+                "The proof does not match the secret access key of the session token.",
+            ))
         }
-        None if region.security.require_token_proof => Err(token_error(
-            "The session token needs the proof of its secret access key. `keystead token` prints a \
+        None if region.settings.security.require_token_proof => {
+            Err(AuthenticationError::unrecognised(
+                "The session token needs the proof of its secret access key. `keystead token` prints a \
              token with its proof.",
-        )),
+            ))
+        }
         _ => session_caller(request.time, view, session).map_err(|rejection| match rejection {
-            Rejection::InvalidToken => token_error("The session of the token has been ended."),
+            Rejection::InvalidToken => {
+                AuthenticationError::unrecognised("The session of the token has been ended.")
+            }
             rejection => rejection.into(),
         }),
     }
 }
 
-/// Authenticates a session token, or an OIDC token together with the role to assume.
-fn from_token(
-    request: &WireRequest,
+/// Authenticates an OIDC token together with the role to assume.
+fn from_oidc_token(
+    request: &RequestContext,
     region: &RegionServer,
     view: &View,
     token: &str,
+    role_arn: Option<&str>,
 ) -> Result<Caller, AuthenticationError> {
-    if !token.contains('.') {
-        return from_session_token(request, region, view, token);
-    }
-    let role = request.header(ROLE_ARN_METADATA).and_then(|arn| arn.parse::<IamArn>().ok());
+    let role = role_arn.and_then(|arn| arn.parse::<IamArn>().ok());
     let role = role.filter(|arn| arn.role_name().is_some()).ok_or_else(|| {
-        token_error(format!(
+        AuthenticationError::unrecognised(format!(
             "The token of an OIDC provider needs the ARN of a role in the metadata '{ROLE_ARN_METADATA}'."
         ))
     })?;
@@ -305,7 +247,7 @@ fn from_token(
         FaultCode::IDPCommunicationError => {
             Error::new(ErrorCode::DependencyTimeoutException, fault.message().to_owned()).into()
         }
-        _ => token_error(fault.message()),
+        _ => AuthenticationError::unrecognised(fault.message()),
     })?;
     let caller = session_caller(request.time, view, session)?;
     // No credentials are issued for this session, so there is no access key to report.
@@ -315,15 +257,16 @@ fn from_token(
 /// Authenticates the client certificate. A principal that the certificate names must still exist.
 /// For a role, the trust policy must still allow the session.
 fn from_certificate(
-    request: &WireRequest,
+    request: &RequestContext,
     region: &RegionServer,
     view: &View,
+    certified: &Certified,
 ) -> Result<Caller, AuthenticationError> {
-    let role = match request.certificate.clone().ok_or(Rejection::MissingAuthentication)? {
+    let role = match certified.clone() {
         Certified::Principal(named) => return root_or_user_caller(view, &named),
         Certified::Role(named) => named,
         Certified::Workload { id, session } => {
-            let role = workloads::role_of(region.workloads(), &id).cloned();
+            let role = workloads::role_of(&region.settings.workloads, &id).cloned();
             let role = role.ok_or(Rejection::InvalidToken)?;
             CertifiedRole { role, session, uri: id.to_string() }
         }
@@ -385,15 +328,4 @@ fn principal(
     let user = view.user(id).ok_or(Rejection::InvalidToken)?;
     let name = user.arn().friendly_name().into();
     Ok(Principal::User { account, name, id: id.to_string().into() })
-}
-
-/// Returns the error for a gRPC call that has no credentials, or sends a token without TLS.
-fn missing_credentials_error(is_secure: bool) -> Error {
-    let text = if is_secure {
-        "The call has no credentials. Send the metadata 'authorization: Bearer TOKEN' (`keystead \
-        token` prints a token), or use a client certificate."
-    } else {
-        "gRPC calls need TLS here, with a token or a client certificate."
-    };
-    Error::new(ErrorCode::UnrecognizedClientException, text)
 }

@@ -6,8 +6,8 @@ use keystead_types::{GrantId, Principal};
 
 use crate::authorisation_query::{AuthorisationQuery, Requester};
 use crate::conditions::ConditionContext;
-use crate::record::Record;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
+use keystead_audit::Event;
 
 use keystead_policy as policy;
 
@@ -28,9 +28,9 @@ impl<'a> Authoriser<'a> {
     /// # Errors
     /// `AccessDeniedException`, with the same text whether or not the resource exists. Only
     /// authorised callers get `NotFoundException` for a missing resource.
-    pub fn check(&self, resources: &mut [Resource<'_>], record: &mut Record) -> Result<(), Error> {
+    pub fn check(&self, resources: &mut [Resource<'_>], event: &mut Event) -> Result<(), Error> {
         for resource in &mut *resources {
-            resource.authorising_grant = self.decide(resource, record)?;
+            resource.authorising_grant = self.decide(resource, event)?;
         }
         for resource in resources {
             if let ResolvedTarget::NotFound(error) = &resource.resolved {
@@ -48,16 +48,12 @@ impl<'a> Authoriser<'a> {
     }
 
     /// Authorises one resource. Returns the grant that allowed access, if any.
-    fn decide(
-        &self,
-        resource: &Resource<'_>,
-        record: &mut Record,
-    ) -> Result<Option<GrantId>, Error> {
+    fn decide(&self, resource: &Resource<'_>, event: &mut Event) -> Result<Option<GrantId>, Error> {
         let answer = self.requester.evaluate(resource, |auth_query| match auth_query.decide() {
             Verdict::Allow { by: By::Grant(id), .. } => Ok(id.parse().ok()),
             Verdict::Allow { .. } => Ok(None),
             denied => {
-                record.set_denial_reason(&denied);
+                event.additional_data().keystead_decision = Some(denied.to_string());
                 Err(self.opaque_denial(resource, auth_query, &denied))
             }
         });

@@ -12,7 +12,7 @@ use keystead_types::UnixMillis;
 use crate::authorisation_query::Requester;
 use crate::condition_values::ConditionValues;
 use crate::conditions::{ConditionContext, RequestSource};
-use crate::request::WireRequest;
+use crate::context::RequestContext;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
 use crate::sessions::{CERTIFICATE_SESSION_ID, CERTIFICATE_URI_TAG, Holder, Session, SessionTag};
 
@@ -30,7 +30,7 @@ const SESSION_SECONDS: u64 = 3600;
 /// Starts a session of the role that a certificate names. Returns `None` if the role does not exist
 /// or its trust policy does not allow the certificate.
 pub fn start_session(
-    request: &WireRequest,
+    request: &RequestContext,
     region: &RegionServer,
     view: &View,
     named: &CertifiedRole,
@@ -61,7 +61,7 @@ pub fn start_session(
     allowed.unwrap_or(false).then(|| session(request, view, role, named))
 }
 
-fn session(request: &WireRequest, view: &View, role: &Role, named: &CertifiedRole) -> Session {
+fn session(request: &RequestContext, view: &View, role: &Role, named: &CertifiedRole) -> Session {
     let now = request.now(view);
     let uri = SessionTag { value: named.uri.clone(), transitive: false };
     Session {

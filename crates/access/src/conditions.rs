@@ -8,14 +8,10 @@ use keystead_types::{
     AccountId, KeyId, KeySpec, KeyUsage, KmsArn, Origin, Principal, Region, ServiceName, UnixMillis,
 };
 
+use crate::context::{ClientInfo, RequestContext};
 use crate::pending_managed_key::PendingManagedKey;
-use crate::request::WireRequest;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
 use crate::sessions::{Session, SessionTag};
-
-/// Condition keys, each with the header in which a service names its source resource, as in AWS.
-const SOURCE_HEADERS: [(&str, &str); 2] =
-    [("aws:SourceArn", "x-amz-source-arn"), ("aws:SourceAccount", "x-amz-source-account")];
 
 /// The properties of a key that conditions can test. The key need not exist yet.
 pub struct KeyProperties<'a> {
@@ -47,7 +43,7 @@ pub struct Simulation {
 /// A real or a simulated request.
 #[derive(Clone, Copy)]
 pub enum RequestSource<'a> {
-    Request(&'a WireRequest),
+    Request(&'a RequestContext),
     Simulation(&'a Simulation),
 }
 
@@ -141,7 +137,7 @@ impl ConditionContext<'_> {
         }
     }
 
-    /// Adds the condition keys of a service principal, including those from `SOURCE_HEADERS`.
+    /// Adds the condition keys of a service principal, including the source resource that it names.
     fn add_service_keys(&self, account: AccountId, name: &ServiceName, context: &mut Context) {
         context.add("aws:PrincipalIsAWSService", "true");
         context.add("aws:ViaAWSService", "false");
@@ -149,8 +145,9 @@ impl ConditionContext<'_> {
         context.add("aws:PrincipalServiceName", name.as_str());
         context.add("aws:PrincipalServiceNamesList", name.as_str());
         let RequestSource::Request(request) = self.source else { return };
-        for (key, header) in SOURCE_HEADERS {
-            if let Some(text) = request.header(header) {
+        let ClientInfo { source_arn, source_account, .. } = &request.client;
+        for (key, value) in [("aws:SourceArn", source_arn), ("aws:SourceAccount", source_account)] {
+            if let Some(text) = value {
                 context.add(key, text);
             }
         }
@@ -218,10 +215,11 @@ impl ConditionContext<'_> {
         context.add("aws:EpochTime", now.seconds().to_string());
         context.add("aws:RequestedRegion", self.region.as_str());
         let RequestSource::Request(request) = self.source else { return };
-        context.add("aws:SourceIp", request.source().to_string());
-        context.add("aws:SecureTransport", if request.is_secure() { "true" } else { "false" });
-        for (key, header) in [("aws:UserAgent", "user-agent"), ("aws:referer", "referer")] {
-            if let Some(text) = request.header(header) {
+        let ClientInfo { address, is_secure, user_agent, referer, .. } = &request.client;
+        context.add("aws:SourceIp", address.to_string());
+        context.add("aws:SecureTransport", if *is_secure { "true" } else { "false" });
+        for (key, value) in [("aws:UserAgent", user_agent), ("aws:referer", referer)] {
+            if let Some(text) = value {
                 context.add(key, text);
             }
         }

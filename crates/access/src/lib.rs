@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
+pub mod audit_identity;
 pub mod authenticate;
 pub mod author;
 pub mod authorisation_query;
@@ -10,11 +11,11 @@ pub mod caller;
 pub mod certificate_session;
 pub mod condition_values;
 pub mod conditions;
+pub mod context;
+pub mod credentials;
 pub mod grant_token;
 pub mod pending_managed_key;
 pub mod pipeline;
-pub mod record;
-pub mod request;
 pub mod resolve;
 pub mod resource;
 pub mod role_session;

@@ -14,17 +14,17 @@ use std::time::{Duration, Instant};
 
 use keystead_api::query::{Fault, FaultCode};
 use keystead_api::{Error, ErrorCode, messages};
-use keystead_region::audit::AuditTrail;
+use keystead_audit::{AuditTrail, Event};
 use keystead_region::metrics;
 use keystead_region::region::RegionServer;
 use keystead_region::security::UnsafeUse;
 use keystead_state::{IdentityUse, View};
 use keystead_types::{Principal, RequestId};
 
-use crate::authenticate;
+use crate::audit_identity;
 use crate::caller::Caller;
-use crate::record::Record;
-use crate::request::WireRequest;
+use crate::context::RequestContext;
+use crate::credentials::Credentials;
 
 /// The timeout of a request, including the wait for a leader.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,7 +45,7 @@ pub trait RequestHandler: Sync {
     fn execute(
         &self,
         attempt: Attempt,
-        record: &mut Record,
+        event: &mut Event,
     ) -> impl Future<Output = Result<Self::Response, Failure<Self::Fault>>> + Send;
 }
 
@@ -55,6 +55,21 @@ pub struct Attempt {
     pub caller: Option<Caller>,
     /// Whether this is the first attempt. Quotas count a request only once.
     pub is_first: bool,
+}
+
+/// The result of a request whose audit event has been written.
+pub struct Reply<T, E = Error> {
+    pub result: Result<T, E>,
+    /// The log index at which the request was evaluated or took effect, if it got a View.
+    pub index: Option<u64>,
+    /// The name of the Raft leader, for clients that prefer to send requests there.
+    pub leader: Option<String>,
+}
+
+impl<T, E> From<Result<T, E>> for Reply<T, E> {
+    fn from(result: Result<T, E>) -> Self {
+        Self { result, index: None, leader: None }
+    }
 }
 
 /// The reason why an attempt failed.
@@ -73,14 +88,15 @@ impl<E> From<E> for Failure<E> {
 }
 
 /// An error of a service, in the form of its protocol.
-pub trait ServiceError: From<Error> + Send {
+pub trait ServiceError: From<Error> + Send + Sync {
     /// Returns the error code, for metrics.
     fn name(&self) -> &'static str;
 
     /// Returns whether this is an "access denied" error.
     fn is_denial(&self) -> bool;
 
-    fn add_to_record(&self, record: &mut Record);
+    /// Returns the `errorCode` and `errorMessage` of the audit event.
+    fn audit_fields(&self) -> (&'static str, Option<&str>);
 
     /// Returns the error for a request whose audit record could not be written.
     fn audit_failure() -> Self;
@@ -95,8 +111,8 @@ impl ServiceError for Error {
         self.code() == ErrorCode::AccessDeniedException
     }
 
-    fn add_to_record(&self, record: &mut Record) {
-        record.set_error(self);
+    fn audit_fields(&self) -> (&'static str, Option<&str>) {
+        (if self.is_denial() { "AccessDenied" } else { self.name() }, self.message())
     }
 
     fn audit_failure() -> Self {
@@ -113,8 +129,8 @@ impl ServiceError for Fault {
         self.code() == FaultCode::AccessDenied
     }
 
-    fn add_to_record(&self, record: &mut Record) {
-        record.set_fault(self.code().as_str(), self.message());
+    fn audit_fields(&self) -> (&'static str, Option<&str>) {
+        (self.name(), Some(self.message()))
     }
 
     fn audit_failure() -> Self {
@@ -122,23 +138,50 @@ impl ServiceError for Fault {
     }
 }
 
-/// Runs a request, and retries it while it is stale and the deadline has not passed.
+/// Runs a request and writes its audit event. The future must be polled to its end, because
+/// otherwise a change could be committed without its event.
 pub async fn run<H: RequestHandler>(
     handler: &H,
     region: &RegionServer,
-    request: &WireRequest,
-    record: &mut Record,
+    audit: &AuditTrail,
+    request: &RequestContext,
+    mut event: Event,
+) -> Reply<H::Response, H::Fault> {
+    let result = run_attempts(handler, region, request, &mut event).await;
+    let index = event.additional_event_data.as_ref().and_then(|data| data.keystead_index);
+    let leader = region.node().leader().map(|(_, member)| member.name);
+    let audited = audit_and_finish(audit, request, event, result.as_ref().err()).await;
+    Reply { result: audited.and(result), index, leader }
+}
+
+/// Writes the audit event of a request that names no operation or cannot be read. Returns the error
+/// for the client.
+pub async fn reject<F: ServiceError>(
+    audit: &AuditTrail,
+    request: &RequestContext,
+    event: Event,
+    error: F,
+) -> F {
+    audit_and_finish(audit, request, event, Some(&error)).await.err().unwrap_or(error)
+}
+
+/// Retries a request while it is stale and the deadline has not passed.
+async fn run_attempts<H: RequestHandler>(
+    handler: &H,
+    region: &RegionServer,
+    request: &RequestContext,
+    event: &mut Event,
 ) -> Result<H::Response, H::Fault> {
-    if let Some(faults) = &region.faults {
-        faults.inject(record.operation()).await?;
+    if let Some(faults) = &region.settings.development {
+        faults.inject(event.event_name).await?;
     }
-    if let Some(token) = authenticate::oidc_token(request) {
-        region.issuers.wait_for_key(token).await;
+    if let Credentials::OidcToken { token, .. } = &request.credentials {
+        region.settings.issuers.wait_for_key(token).await;
     }
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let mut attempts = 0;
     loop {
-        match run_attempt(handler, region, request, record, (attempts == 0, deadline)).await {
+        match run_attempt(handler, region, request, event, (attempts == 0, deadline)).await {
             Ok(answer) => return Ok(answer),
             Err(Failure::Error(fault)) => return Err(fault),
             Err(Failure::Stale) if Instant::now() < deadline => {
@@ -153,39 +196,40 @@ pub async fn run<H: RequestHandler>(
 async fn run_attempt<H: RequestHandler>(
     handler: &H,
     region: &RegionServer,
-    request: &WireRequest,
-    record: &mut Record,
+    request: &RequestContext,
+    event: &mut Event,
     (is_first, deadline): (bool, Instant),
 ) -> Result<H::Response, Failure<H::Fault>> {
     let _in_flight = region.throttle.enter().map_err(H::Fault::from)?;
     let step = request.trace.step("read barrier");
     let view = region.barrier(deadline).await.map_err(H::Fault::from)?;
     drop(step);
-    record.set_log_index(view.applied());
+    event.set_log_index(view.applied());
     let caller = handler.authenticate(&view)?;
     if let Some(caller) = &caller {
-        record.set_caller(caller);
-        record_identity_use(caller, region, request, record.service());
+        audit_identity::set_caller(event, caller);
+        record_identity_use(caller, region, request, event.service());
         request.connection.set_account(caller.principal.account());
-        if is_first && authenticate::lacks_token_proof(request) {
-            record_unsafe_use(UnsafeUse::TokenWithoutProof, record);
+        if is_first && matches!(request.credentials, Credentials::SessionToken { proof: None, .. })
+        {
+            record_unsafe_use(UnsafeUse::TokenWithoutProof, event);
         }
     }
-    handler.execute(Attempt { view, caller, is_first }, record).await
+    handler.execute(Attempt { view, caller, is_first }, event).await
 }
 
 /// Counts a request that a `[security]` setting would have rejected. The warning in the audit
 /// record shows the operator which client or policy must change before the setting is turned on.
-pub fn record_unsafe_use(kind: UnsafeUse, record: &mut Record) {
+pub fn record_unsafe_use(kind: UnsafeUse, event: &mut Event) {
     metrics::unsafe_use(kind);
-    record.warning(kind.warning());
+    event.add_warning(kind.warning());
 }
 
 /// Records the use of an access key or role, so that administrators can find unused ones.
 fn record_identity_use(
     caller: &Caller,
     region: &RegionServer,
-    request: &WireRequest,
+    request: &RequestContext,
     service: &str,
 ) {
     let id = match (&caller.principal, &caller.session, &caller.access_key_id) {
@@ -196,32 +240,32 @@ fn record_identity_use(
     region.identity_uses.record(IdentityUse { id, at: request.time, service: service.into() });
 }
 
-/// Writes the audit record and reports metrics. The request fails if the record cannot be written.
-pub async fn audit_and_finish<T, F: ServiceError>(
+/// Writes the audit event and reports metrics. Fails if the event cannot be written.
+async fn audit_and_finish<F: ServiceError>(
     audit: &AuditTrail,
-    request: &WireRequest,
-    begun: Instant,
-    mut record: Record,
-    mut result: Result<T, F>,
-) -> Result<T, F> {
-    if let Err(fault) = &result {
-        fault.add_to_record(&mut record);
+    request: &RequestContext,
+    mut event: Event,
+    error: Option<&F>,
+) -> Result<(), F> {
+    if let Some((code, message)) = error.map(F::audit_fields) {
+        (event.error_code, event.error_message) = (Some(code), message.map(str::to_owned));
     }
-    if let Err(error) = audit.append(&record) {
+    let written = audit.append(&event).map_err(|error| {
         tracing::error!(
             %error,
             "cannot write the audit trail; all requests fail until it can be written"
         );
-        result = Err(F::audit_failure());
-    }
-    if result.as_ref().err().is_some_and(F::is_denial) {
-        delay_denial(begun).await;
+        F::audit_failure()
+    });
+    let error = written.as_ref().err().or(error);
+    if error.is_some_and(F::is_denial) {
+        delay_denial(request.started).await;
     }
     // Report after the delay, so that metrics and traces do not reveal the real duration.
-    let error = result.as_ref().err().map(F::name);
-    metrics::request(record.operation(), error, begun.elapsed());
-    request.trace.end(record.service(), record.operation(), request.request_id, error);
-    result
+    let code = error.map(F::name);
+    metrics::request(event.event_name, code, request.started.elapsed());
+    request.trace.end(event.service(), event.event_name, request.request_id, code);
+    written
 }
 
 /// Delays a denial so that its timing does not reveal whether the resource exists. Denying an

@@ -26,7 +26,8 @@ pub fn bearer_token(session_token: &str, secret: &str) -> String {
 
 /// Returns whether clients should send proofs: all members support them or this node requires them.
 pub fn clients_should_send(region: &RegionServer) -> bool {
-    region.security.require_token_proof || region.view().cluster_version() >= MIN_CLUSTER_VERSION
+    region.settings.security.require_token_proof
+        || region.view().cluster_version() >= MIN_CLUSTER_VERSION
 }
 
 /// Splits a bearer token into the session token and the optional proof.

@@ -13,7 +13,7 @@ use keystead_types::{IamArn, Principal};
 
 use crate::authorisation_query::Requester;
 use crate::conditions::{ConditionContext, RequestSource};
-use crate::request::WireRequest;
+use crate::context::RequestContext;
 use crate::resource::{RequestedName, ResolvedTarget, Resource};
 use crate::role_session::{
     DEFAULT_DURATION_SECONDS, SET_SOURCE_IDENTITY, SessionBuilder, TAG_SESSION, condition_values,
@@ -28,7 +28,7 @@ const ASSUME_ROLE_ACTION: &str = "sts:AssumeRoleWithWebIdentity";
 pub struct WebIdentityContext<'a> {
     pub region: &'a RegionServer,
     pub view: &'a View,
-    pub request: &'a WireRequest,
+    pub request: &'a RequestContext,
 }
 
 impl WebIdentityContext<'_> {
@@ -78,7 +78,7 @@ impl<'a> WebIdentity<'a> {
             let text = format!("No OpenIDConnect provider found in your account for {url}");
             messages::invalid_identity_token(text)
         })?;
-        let issuers = &context.region.issuers;
+        let issuers = &context.region.settings.issuers;
         let Some(keys) = issuers.keys(&issuer) else {
             return Err(messages::issuer_keys_missing());
         };

@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::Message;
 use crate::error::{Error, ErrorCode};
-use crate::value::{normalise, read_object, validate};
+use crate::value::{self, normalise, read_object};
 use crate::violations::Violations;
 
 /// Decodes and validates a message. In JSON an empty body stands for `{}`, `null` for an absent
@@ -28,15 +28,23 @@ pub fn decode<M: Message>(wire: Wire, body: &[u8]) -> Result<M, Error> {
             }
         }
         Wire::Proto => {
-            let mut message = M::decode(body).map_err(|_| {
-                let text = "The request body is not a valid message.";
-                Error::new(ErrorCode::SerializationException, text)
-            })?;
-            normalise(&mut message);
-            message
+            let text = "The request body is not a valid message.";
+            let malformed = |_| Error::new(ErrorCode::SerializationException, text);
+            return validate(M::decode(body).map_err(malformed)?);
         }
     };
-    validate(&message, &mut violations);
+    value::validate(&message, &mut violations);
+    violations.finish().map(|()| message)
+}
+
+/// Validates a message that was built in memory, by the rules for protobuf messages.
+///
+/// # Errors
+/// `ValidationException` with every violated constraint.
+pub fn validate<M: Message>(mut message: M) -> Result<M, Error> {
+    let mut violations = Violations::new(Wire::Proto);
+    normalise(&mut message);
+    value::validate(&message, &mut violations);
     violations.finish().map(|()| message)
 }
 

@@ -1,5 +1,4 @@
-//! The messages of the KMS, IAM and STS APIs, with their wire formats, validation and errors. Also
-//! contains the parsers for SigV4 signatures and form bodies.
+//! The messages of the KMS, IAM and STS APIs, with their wire formats, validation and errors.
 //!
 //! The protos in `proto/keystead/{kms,iam,sts}/v1` define the messages. prost generates the
 //! structs, and the build script generates a table of every message's members ([`MessageShape`]).
@@ -12,7 +11,6 @@ mod error;
 pub mod messages;
 pub mod query;
 pub mod shape;
-pub mod sigv4;
 pub mod value;
 mod violations;
 mod wire;
@@ -20,7 +18,7 @@ mod xml;
 
 use std::fmt::Debug;
 
-pub use codec::{decode, encode};
+pub use codec::{decode, encode, validate};
 pub use error::{Error, ErrorCode};
 pub use prost_types::Timestamp;
 pub use shape::{MemberShape, MessageShape, OperationShape};

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response, Uri};
 use http_body_util::Full;
 use keystead_net::client::PooledClient;
-use keystead_region::sigv4;
+use keystead_sigv4 as sigv4;
 use keystead_types::UnixMillis;
 use serde_json::Value;
 

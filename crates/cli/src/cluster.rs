@@ -209,15 +209,15 @@ async fn init(
     let setup =
         setup(&config, &place, &seals, Arc::new(GrpcTransport::new(&config.cluster.seeds)), None);
     let server = setup.open_or_initialise().await?;
-    let regions = [Arc::new(server)];
+    let server = Arc::new(server);
     let founding = async {
-        bootstrap(&config, &regions[0], account).await?;
+        bootstrap(&config, &server, account).await?;
         let Some((path, state, audit)) = &declared else { return Ok(()) };
-        show_new_accounts(&declared::apply(&regions[0], audit, state, path).await?)?;
+        show_new_accounts(&declared::apply(&server, audit, state, path).await?)?;
         line(&format!("Applied {}.", path.display()))
     };
     let outcome = founding.await;
-    serve::shut_down(&regions, outcome).await
+    outcome.and(serve::stop_region(&server).await)
 }
 
 /// Fails if a seed node belongs to a cluster, because this node should then join that cluster.

@@ -3,7 +3,8 @@
 #![allow(missing_docs, reason = "only the crates of this workspace use it")]
 
 pub mod declared;
-pub mod iam;
-pub mod query_call;
-pub mod sts;
-pub mod unsupported;
+mod iam;
+mod query_call;
+pub mod service;
+mod sts;
+mod unsupported;

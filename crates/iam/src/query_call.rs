@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use keystead_access::caller::Caller;
+use keystead_access::context::RequestContext;
 use keystead_access::pipeline::Failure;
-use keystead_access::record::Record;
-use keystead_access::request::WireRequest;
 use keystead_api::query::{Fault, Format, Params};
+use keystead_audit::Event;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 
 /// Executes one action, from the parameters to the response body.
-pub type Handler = for<'a> fn(&'a QueryCall<'a>, &'a mut Record) -> BoxFuture<'a, AttemptResult>;
+pub type Handler = for<'a> fn(&'a QueryCall<'a>, &'a mut Event) -> BoxFuture<'a, AttemptResult>;
 
 /// The response body or the failure of one attempt to execute an action.
 pub type AttemptResult = Result<String, Failure<Fault>>;
@@ -20,7 +20,7 @@ pub type AttemptResult = Result<String, Failure<Fault>>;
 /// An authenticated request for an action.
 pub struct QueryCall<'a> {
     pub region: &'a RegionServer,
-    pub request: &'a WireRequest,
+    pub request: &'a RequestContext,
     pub id: &'a str,
     pub format: Format,
     pub form: &'a Params,
@@ -30,11 +30,11 @@ pub struct QueryCall<'a> {
 
 /// A [`Handler`] for an action whose requests are unsigned.
 pub type UnsignedHandler =
-    for<'a> fn(&'a UnsignedCall<'a>, &'a mut Record) -> BoxFuture<'a, AttemptResult>;
+    for<'a> fn(&'a UnsignedCall<'a>, &'a mut Event) -> BoxFuture<'a, AttemptResult>;
 
 pub struct UnsignedCall<'a> {
     pub region: &'a RegionServer,
-    pub request: &'a WireRequest,
+    pub request: &'a RequestContext,
     pub id: &'a str,
     pub format: Format,
     pub form: &'a Params,

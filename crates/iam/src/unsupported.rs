@@ -2,9 +2,9 @@
 //! not found, and creation fails with the feature's name. This keeps read-only tools working.
 
 use futures::future::BoxFuture;
-use keystead_access::record::Record;
 use keystead_api::query::{Fault, FaultCode, IAM_NAMESPACE, messages};
-use keystead_region::audit::Parameters;
+use keystead_audit::Event;
+use keystead_audit::Parameters;
 
 use crate::iam::authorise_by_parameters;
 use crate::query_call::{AttemptResult, Handler, QueryCall, UnsignedCall};
@@ -314,14 +314,14 @@ fn find(
     })
 }
 
-fn handle_iam<'a>(call: &'a QueryCall<'a>, record: &'a mut Record) -> BoxFuture<'a, AttemptResult> {
+fn handle_iam<'a>(call: &'a QueryCall<'a>, event: &'a mut Event) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
         let action = call.form.get("Action").unwrap_or_default();
         let (feature, action, answer) =
             find(IAM_FEATURES, action).ok_or_else(|| messages::invalid_action(action))?;
         // The parameters are not audited, because they may contain a password.
-        record.set_parameters(Parameters::new());
-        authorise_by_parameters(call, action, record)?;
+        event.set_parameters(Parameters::new());
+        authorise_by_parameters(call, action, event)?;
         match answer {
             StubResponse::Empty(member) => {
                 Ok(call.format.empty_list(name(action), IAM_NAMESPACE, call.id, member))
@@ -332,7 +332,7 @@ fn handle_iam<'a>(call: &'a QueryCall<'a>, record: &'a mut Record) -> BoxFuture<
     })
 }
 
-fn handle_sts<'a>(call: &'a QueryCall<'a>, _: &'a mut Record) -> BoxFuture<'a, AttemptResult> {
+fn handle_sts<'a>(call: &'a QueryCall<'a>, _: &'a mut Event) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
         let action = call.form.get("Action").unwrap_or_default();
         let found = find(STS_FEATURES, action).ok_or_else(|| messages::invalid_action(action))?;
@@ -343,7 +343,7 @@ fn handle_sts<'a>(call: &'a QueryCall<'a>, _: &'a mut Record) -> BoxFuture<'a, A
 /// Rejects AssumeRoleWithSAML, whose requests are unsigned, as unsupported.
 pub fn assume_role_with_saml<'a>(
     _: &'a UnsignedCall<'a>,
-    _: &'a mut Record,
+    _: &'a mut Event,
 ) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async { Err(messages::unsupported("SAML providers").into()) })
 }

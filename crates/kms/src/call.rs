@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use keystead_access::authorisation_query;
 use keystead_access::caller::Caller;
 use keystead_access::conditions::{ConditionContext, KeyProperties, RequestSource};
-use keystead_access::request::WireRequest;
+use keystead_access::context::RequestContext;
 use keystead_access::resource::{ResolvedTarget, Resource};
 use keystead_api::{Error, messages};
 use keystead_nitro::Attestation;
@@ -17,12 +17,15 @@ use keystead_types::{
     AccountId, AliasArn, CryptographicOperation, GrantOperation, KeyArn, RequestId, UnixMillis,
 };
 
+use crate::service::Kms;
+
 /// An authorised request, with its caller, View and resolved resources.
 pub struct Call<'a> {
+    pub kms: &'a Kms,
     pub region: &'a RegionServer,
     pub view: Arc<View>,
     pub caller: Caller,
-    pub request: &'a WireRequest,
+    pub request: &'a RequestContext,
     pub operation: &'static str,
     pub resources: Vec<Resource<'a>>,
     /// The attested recipient that gets the secret in the response instead of the caller.
@@ -140,7 +143,7 @@ impl Call<'_> {
     }
 
     pub fn key_arn(&self, key: &Key) -> KeyArn {
-        KeyArn { region: self.region.name().clone(), account: key.account, id: key.id }
+        self.region.key_arn(key)
     }
 
     /// Returns the node's time when the request arrived.
@@ -156,7 +159,7 @@ impl Call<'_> {
     /// Records a use of each key, if this is a cryptographic operation.
     pub fn record_key_usage(&self) {
         let Ok(operation) = self.operation.parse::<CryptographicOperation>() else { return };
-        let WireRequest { request_id, event_id, time, .. } = *self.request;
+        let RequestContext { request_id, event_id, time, .. } = *self.request;
         // Use the replicated clock if the node's clock is behind it.
         let at = time.max(self.view.clock());
         for key in self.keys().map(|key| key.id) {

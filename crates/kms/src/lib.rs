@@ -4,8 +4,8 @@
 
 pub mod actions;
 pub mod call;
-pub mod handle;
 pub mod import_token;
+mod invoke;
 pub mod managed_keys;
 pub mod operations;
 pub mod propose;
@@ -13,4 +13,8 @@ pub mod published;
 pub mod publishing;
 mod recipient;
 pub mod registry;
+mod service;
 mod steps;
+
+pub use invoke::Input;
+pub use service::{Kms, KmsOptions};

@@ -30,7 +30,7 @@ pub async fn submit_raw(
 ) -> Result<outcome::Result, Failure> {
     let author = Author { caller: &call.caller, view: &call.view };
     let mut command = author.command(call.idempotency_key()?, operation);
-    call.region.quotas.resources.add_to_command(&mut command);
+    call.region.settings.quotas.resources.add_to_command(&mut command);
     let _step = call.request.trace.step("commit");
     let applied = call.region.propose(command).await?;
     call.record_index(applied.index);
@@ -53,7 +53,7 @@ pub fn rejection(call: &Call<'_>, reason: proto::Reason) -> Error {
     let about_key = |error: fn(&keystead_types::KeyArn) -> Error| {
         key().map_or_else(messages::internal, |arn| error(&arn))
     };
-    let quotas = call.region.quotas.resources;
+    let quotas = call.region.settings.quotas.resources;
     let about_alias = |error: fn(&AliasArn) -> Error| {
         call.alias_arn().map_or_else(messages::internal, |arn| error(&arn))
     };

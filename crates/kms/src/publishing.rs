@@ -5,9 +5,9 @@
 //! account's identity policies can allow it.
 
 use keystead_access::authorise::Authoriser;
-use keystead_access::record::Record;
 use keystead_access::resource::{ResolvedTarget, Resource};
 use keystead_api::Error;
+use keystead_audit::Event;
 use keystead_region::security::{Security, UnsafeUse};
 
 use crate::published;
@@ -32,21 +32,21 @@ pub(crate) fn authorise(
     security: Security,
     authoriser: &Authoriser<'_>,
     resources: &mut [Resource<'_>],
-    record: &mut Record,
+    event: &mut Event,
 ) -> Result<Option<UnsafeUse>, Error> {
     match (publishing, resources.first().and_then(publish_key_resource)) {
         (Publishing::Withdraws, Some(permission)) if authoriser.allows(&permission) => {
-            authoriser.check(&mut resources[..1], record)?;
+            authoriser.check(&mut resources[..1], event)?;
         }
         (Publishing::Publishes, Some(permission)) => {
-            authoriser.check(resources, record)?;
+            authoriser.check(resources, event)?;
             if security.require_publish_permission {
-                authoriser.check(&mut [permission], record)?;
+                authoriser.check(&mut [permission], event)?;
             } else if !authoriser.allows(&permission) {
                 return Ok(Some(UnsafeUse::PublishWithoutPermission));
             }
         }
-        _ => authoriser.check(resources, record)?,
+        _ => authoriser.check(resources, event)?,
     }
     Ok(None)
 }

@@ -8,19 +8,19 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_nitro::Attestation;
-use keystead_region::region::RegionServer;
 use keystead_types::{AccountId, UnixMillis};
 
 use crate::call::Call;
+use crate::service::Kms;
 
 /// Verifies the attestation document of a request.
 pub(crate) async fn verify(
-    region: &RegionServer,
+    kms: &Kms,
     account: AccountId,
     recipient: &kms::RecipientInfo,
     now: UnixMillis,
 ) -> Result<Attestation, Error> {
-    let Some(roots) = region.attestation.clone() else {
+    let Some(roots) = kms.attestation.clone() else {
         let text =
             "Recipient needs the setting attestation.ca_file, which this node does not have.";
         return Err(Error::new(ErrorCode::UnsupportedOperationException, text));
@@ -29,8 +29,7 @@ pub(crate) async fn verify(
         return Err(messages::required_member("recipient.attestationDocument"));
     };
     // Verifying five P-384 signatures takes milliseconds, so use the thread pool.
-    let verified =
-        region.private_key_pool.run(account, move || roots.verify(&document, now)).await?;
+    let verified = kms.private_key_pool.run(account, move || roots.verify(&document, now)).await?;
     verified.map_err(|why| {
         let text = format!("The attestation document is not valid: {why}.");
         Error::new(ErrorCode::ValidationException, text)

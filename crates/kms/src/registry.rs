@@ -2,47 +2,50 @@
 
 use std::collections::HashMap;
 
-use keystead_api::Error;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use keystead_access::context::RequestContext;
+use keystead_access::pipeline::Reply;
+use keystead_api::{Error, Wire, messages};
 
-use crate::handle::{KmsRequest, ReplyFuture, handle};
 use crate::operations::*;
+use crate::{Input, Kms};
 
-/// Handles one operation, from the encoded request to the encoded response.
-type Handler = fn(KmsRequest) -> ReplyFuture;
+/// Invokes one operation with an encoded input, and encodes its output.
+type Handler = for<'a> fn(&'a Kms, &'a RequestContext, Wire, Bytes) -> BoxFuture<'a, Reply<Bytes>>;
 
 /// Maps operation names to their handlers.
-pub struct Registry {
-    handlers: HashMap<&'static str, Handler>,
-}
+pub struct Registry(HashMap<&'static str, Handler>);
 
 impl Default for Registry {
     fn default() -> Self {
-        Self::new()
+        let mut registry = Self(HashMap::new());
+        visit_all(&mut registry);
+        registry
     }
 }
 
 impl Registry {
-    pub fn new() -> Self {
-        let mut registry = Self { handlers: HashMap::new() };
-        visit_all(&mut registry);
-        registry
-    }
-
-    /// Returns the static name and the handler of an operation.
-    ///
     /// # Errors
     /// `UnknownOperationException` for a name that AWS KMS does not have.
-    pub fn find(&self, name: &str) -> Result<(&'static str, Handler), Error> {
-        match self.handlers.get_key_value(name) {
-            Some((name, handler)) => Ok((name, *handler)),
-            None => Err(keystead_api::messages::unknown_operation()),
-        }
+    pub fn find(&self, name: &str) -> Result<Handler, Error> {
+        self.0.get(name).copied().ok_or_else(messages::unknown_operation)
     }
 }
 
 impl OperationVisitor for Registry {
     fn visit<O: Operation>(&mut self) {
-        self.handlers.insert(O::NAME, handle::<O>);
+        self.0.insert(O::NAME, |kms, request, wire, body| {
+            Box::pin(async move {
+                let input = Input::<O::Input>::Encoded(wire, body);
+                let Reply { result, index, leader } = kms.invoke::<O>(request, input).await;
+                let encode = |output| match wire {
+                    Wire::AwsJson if O::EMPTY_REPLY => Bytes::new(),
+                    _ => keystead_api::encode(wire, &output),
+                };
+                Reply { result: result.map(encode), index, leader }
+            })
+        });
     }
 }
 

@@ -4,39 +4,40 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use keystead_access::authorise::Authoriser;
 use keystead_access::conditions::{ConditionContext, RequestSource};
+use keystead_access::context::RequestContext;
 use keystead_access::grant_token;
 use keystead_access::pipeline::{self, Attempt, Failure};
-use keystead_access::record::Record;
-use keystead_access::request::WireRequest;
 use keystead_access::resolve::Resolver;
 use keystead_access::resource::{RequestedName, ResolvedTarget};
 use keystead_api::{Error, messages};
+use keystead_audit::Event;
 use keystead_nitro::Attestation;
-use keystead_region::region::RegionServer;
 use keystead_region::security::UnsafeUse;
 use keystead_region::throttle::{Admitted, Class};
 use keystead_types::KmsArn;
 
 use crate::call::Call;
 use crate::operations::{Plan, Rules, StateRule, key_state};
+use crate::service::Kms;
 use crate::{managed_keys, publishing, recipient};
 
 /// Creates the call, still without resources. Also returns whether the request has been charged to
 /// its quota, which is not possible yet if its class depends on the keys.
 pub(crate) fn begin<'a>(
-    region: &'a RegionServer,
-    request: &'a WireRequest,
+    kms: &'a Kms,
+    request: &'a RequestContext,
     operation: &'static str,
     Attempt { view, caller, is_first }: Attempt,
 ) -> Result<(Call<'a>, bool), Error> {
-    let caller = caller.ok_or_else(messages::internal)?;
+    let (region, caller) = (&*kms.region, caller.ok_or_else(messages::internal)?);
     // Reject a caller that exceeds its quota before doing more work.
     let class = Class::by_name(operation);
     if let Some(class) = class.filter(|_| is_first) {
         region.throttle.charge(caller.principal.account(), class)?;
     }
     let (index, resources) = (AtomicU64::new(view.applied()), Vec::new());
-    let call = Call { region, index, view, caller, request, operation, resources, recipient: None };
+    let call =
+        Call { kms, region, index, view, caller, request, operation, resources, recipient: None };
     Ok((call, !is_first || class.is_some()))
 }
 
@@ -54,7 +55,7 @@ pub(crate) fn check_via_service(call: &Call<'_>, rules: &Rules) -> Result<(), Er
 /// Returns whether this is a retry of a request that succeeded. The retry must succeed even if the
 /// original made that impossible, such as by retiring the grant or denying the caller in a policy.
 pub(crate) fn already_succeeded(call: &Call<'_>) -> Result<bool, Error> {
-    Ok(call.request.has_invocation_id() && call.view.is_done(&call.idempotency_key()?))
+    Ok(call.request.invocation.is_some() && call.view.is_done(&call.idempotency_key()?))
 }
 
 /// Resolves the targets, throttles the request, verifies its recipient and authorises it. The call
@@ -65,7 +66,7 @@ pub(crate) async fn authorise<'a>(
     plan: Plan<'a>,
     is_charged: bool,
     attestation: &'a mut Option<Attestation>,
-    record: &mut Record,
+    event: &mut Event,
 ) -> Result<(Admitted<'a>, Option<UnsafeUse>), Failure> {
     let (region, account, now) = (call.region, call.account(), call.now());
     let via_service = call.caller.via().is_some();
@@ -74,7 +75,7 @@ pub(crate) async fn authorise<'a>(
         call.resources.push(resolver.resolve(target)?);
     }
     (rules.add_cross_resource_conditions)(&mut call.resources);
-    record_resources(call, record);
+    record_resources(call, event);
 
     if !is_charged {
         let keys = call.resources.iter().filter_map(|resource| Some(resource.key()?.spec));
@@ -83,9 +84,9 @@ pub(crate) async fn authorise<'a>(
     let admitted = region.throttle.admit(account)?;
     grant_token::check_all(region, plan.grant_tokens)?;
     if let Some(given) = plan.recipient {
-        let verified = Box::pin(recipient::verify(region, account, given, now)).await?;
+        let verified = Box::pin(recipient::verify(call.kms, account, given, now)).await?;
         let attested = &*attestation.insert(verified);
-        record.set_recipient(recipient::audit_fields(attested));
+        event.additional_data().recipient = recipient::audit_fields(attested);
         for resource in &mut call.resources {
             resource.condition_values.set_claims(&attested.conditions);
         }
@@ -102,24 +103,32 @@ pub(crate) async fn authorise<'a>(
         };
         let authoriser = Authoriser::new(&call.caller.principal, condition_context);
         let resources = &mut call.resources;
-        publishing::authorise(rules.publishing, region.security, &authoriser, resources, record)?
+        publishing::authorise(
+            rules.publishing,
+            region.settings.security,
+            &authoriser,
+            resources,
+            event,
+        )?
     };
-    create_missing_managed_keys(call, plan.dry_run, record).await?;
+    create_missing_managed_keys(call, plan.dry_run, event).await?;
     Ok((admitted, unsafe_use))
 }
 
-fn record_resources(call: &Call<'_>, record: &mut Record) {
-    record.clear_resources();
+fn record_resources(call: &Call<'_>, event: &mut Event) {
+    event.resources = Some(Vec::new());
     for resource in &call.resources {
         match (&resource.resolved, &resource.requested) {
             (ResolvedTarget::Key(key) | ResolvedTarget::Grant { key, .. }, _) => {
-                record.add_resource(key.account, KmsArn::Key(call.key_arn(key)));
+                event.add_resource(key.account, KmsArn::Key(call.key_arn(key)));
                 if let Some(stored) = &key.stored {
-                    record.set_key_store(&stored.store_id, key.xks_key_id());
+                    let data = event.additional_data();
+                    data.custom_key_store_id = Some(stored.store_id.to_string());
+                    data.xks_key_id = key.xks_key_id().map(str::to_owned);
                 }
             }
             (ResolvedTarget::Alias(_), RequestedName::Arn(KmsArn::Alias(arn))) => {
-                record.add_resource(arn.account, KmsArn::Alias(arn.clone()));
+                event.add_resource(arn.account, KmsArn::Alias(arn.clone()));
             }
             _ => {}
         }
@@ -130,7 +139,7 @@ fn record_resources(call: &Call<'_>, record: &mut Record) {
 async fn create_missing_managed_keys(
     call: &mut Call<'_>,
     dry_run: bool,
-    record: &mut Record,
+    event: &mut Event,
 ) -> Result<(), Failure> {
     for at in 0..call.resources.len() {
         let ResolvedTarget::PendingManagedKey(pending) = &call.resources[at].resolved else {
@@ -141,7 +150,7 @@ async fn create_missing_managed_keys(
             false => managed_keys::create(call, pending).await?,
         };
         let arn = call.key_arn(&key);
-        record.add_resource(arn.account, KmsArn::Key(arn));
+        event.add_resource(arn.account, KmsArn::Key(arn));
         call.resources[at].resolved = ResolvedTarget::Key(key);
     }
     Ok(())
@@ -185,9 +194,9 @@ pub(crate) fn end_dry_run(ends_here: bool) -> Result<(), Error> {
 }
 
 /// Completes the audit record of a successful request.
-pub(crate) fn record_success(call: &Call<'_>, unsafe_use: Option<UnsafeUse>, record: &mut Record) {
+pub(crate) fn record_success(call: &Call<'_>, unsafe_use: Option<UnsafeUse>, event: &mut Event) {
     if let Some(kind) = unsafe_use {
-        pipeline::record_unsafe_use(kind, record);
+        pipeline::record_unsafe_use(kind, event);
     }
-    record.set_log_index(call.index.load(Ordering::Relaxed));
+    event.set_log_index(call.index.load(Ordering::Relaxed));
 }

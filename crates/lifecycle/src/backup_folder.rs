@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
-use keystead_region::backups::{SAMPLES_EXTENSION, Schedule};
+use crate::backup::{SAMPLES_EXTENSION, Schedule};
 use keystead_region::region::RegionServer;
 
 use crate::backup_owner::{Owner, Writer, file_names, head, remove, warn_about_foreign_backups};
@@ -35,10 +35,10 @@ struct BackupFile {
 }
 
 impl BackupFolder {
-    /// Returns `None` if the node has no backup schedule, or no state yet.
-    pub fn of(server: &RegionServer) -> Option<Self> {
+    /// Returns `None` if the node has no state yet.
+    pub fn of(server: &RegionServer, schedule: &Schedule) -> Option<Self> {
         let owner = Owner::of(&server.view(), server.node().id())?;
-        Some(Self { schedule: server.backups.clone()?, owner })
+        Some(Self { schedule: schedule.clone(), owner })
     }
 
     /// Returns the backups from before `time` that may contain the cluster's keys. An unreadable
@@ -112,8 +112,8 @@ impl BackupFolder {
 ///
 /// # Errors
 /// The directory cannot be read.
-pub async fn ages(server: &RegionServer) -> io::Result<BackupAges> {
-    let Some(folder) = BackupFolder::of(server) else { return Ok(BackupAges::default()) };
+pub async fn ages(server: &RegionServer, schedule: &Schedule) -> io::Result<BackupAges> {
+    let Some(folder) = BackupFolder::of(server, schedule) else { return Ok(BackupAges::default()) };
     // Use a blocking thread, because the directory may be on a file server that hangs.
     let looking = tokio::task::spawn_blocking(move || {
         let age = |verified| folder.newest(verified).map(|file| file.map(|file| file.age));
@@ -123,8 +123,11 @@ pub async fn ages(server: &RegionServer) -> io::Result<BackupAges> {
 }
 
 /// Returns the name of the cluster's newest backup that passed its test restore.
-pub(crate) async fn newest_verified(server: &RegionServer) -> Option<(Owner, String)> {
-    let folder = BackupFolder::of(server)?;
+pub(crate) async fn newest_verified(
+    server: &RegionServer,
+    schedule: &Schedule,
+) -> Option<(Owner, String)> {
+    let folder = BackupFolder::of(server, schedule)?;
     let looking = tokio::task::spawn_blocking(move || {
         let newest = folder.newest(true).ok()??;
         Some((folder.owner, newest.name))

@@ -11,7 +11,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use keystead_region::backups::parse_creation_time;
+use crate::backup::parse_creation_time;
 use keystead_state::View;
 use keystead_types::{ClusterId, Incarnation, NodeId, Region, UnixMillis};
 

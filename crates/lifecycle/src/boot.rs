@@ -15,7 +15,8 @@ use keystead_raft::{
 };
 use keystead_region::clock::{self, ServerClock};
 use keystead_region::error::RegionError;
-use keystead_region::region::{KeyAttributes, RegionServer};
+use keystead_region::materials::KeyAttributes;
+use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command};
 use keystead_types::{
     AccountId, AliasName, ClusterId, Incarnation, KeyId, KeyUsage, NodeId, Origin, Region,

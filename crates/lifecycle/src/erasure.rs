@@ -13,6 +13,7 @@ use keystead_state::proto::{self, command};
 use keystead_types::UnixMillis;
 
 use crate::backup_folder::BackupFolder;
+use crate::maintenance::Maintenance;
 use crate::recovery::leftover_data;
 
 /// How often to check for material to erase.
@@ -30,7 +31,7 @@ enum ErasureError {
 }
 
 /// Runs forever, erasing key material from this node after the state has deleted it.
-pub async fn run_erasures(server: &RegionServer) {
+pub async fn run_erasures(server: &RegionServer, erase_within: Duration) {
     let mut interval = tokio::time::interval(POLL_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let (mut forgotten, mut not_before) = (0, Instant::now());
@@ -42,7 +43,7 @@ pub async fn run_erasures(server: &RegionServer) {
             server.evict_deleted_material(&view);
             forgotten = latest;
         }
-        if not_before > Instant::now() || !must_erase(server, &view) {
+        if not_before > Instant::now() || !must_erase(server, &view, erase_within) {
             continue;
         }
         if let Err(error) = erase(server, latest).await {
@@ -57,24 +58,30 @@ pub async fn run_erasures(server: &RegionServer) {
 
 /// Whether the oldest pending erasure has waited for half of its deadline. Uses the later of the
 /// node's clock and the replicated clock, because the replicated clock stops without a leader.
-fn must_erase(server: &RegionServer, view: &View) -> bool {
+fn must_erase(server: &RegionServer, view: &View, erase_within: Duration) -> bool {
     let recorded = view.erasures().erased_through(server.node().id());
     let oldest = view.erasures().after(recorded).next().map(|lost| lost.at);
     let now = clock::now().max(view.clock());
     let age = oldest.map(|at| Duration::from_millis(now.0.saturating_sub(at.0)));
     metrics::gauge!("keystead_erasure_pending_seconds", "region" => server.name().to_string())
         .set(age.unwrap_or_default().as_secs_f64());
-    age.is_some_and(|age| age >= server.erase_within / 2)
+    age.is_some_and(|age| age >= erase_within / 2)
 }
 
 /// Lists this node's copies of the state from before `time`: backups, and data from before a
 /// recovery. They may contain key material that was deleted since.
-pub fn copies_from_before(server: &RegionServer, time: UnixMillis) -> Vec<String> {
+pub fn copies_from_before(
+    server: &RegionServer,
+    maintenance: &Maintenance,
+    time: UnixMillis,
+) -> Vec<String> {
     let time = SystemTime::UNIX_EPOCH + Duration::from_millis(time.0);
-    let backups = BackupFolder::of(server).into_iter().flat_map(|folder| folder.made_before(time));
-    let former = server.folder.iter().flat_map(|folder| leftover_data(folder).unwrap_or_default());
+    let Maintenance { data_dir, backups: schedule, .. } = maintenance;
+    let folder = schedule.as_ref().and_then(|schedule| BackupFolder::of(server, schedule));
+    let backups = folder.into_iter().flat_map(|folder| folder.made_before(time));
+    let former = data_dir.iter().flat_map(|folder| leftover_data(folder).unwrap_or_default());
     let own = backups.chain(former).map(|path| path.display().to_string());
-    let copies = server.backups.iter().flat_map(|schedule| &schedule.copies);
+    let copies = schedule.iter().flat_map(|schedule| &schedule.copies);
     own.chain(copies.flat_map(|place| place.made_before(time))).collect()
 }
 

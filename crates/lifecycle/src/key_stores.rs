@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_region::key_stores::{AttemptReason, Fault, RequestMetadata, label};
+use keystead_key_stores::{AttemptReason, Fault, KeyStoreClients, RequestMetadata, label};
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, Connection, command};
 use keystead_state::{Backend, KeyStore};
@@ -28,30 +28,35 @@ impl Drop for AbortOnDrop {
 }
 
 /// Keeps one task running for each key store while this node is the leader. Never returns.
-pub async fn run(server: Arc<RegionServer>) {
+pub async fn run(server: &Arc<RegionServer>, clients: &Arc<KeyStoreClients>) {
     // Keyed by the store's revision, which is a log index and therefore unique to one store.
     let mut tasks = HashMap::new();
     loop {
         sleep(POLL_INTERVAL).await;
         let (view, leads) = (server.view(), server.node().leads());
-        server.key_stores.close_outdated(&view);
+        clients.close_outdated(&view);
         let mut former = std::mem::take(&mut tasks);
         for store in view.key_stores().all().filter(|_| leads) {
-            let start = || AbortOnDrop(tokio::spawn(maintain_store(server.clone(), store.clone())));
+            let maintain = || maintain_store(server.clone(), clients.clone(), store.clone());
+            let start = || AbortOnDrop(tokio::spawn(maintain()));
             tasks.insert(store.revision, former.remove(&store.revision).unwrap_or_else(start));
         }
     }
 }
 
-async fn maintain_store(server: Arc<RegionServer>, store: Arc<KeyStore>) {
+async fn maintain_store(
+    server: Arc<RegionServer>,
+    clients: Arc<KeyStoreClients>,
+    store: Arc<KeyStore>,
+) {
     let (connection, error_code) = match store.connection {
-        Connection::Connecting => match connect(&server, &store).await {
+        Connection::Connecting => match connect(&server, &clients, &store).await {
             Ok(()) => (Connection::Connected, ""),
             Err(fault) => (Connection::Failed, fault.connection_error().as_text()),
         },
         Connection::Disconnecting => (Connection::Disconnected, ""),
         Connection::Connected if matches!(store.backend, Backend::Hsm(_)) => {
-            return destroy_deleted_keys(&server, &store).await;
+            return destroy_deleted_keys(&server, &clients, &store).await;
         }
         _ => return,
     };
@@ -66,15 +71,18 @@ async fn maintain_store(server: Arc<RegionServer>, store: Arc<KeyStore>) {
     }
 }
 
-async fn connect(server: &RegionServer, store: &KeyStore) -> Result<(), Fault> {
+async fn connect(
+    server: &RegionServer,
+    clients: &KeyStoreClients,
+    store: &KeyStore,
+) -> Result<(), Fault> {
     let id = RequestId::from_random(server.entropy().or(Err(Fault::Internal))?);
     let cause = RequestMetadata {
         kms_operation: "ConnectCustomKeyStore".into(),
         kms_request_id: id.to_string(),
         ..RequestMetadata::default()
     };
-    let link = server
-        .key_stores
+    let link = clients
         .test_client(&server.view(), store, server.keyring(), AttemptReason::Connect)
         .await?;
     link.check(cause).await
@@ -82,7 +90,7 @@ async fn connect(server: &RegionServer, store: &KeyStore) -> Result<(), Fault> {
 
 /// Destroys the HSM keys of KMS keys that the state records as deleted. Unknown HSM keys are kept,
 /// because they may be newer than the backup from which the cluster was restored.
-async fn destroy_deleted_keys(server: &RegionServer, store: &KeyStore) {
+async fn destroy_deleted_keys(server: &RegionServer, clients: &KeyStoreClients, store: &KeyStore) {
     let (mut seen, mut pending) = (0, VecDeque::new());
     loop {
         let view = server.view();
@@ -96,7 +104,9 @@ async fn destroy_deleted_keys(server: &RegionServer, store: &KeyStore) {
         // Release the View before waiting, because it would keep erased key material in memory.
         drop(view);
         while let Some(key) = pending.pop_front() {
-            if destroy(server, store, &key).await.is_err() {
+            let destroy =
+                async { clients.client_for(store, server.keyring())?.release_key(&key).await };
+            if destroy.await.is_err() {
                 // A key that cannot be destroyed must not block the others.
                 pending.push_back(key);
                 sleep(DESTROY_RETRY_DELAY).await;
@@ -105,8 +115,4 @@ async fn destroy_deleted_keys(server: &RegionServer, store: &KeyStore) {
         }
         sleep(RETRY_INTERVAL).await;
     }
-}
-
-async fn destroy(server: &RegionServer, store: &KeyStore, key: &str) -> Result<(), Fault> {
-    server.key_stores.client_for(store, server.keyring())?.release_key(key).await
 }

@@ -1,7 +1,8 @@
 //! Automatic rotation of KMS keys.
 
 use keystead_api::Error;
-use keystead_region::audit::{AuditTrail, KeyEvent};
+use keystead_audit::{AuditTrail, Event, Parameters};
+use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command, outcome};
 use keystead_state::{Key, Outcome, View};
@@ -38,10 +39,13 @@ pub fn record_rotations(server: &RegionServer, audit: &AuditTrail, outcome: &Out
     let view = server.view();
     let ids = rotated.keys.iter().filter_map(proto::KeyRef::key_id);
     for key in ids.filter_map(|id| view.key(&id)) {
-        let written = KeyEvent::rotation(server.name(), key)
-            .and_then(|event| audit.append(&event).map_err(|error| error.to_string()));
+        let details = Parameters::new().text("keyId", &Some(key.id.to_string()));
+        let service_event_details = Some(details.name("rotationType", "AUTOMATIC"));
+        let event = Event::service_event("RotateKey", server.key_arn(key), clock::now());
+        let written =
+            event.and_then(|event| audit.append(&Event { service_event_details, ..event }));
         if let Err(error) = written {
-            tracing::error!(error, key = %key.id, "cannot write a key rotation to the audit trail");
+            tracing::error!(%error, key = %key.id, "cannot write a key rotation to the audit trail");
         }
     }
 }

@@ -7,13 +7,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use keystead_region::backups::{CopyDestination, CopyStatus, SAMPLES_EXTENSION, Schedule};
+use crate::backup::{self, CopyDestination, CopyStatus, SAMPLES_EXTENSION, Schedule};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 
 use super::rehearsal::samples;
-use crate::backup;
 use crate::backup_folder::{BackupAges, BackupFolder, ages};
 
 const PARTIAL_EXTENSION: &str = "part";
@@ -24,16 +23,15 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(600);
 /// The timeout of the read barrier that precedes a backup.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Makes the scheduled backups forever, if a schedule is configured.
-pub async fn run_backups(server: Arc<RegionServer>) {
-    let Some(schedule) = &server.backups else { return };
+/// Makes the scheduled backups forever.
+pub async fn run_backups(server: &Arc<RegionServer>, schedule: &Schedule) {
     let (retry_delay, mut tried) = (MAX_RETRY_DELAY.min(schedule.every), None::<Instant>);
     loop {
-        let created = ages(&server).await.unwrap_or_default().created;
+        let created = ages(server, schedule).await.unwrap_or_default().created;
         let due = created.is_none_or(|age| age >= schedule.every);
         if due && tried.is_none_or(|tried| tried.elapsed() >= retry_delay) {
             tried = Some(Instant::now());
-            let failure = back_up(&server).await.err();
+            let failure = back_up(server, schedule).await.err();
             if let Some(error) = &failure {
                 metrics::counter!("keystead_backup_failures_total").increment(1);
                 tracing::error!(
@@ -41,17 +39,17 @@ pub async fn run_backups(server: Arc<RegionServer>) {
                     "scheduled backup failed"
                 );
             }
-            server.backup_failure.store(failure.map(|error| Arc::new(error.to_string())));
+            schedule.last_failure.store(failure.map(|error| Arc::new(error.to_string())));
         }
-        update_metrics(&server, schedule).await;
+        update_metrics(server, schedule).await;
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn back_up(server: &Arc<RegionServer>) -> io::Result<()> {
+async fn back_up(server: &Arc<RegionServer>, schedule: &Schedule) -> io::Result<()> {
     let view = server.barrier(Instant::now() + BARRIER_TIMEOUT).await.map_err(io::Error::other)?;
     let region = Arc::clone(server);
-    let folder = BackupFolder::of(server);
+    let folder = BackupFolder::of(server, schedule);
     let folder = folder.ok_or_else(|| io::Error::other("the Region is not initialised"))?;
     let making = tokio::task::spawn_blocking(move || {
         let BackupFolder { schedule, owner } = &folder;
@@ -100,7 +98,7 @@ async fn update_metrics(server: &RegionServer, schedule: &Schedule) {
                 .set(age.as_secs_f64());
         }
     }
-    let Ok(BackupAges { created, verified }) = ages(server).await else { return };
+    let Ok(BackupAges { created, verified }) = ages(server, schedule).await else { return };
     if let Some(age) = created {
         metrics::gauge!("keystead_backup_age_seconds").set(age.as_secs_f64());
     }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use keystead_api::Error;
-use keystead_region::audit::AuditTrail;
+use keystead_audit::AuditTrail;
 use keystead_region::region::RegionServer;
 use keystead_state::limits::KEY_USES_AHEAD_MS;
 use keystead_state::proto::{self, command};
@@ -127,10 +127,10 @@ async fn raise_version(server: &RegionServer) {
 
 /// Runs forever, reporting when keys were last used. Proposes at most one command per interval, and
 /// only for uses that are at least an interval newer than the recorded ones.
-pub async fn run_use_reports(server: &RegionServer) {
-    let mut interval = tokio::time::interval(server.use_interval);
+pub async fn run_use_reports(server: &RegionServer, period: Duration) {
+    let mut interval = tokio::time::interval(period);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let least = u64::try_from(server.use_interval.as_millis()).unwrap_or(u64::MAX);
+    let least = u64::try_from(period.as_millis()).unwrap_or(u64::MAX);
     loop {
         interval.tick().await;
         if let Err(error) = report_uses(server, least).await {

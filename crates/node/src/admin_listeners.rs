@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use anyhow::Result;
+use keystead_audit::AuditTrail;
 use keystead_config::Config;
-use keystead_region::audit::AuditTrail;
 use keystead_server::Readiness;
 use keystead_server::admin::{AdminListener, AdminSocket};
 use tokio::task::JoinHandle;

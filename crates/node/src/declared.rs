@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use keystead_admin_api::proto::DeclaredState;
+use keystead_audit::AuditTrail;
 use keystead_crypto::seal::Seal;
 use keystead_iam::declared;
 use keystead_lifecycle::boot::{DataLocation, Setup};
 use keystead_region::accounts::{self, NewAccount};
-use keystead_region::audit::AuditTrail;
 use keystead_region::region::RegionServer;
 use keystead_types::{AccountId, Region};
 

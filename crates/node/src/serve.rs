@@ -9,10 +9,9 @@ use anyhow::{Context, Result, bail};
 use futures::future::select_all;
 use keystead_lifecycle::scheduler::report_last_uses;
 use keystead_net::listener::{Listener, Service};
-use keystead_peers::Exchange;
 use keystead_region::metrics;
 use keystead_region::region::RegionServer;
-use keystead_server::{Front, OperationsPort, Readiness, background_tasks};
+use keystead_server::{Front, OperationsPort, Readiness, ServedRegion};
 use keystead_telemetry::{Exporters, Metrics};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -49,14 +48,18 @@ pub async fn start_operations_listener(
 
 /// Stops the nodes of these Regions, even if serving failed: a database that is still open at exit
 /// may abort the process.
-pub async fn shut_down(regions: &[Arc<RegionServer>], outcome: Result<()>) -> Result<()> {
+pub async fn shut_down(regions: &[Arc<ServedRegion>], outcome: Result<()>) -> Result<()> {
     let mut stopped = Ok(());
     for region in regions {
-        report_last_uses(region).await;
-        let shutdown = region.node().shutdown().await;
-        stopped = stopped.and(shutdown.with_context(|| format!("stop {}", region.name())));
+        stopped = stopped.and(stop_region(&region.server).await);
     }
     outcome.and(stopped)
+}
+
+/// Reports the last key usage of a Region, and stops its node.
+pub async fn stop_region(region: &RegionServer) -> Result<()> {
+    report_last_uses(region).await;
+    region.node().shutdown().await.with_context(|| format!("stop {}", region.name()))
 }
 
 /// The Regions that are being served, and their background tasks.
@@ -67,10 +70,10 @@ pub struct Running {
 }
 
 impl Running {
-    pub fn start(front: Front, exchanges: Vec<Arc<Exchange>>, readiness: Arc<Readiness>) -> Self {
+    pub fn start(front: Front, readiness: Arc<Readiness>) -> Self {
         let mut tasks = vec![tokio::spawn(readiness.clone().report())];
-        for exchange in exchanges {
-            tasks.push(tokio::spawn(background_tasks::run(exchange, front.audit().clone())));
+        for region in front.regions() {
+            tasks.push(tokio::spawn(region.clone().run_background_tasks()));
         }
         Self { front: Arc::new(front), readiness, tasks }
     }
@@ -88,7 +91,7 @@ async fn wait_for_failure<R: Borrow<Running>>(mut running: watch::Receiver<Arc<R
     loop {
         let watched = running.borrow_and_update().clone();
         let regions = R::borrow(&watched).front.regions().iter();
-        let stopped = select_all(regions.map(|region| Box::pin(region.node().stopped())));
+        let stopped = select_all(regions.map(|region| Box::pin(region.server.node().stopped())));
         tokio::select! {
             Ok(()) = running.changed() => {}
             (reason, ..) = stopped => {
@@ -124,7 +127,7 @@ pub async fn until_stopped<R: Borrow<Running> + Send + Sync>(
         // Requests are still accepted, so that load balancers have time to react to the readiness
         // change, and a new leader is in place before this node stops.
         for region in front.regions() {
-            region.node().hand_over().await;
+            region.server.node().hand_over().await;
         }
         tokio::time::sleep(DRAIN_DELAY).await;
         drop(stopping);

@@ -4,13 +4,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use keystead_audit::AuditTrail;
 use keystead_config::Config;
 use keystead_lifecycle::cluster;
 use keystead_lifecycle::seals::UnsealGate;
 use keystead_net::listener::Listener;
 use keystead_peers::RegionListener;
 use keystead_raft::peer::PeerListener;
-use keystead_region::audit::AuditTrail;
 use keystead_server::admin::AdminListener;
 use keystead_server::{Front, FrontOptions, Readiness};
 use keystead_telemetry::Exporters;
@@ -78,8 +78,8 @@ async fn run_node(
     };
     let (started, admin, clients) =
         started.with_context(|| format!("start the node of {}", config.data_dir.display()))?;
-    let StartedNode { exchange, peers, region_listener } = started;
-    let regions = vec![exchange.region().clone()];
+    let StartedNode { region, peers, region_listener } = started;
+    let regions = vec![region.clone()];
     readiness.started(regions.clone());
     tracing::info!(
         region = %config.region,
@@ -90,13 +90,15 @@ async fn run_node(
         "serving"
     );
     if peers.is_some() {
-        let (region, seeds) = (exchange.region().clone(), config.cluster.seeds.clone());
-        tokio::spawn(async move { cluster::enrol(&region, &seeds).await });
+        let seeds = config.cluster.seeds.clone();
+        tokio::spawn(
+            async move { cluster::enrol(&region.server, &region.enrolment, &seeds).await },
+        );
     }
     let options = FrontOptions { jwks_account: config.jwks_account, ..FrontOptions::default() };
-    let front = Front::new(regions.clone(), audit, readiness.clone(), options)
+    let front = Front::new(regions.clone(), readiness.clone(), options)
         .with_proxies(config.proxies.clone());
-    let running = Running::start(front, vec![exchange], readiness);
+    let running = Running::start(front, readiness);
     let outcome = serve_all(config, running, (clients, admin, region_listener), signals).await;
     serve::shut_down(&regions, outcome).await?;
     tracing::info!("stopped");

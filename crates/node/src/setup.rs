@@ -1,5 +1,6 @@
 //! Builds the parts of a node from its configuration. Commands such as `cluster init` use them too.
 
+use std::ffi::OsString;
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
@@ -9,16 +10,23 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use keystead_config::Config;
+use keystead_audit::AuditTrail;
+use keystead_config::{BackupConfig, Config, ExternalConfig};
 use keystead_crypto::random;
 use keystead_crypto::seal::Seal;
+use keystead_kms::KmsOptions;
+use keystead_lifecycle::backup::Schedule;
 use keystead_lifecycle::boot::{DataLocation, Setup};
-use keystead_lifecycle::cluster::Ticket;
+use keystead_lifecycle::cluster::{Enrolment, Ticket};
+use keystead_lifecycle::maintenance::Maintenance;
 use keystead_net::tls::TlsIdentity;
+use keystead_oidc::Issuers;
 use keystead_raft::peer::{GrpcTransport, PeerListener};
 use keystead_raft::{Member, MinFree};
-use keystead_region::audit::AuditTrail;
+use keystead_region::region::RequestSettings;
+use keystead_server::RegionOptions;
 use keystead_server::admin::OperatorTls;
+use keystead_types::Region;
 
 /// Opens the configured audit trail.
 pub fn open_audit(config: &Config) -> Result<Arc<AuditTrail>> {
@@ -83,4 +91,38 @@ pub fn setup<'a>(
         reads: config.reads,
         ..Setup::alone(&config.region, place, seals)
     }
+}
+
+pub(crate) fn request_settings(config: &Config) -> Result<RequestSettings> {
+    let authorities = config.client_authorities.iter();
+    Ok(RequestSettings {
+        quotas: config.quotas.clone(),
+        security: config.security,
+        issuers: Issuers::new(&config.issuers)?,
+        workloads: authorities.flat_map(|authority| authority.workloads.iter().cloned()).collect(),
+        development: None,
+    })
+}
+
+pub(crate) fn region_options(config: &Config, file: &Path) -> Result<RegionOptions> {
+    let maintenance = Maintenance {
+        use_interval: config.use_interval,
+        erase_within: config.erase_within,
+        data_dir: Some(config.data_dir.clone()),
+        backups: backup_schedule(config, file),
+    };
+    let kms = kms_options(&config.external, &config.region)?;
+    Ok(RegionOptions { kms, maintenance, enrolment: Enrolment::new(config.cluster.learner) })
+}
+
+pub(crate) fn kms_options(external: &ExternalConfig, region: &Region) -> Result<KmsOptions> {
+    Ok(KmsOptions { backends: external.backends(region)?, attestation: external.attestation()? })
+}
+
+/// Builds the backup schedule. `keystead backup rehearse` tests each backup.
+fn backup_schedule(config: &Config, file: &Path) -> Option<Schedule> {
+    let BackupConfig { folder, every, keep, copies } = config.backups.clone()?;
+    let arguments = ["backup", "rehearse", "--config"].map(OsString::from).into_iter();
+    let rehearsal = arguments.chain([file.into()]).collect();
+    Some(Schedule { folder, every, keep, copies, rehearsal, last_failure: Arc::default() })
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use keystead_region::audit::AuditTrail;
+use keystead_audit::AuditTrail;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 

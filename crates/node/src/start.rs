@@ -1,26 +1,22 @@
 //! The start of a production node: it finds its cluster, is unsealed, and opens its Region.
 
-use std::ffi::OsString;
 use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
-use keystead_config::{BackupConfig, Config};
+use keystead_audit::AuditTrail;
+use keystead_config::Config;
 use keystead_crypto::seal::{Seal, SealedRoot, file};
-use keystead_lifecycle::backup::Schedule;
 use keystead_lifecycle::boot::{self, DataLocation, Setup};
 use keystead_lifecycle::cluster::{self, ClusterDiscovery, MemberHost, Ticket};
 use keystead_lifecycle::seals::{OpenedSeal, UnsealGate, run_seals};
 use keystead_net::listener::Listener;
-use keystead_net::workloads::Workload;
-use keystead_oidc::Issuers;
-use keystead_peers::{Exchange, GrpcRegionTransport, RegionListener};
+use keystead_peers::{GrpcRegionTransport, RegionListener};
 use keystead_raft::peer::{GrpcTransport, PeerListener};
-use keystead_region::audit::AuditTrail;
-use keystead_server::serve_sealed_until;
+use keystead_server::{ServedRegion, serve_sealed_until};
 use tokio::task::JoinHandle;
 
-use crate::setup::{setup, ticket};
+use crate::setup::{region_options, request_settings, setup, ticket};
 
 /// A node during startup, before it takes part in the cluster.
 pub(crate) struct StartingNode<'a> {
@@ -35,7 +31,7 @@ pub(crate) struct StartingNode<'a> {
 }
 
 pub(crate) struct StartedNode {
-    pub(crate) exchange: Arc<Exchange>,
+    pub(crate) region: Arc<ServedRegion>,
     pub(crate) peers: Option<JoinHandle<()>>,
     pub(crate) region_listener: Option<RegionListener>,
 }
@@ -124,38 +120,28 @@ impl<'a> StartingNode<'a> {
         bootstraps: bool,
     ) -> Result<StartedNode> {
         let Self { config, audit, config_file, place, transport, peers, ticket } = self;
-        let issuers = Issuers::new(&config.issuers)?;
-        let backends = config.external.backends(&config.region)?;
-        let attestation = config.external.attestation()?;
+        let (settings, options) = (request_settings(config)?, region_options(config, config_file)?);
         let setup = setup(config, &place, seals, transport.clone(), peers.as_ref());
         let setup = Setup { received_root, ..setup };
         let opened = if bootstraps { setup.open_or_initialise().await } else { setup.open().await };
-        let region = opened?
-            .with_use_interval(config.use_interval)
-            .with_erase_within(config.erase_within)
-            .with_quotas(config.quotas.clone())
-            .with_security(config.security)
-            .with_issuers(issuers)
-            .with_key_stores(backends)
-            .with_attestation(attestation)
-            .with_backups(backup_schedule(config, config_file))
-            .in_folder(&config.data_dir)
-            .with_workloads(workloads(config));
-        let region = Arc::new(if config.cluster.learner { region.as_learner() } else { region });
-        let exchange = Exchange::new(region.clone(), audit.clone());
+        let served = ServedRegion::new(opened?.with_settings(settings), audit.clone(), options);
+        let ServedRegion { server: region, exchange, .. } = &*served;
         let (opening, automatic) = (region.clone(), config.seals.clone());
         tokio::spawn(run_seals(opening, automatic));
-        let node = region.clone();
         let taking_part = async {
             if peers.is_none() && config.regions.is_none() {
                 // A single node has no member certificate, so a CA rotation need not wait for it.
                 region.node().set_authority_step(u64::MAX);
-                return Ok(StartedNode { exchange, peers: None, region_listener: None });
+                return Ok(StartedNode {
+                    region: served.clone(),
+                    peers: None,
+                    region_listener: None,
+                });
             }
-            let identity = Arc::new(cluster::ensure_identity(&region, &config.data_dir).await?);
+            let identity = Arc::new(cluster::ensure_identity(region, &config.data_dir).await?);
             transport.set_identity(identity.clone());
             let seeds = &config.cluster.seeds;
-            cluster::check_for_rollback(&region, &identity, &config.data_dir, seeds).await?;
+            cluster::check_for_rollback(region, &identity, &config.data_dir, seeds).await?;
             let (renewed, own, folder) =
                 (region.clone(), identity.clone(), config.data_dir.clone());
             tokio::spawn(async move { cluster::run_renewals(&renewed, &own, &folder).await });
@@ -167,34 +153,24 @@ impl<'a> StartingNode<'a> {
                 None => None,
             };
             let Some(listener) = peers else {
-                return Ok(StartedNode { exchange, peers: None, region_listener });
+                return Ok(StartedNode { region: served.clone(), peers: None, region_listener });
             };
             let audit = config.cluster.unseal_members.then_some(audit);
             let host = MemberHost::new(region.clone(), config.name.clone()).with_unsealing(audit);
             // A join token is single-use, so only a join secret is kept to admit other nodes.
             let secret = ticket.map(|ticket| ticket.secret).filter(|secret| !secret.is_token());
             let serving = listener.serve(identity, region.node().inbox(), (secret, Arc::new(host)));
-            Ok(StartedNode { exchange, peers: Some(tokio::spawn(serving)), region_listener })
+            Ok(StartedNode {
+                region: served.clone(),
+                peers: Some(tokio::spawn(serving)),
+                region_listener,
+            })
         };
         let started: Result<StartedNode> = taking_part.await;
         if started.is_err() {
             // A database that is still open at exit may abort the process.
-            drop(node.node().shutdown().await);
+            drop(region.node().shutdown().await);
         }
         started
     }
-}
-
-/// Builds the backup schedule. `keystead backup rehearse` tests each backup.
-fn backup_schedule(config: &Config, file: &Path) -> Option<Schedule> {
-    let BackupConfig { folder, every, keep, copies } = config.backups.clone()?;
-    let arguments = ["backup", "rehearse", "--config"].map(OsString::from).into_iter();
-    let rehearsal = arguments.chain([file.into()]).collect();
-    Some(Schedule { folder, every, keep, copies, rehearsal })
-}
-
-/// Returns the SPIFFE workloads of all client CAs.
-fn workloads(config: &Config) -> Vec<Workload> {
-    let authorities = config.client_authorities.iter();
-    authorities.flat_map(|authority| authority.workloads.iter().cloned()).collect()
 }

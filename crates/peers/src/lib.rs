@@ -23,9 +23,9 @@ use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
 use keystead_api::Error;
+use keystead_audit::AuditTrail;
 use keystead_crypto::keyring::Purpose;
 use keystead_crypto::region::{RegionIdentity, RegionKeys};
-use keystead_region::audit::AuditTrail;
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, Reason, command};
@@ -158,14 +158,9 @@ pub struct Exchange {
 }
 
 impl Exchange {
-    /// Creates the exchange, and registers it as the Region's client for queries to peers.
     pub fn new(region: Arc<RegionServer>, audit: Arc<AuditTrail>) -> Arc<Self> {
         let (transport, identity) = (OnceLock::new(), OnceLock::new());
-        let exchange =
-            Arc::new(Self { region, audit, transport, identity, sessions: Sessions::default() });
-        let asked = Arc::downgrade(&exchange);
-        exchange.region.set_peer_queries(asked);
-        exchange
+        Arc::new(Self { region, audit, transport, identity, sessions: Sessions::default() })
     }
 
     pub fn region(&self) -> &Arc<RegionServer> {

@@ -3,9 +3,10 @@
 use std::time::{Duration, Instant};
 
 use keystead_api::messages;
+use keystead_audit::{Event, EventType};
 use keystead_crypto::random;
 use keystead_crypto::region::Receiver;
-use keystead_region::audit::{AuditTrail, KeyEvent};
+use keystead_region::clock;
 use keystead_state::Key;
 use keystead_state::proto::{self, command, outcome};
 use prost::Message;
@@ -61,12 +62,11 @@ impl Exchange {
             first: telling.first,
             messages: messages.collect::<Result<_, _>>()?,
         };
-        let audit = &self.audit;
         let applied =
             self.region.propose_system(command::Operation::ReceiveMessages(receive)).await?;
         let through = match applied.outcome.result {
             Some(outcome::Result::MessagesReceived(received)) => {
-                self.record_received(audit, &received);
+                self.record_received(&received);
                 received.through
             }
             Some(outcome::Result::Rejected(rejected)) => {
@@ -82,7 +82,7 @@ impl Exchange {
 impl Exchange {
     /// Writes the changes that peers made to keys to the audit trail. A write failure is only
     /// logged, because the peer must still receive its receipt.
-    fn record_received(&self, audit: &AuditTrail, received: &proto::MessagesReceived) {
+    fn record_received(&self, received: &proto::MessagesReceived) {
         let view = self.region.view();
         for (keys, operation) in [
             (&received.created, "CreateKey"),
@@ -91,8 +91,7 @@ impl Exchange {
         ] {
             let ids = keys.iter().filter_map(proto::KeyRef::key_id);
             for key in ids.filter_map(|id| view.key(&id)) {
-                let event = KeyEvent::related_key_change(self.region.name(), key, operation);
-                write_audit_event(audit, key, event);
+                self.audit_change(operation, key, |event| event.event_type = EventType::AwsApiCall);
             }
         }
         for key in received.given_up.iter().filter_map(proto::KeyRef::key_id) {
@@ -107,19 +106,23 @@ impl Exchange {
             let offers = key.multi_region.iter().flat_map(|own| own.refused.last());
             for offer in offers {
                 let error = messages::replica_refused(&offer.region, offer.reason);
-                write_audit_event(
-                    audit,
-                    key,
-                    KeyEvent::refused_replica(self.region.name(), key, &error),
-                );
+                self.audit_change("ReplicateKey", key, |event| {
+                    event.error_code = Some(error.code().as_str());
+                    event.error_message = error.message().map(str::to_owned);
+                });
             }
         }
     }
-}
 
-fn write_audit_event(audit: &AuditTrail, key: &Key, event: Result<KeyEvent, String>) {
-    let written = event.and_then(|event| audit.append(&event).map_err(|error| error.to_string()));
-    if let Err(error) = written {
-        tracing::error!(error, key = %key.id, "an event is not in the audit trail");
+    /// Writes the audit event of a change to `key`, after `complete` has added to it.
+    fn audit_change(&self, name: &'static str, key: &Key, complete: impl FnOnce(&mut Event)) {
+        let event = Event::service_event(name, self.region.key_arn(key), clock::now());
+        let written = event.and_then(|mut event| {
+            complete(&mut event);
+            self.audit.append(&event)
+        });
+        if let Err(error) = written {
+            tracing::error!(%error, key = %key.id, "an event is not in the audit trail");
+        }
     }
 }

@@ -4,25 +4,20 @@
 
 pub mod access_key;
 pub mod accounts;
-pub mod audit;
-mod backup_copies;
-pub mod backups;
 pub mod clock;
 pub mod convert;
 pub mod error;
 pub mod faults;
-pub mod issuer_keys;
-pub mod key_stores;
+pub mod materials;
 pub mod metrics;
 pub mod naming;
-pub mod next_root;
 pub mod paging;
 pub mod peer_queries;
 pub mod peer_status;
 pub mod quotas;
 pub mod region;
 pub mod security;
-pub mod sigv4;
+mod signing_keys;
 pub mod slow_work;
 pub mod throttle;
 pub mod uses;

@@ -4,11 +4,11 @@ use std::path::Path;
 
 use keystead_net::budget;
 use keystead_raft::{Role, Verdict};
-use keystead_region::region::RegionServer;
 use metrics::{counter, gauge};
 
 use crate::build_info;
 use crate::readiness::{NotReady, Readiness};
+use crate::served_region::ServedRegion;
 
 /// Sets the gauges to their current values. It may block on a disk.
 pub(crate) fn refresh(readiness: &Readiness) {
@@ -22,13 +22,13 @@ pub(crate) fn refresh(readiness: &Readiness) {
         set_disk_gauges("audit", folder);
     }
     match readiness.regions() {
-        Some(regions) => regions.iter().for_each(|server| set_region_gauges(server)),
+        Some(regions) => regions.iter().for_each(|region| set_region_gauges(region)),
         // Readiness checks set this gauge, but none runs before the node has started.
         None => gauge!("keystead_ready").set(0),
     }
 }
 
-fn set_region_gauges(server: &RegionServer) {
+fn set_region_gauges(ServedRegion { server, maintenance, .. }: &ServedRegion) {
     let (status, view) = (server.node().status(), server.view());
     let voters = status.members.iter().filter(|member| member.voter);
     let unreachable = status.members.iter().filter(|member| member.answers == Some(false));
@@ -47,14 +47,14 @@ fn set_region_gauges(server: &RegionServer) {
         ("keystead_cluster_version", u64::from(view.cluster_version())),
         ("keystead_keys", view.key_count() as u64),
         ("keystead_disk_full", u64::from(status.disk_full)),
-        ("keystead_erasure_limit_seconds", server.erase_within.as_secs()),
+        ("keystead_erasure_limit_seconds", maintenance.erase_within.as_secs()),
     ] {
         gauge!(name, "region" => server.name().to_string()).set(value as f64);
     }
-    if let Some(folder) = &server.folder {
+    if let Some(folder) = &maintenance.data_dir {
         set_disk_gauges("data", folder);
     }
-    if let Some(schedule) = &server.backups {
+    if let Some(schedule) = &maintenance.backups {
         gauge!("keystead_backup_interval_seconds").set(schedule.every);
         // Start at 0: Prometheus sees no increase in a counter that first appears as 1.
         counter!("keystead_backup_failures_total").increment(0);

@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 use futures::Stream;
 use futures::stream::unfold;
 use keystead_api::Error;
+use keystead_audit::AuditTrail;
 use keystead_lifecycle::seals::UnsealGate;
-use keystead_region::audit::AuditTrail;
-use keystead_region::region::RegionServer;
 use keystead_types::Region;
 use tokio::sync::watch;
+
+use crate::served_region::ServedRegion;
 
 /// The timeout of each Region's read barrier (a linearizable read).
 const READ_BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -25,7 +26,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// Tracks whether the process can serve its Regions, from startup until it drains.
 pub struct Readiness {
     /// Unset while the process is starting.
-    regions: OnceLock<Vec<Arc<RegionServer>>>,
+    regions: OnceLock<Vec<Arc<ServedRegion>>>,
     unsealer: Option<Arc<UnsealGate>>,
     audit: Option<Arc<AuditTrail>>,
     draining: watch::Sender<bool>,
@@ -72,7 +73,7 @@ impl Readiness {
     }
 
     /// Creates the readiness of a process that serves these Regions.
-    pub fn new(regions: Vec<Arc<RegionServer>>) -> Self {
+    pub fn new(regions: Vec<Arc<ServedRegion>>) -> Self {
         Self { regions: OnceLock::from(regions), ..Self::starting() }
     }
 
@@ -89,7 +90,7 @@ impl Readiness {
     }
 
     /// Returns the served Regions, or `None` while the process is starting or sealed.
-    pub(crate) fn regions(&self) -> Option<&[Arc<RegionServer>]> {
+    pub(crate) fn regions(&self) -> Option<&[Arc<ServedRegion>]> {
         self.regions.get().map(Vec::as_slice)
     }
 
@@ -111,7 +112,7 @@ impl Readiness {
     }
 
     /// Marks the process as started with these Regions, which never change afterwards.
-    pub fn started(&self, regions: Vec<Arc<RegionServer>>) {
+    pub fn started(&self, regions: Vec<Arc<ServedRegion>>) {
         // Ignore the error: a second call would pass the same Regions.
         let _ = self.regions.set(regions);
     }
@@ -132,17 +133,18 @@ impl Readiness {
         if *self.draining.borrow() {
             return Err(NotReady::Draining);
         }
-        if self.audit.as_ref().is_some_and(|audit| !audit.has_room()) {
+        if self.audit.as_ref().is_some_and(|audit| !audit.has_free_space()) {
             return Err(NotReady::AuditFull);
         }
-        for region in self.regions().ok_or_else(|| self.startup_state())? {
-            if region.was_removed() {
+        for served in self.regions().ok_or_else(|| self.startup_state())? {
+            let ServedRegion { server: region, enrolment, .. } = &**served;
+            if enrolment.was_removed() {
                 return Err(NotReady::Removed(region.name().clone()));
             }
             if region.node().has_diverged() {
                 return Err(NotReady::Diverged(region.name().clone()));
             }
-            if !region.is_full_member() {
+            if !enrolment.is_full_member(region) {
                 return Err(NotReady::Joining(region.name().clone()));
             }
             let view = region.barrier(Instant::now() + READ_BARRIER_TIMEOUT).await?;
@@ -209,10 +211,11 @@ mod tests {
     use super::*;
     use keystead_lifecycle::boot::{DataLocation, Setup};
 
-    async fn region() -> Arc<RegionServer> {
+    async fn region() -> Arc<ServedRegion> {
         let (name, seals) = ("eu-central-1".parse().unwrap(), [Seal::in_memory().unwrap()]);
         let opened = Setup::alone(&name, &DataLocation::Memory, &seals).open_or_initialise();
-        Arc::new(opened.await.unwrap())
+        let audit = Arc::new(AuditTrail::standard_error());
+        ServedRegion::new(opened.await.unwrap(), audit, Default::default())
     }
 
     #[tokio::test]
@@ -223,7 +226,7 @@ mod tests {
         assert!(readiness.check().await.is_ok());
         assert_eq!(watching.next().await, Some(true));
 
-        region.node().shutdown().await.unwrap();
+        region.server.node().shutdown().await.unwrap();
         assert!(matches!(readiness.check().await, Err(NotReady::Barrier(_))));
         assert_eq!(watching.next().await, Some(false));
         // The stream has already reported that the process is not ready.

@@ -12,7 +12,7 @@ use metrics_util::layers::FanoutBuilder;
 
 pub use collector::CollectorError;
 pub use otlp::{Exporters, Otlp};
-pub use trace::RequestTrace;
+pub use trace::{RequestTrace, TRACEPARENT_HEADER};
 
 /// The metrics of this process.
 pub struct Metrics {

@@ -4,7 +4,6 @@
 use std::collections::HashMap;
 use std::sync::OnceLock;
 
-use http::HeaderMap;
 use keystead_types::RequestId;
 use opentelemetry::propagation::TextMapPropagator;
 use opentelemetry::trace::{Span, SpanKind, Status, TraceContextExt, Tracer};
@@ -13,7 +12,7 @@ use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::SdkTracer;
 
 /// The W3C Trace Context header. The related `tracestate` header is free text, and is ignored.
-const TRACEPARENT_HEADER: &str = "traceparent";
+pub const TRACEPARENT_HEADER: &str = "traceparent";
 
 static TRACER: OnceLock<SdkTracer> = OnceLock::new();
 
@@ -26,11 +25,10 @@ pub(crate) fn enable(tracer: SdkTracer) {
 pub struct RequestTrace(Option<Context>);
 
 impl RequestTrace {
-    /// Starts the span, as a child of the caller's span if the headers name one.
-    pub fn start(headers: &HeaderMap) -> Self {
+    /// Starts the span, as a child of the caller's span if `traceparent` names one.
+    pub fn start(traceparent: Option<&str>) -> Self {
         let Some(tracer) = TRACER.get() else { return Self(None) };
-        let parent = headers.get(TRACEPARENT_HEADER).and_then(|value| value.to_str().ok());
-        let carrier: HashMap<_, _> = parent
+        let carrier: HashMap<_, _> = traceparent
             .map(|value| (TRACEPARENT_HEADER.to_owned(), value.to_owned()))
             .into_iter()
             .collect();

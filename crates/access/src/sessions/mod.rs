@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use keystead_policy::{Attached, Document, Kind};
-use keystead_region::sigv4::Rejection;
+use keystead_sigv4::Rejection;
 use keystead_state::{Policy, View};
 use keystead_types::{
     AccessKeyId, AccountId, OidcProviderArn, OidcProviderId, PolicyId, Principal, RoleId,

@@ -5,7 +5,7 @@ use std::sync::{PoisonError, RwLock};
 
 use anyhow::{Context, Result, bail, ensure};
 use keystead_region::clock;
-use keystead_region::sigv4::{self, ExpectedScope, SigningKey};
+use keystead_sigv4::{self as sigv4, ExpectedScope, SigningKey};
 use zeroize::Zeroizing;
 
 /// An access key id and a secret. During a rotation, the same id may appear with two secrets.

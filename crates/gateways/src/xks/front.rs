@@ -11,7 +11,7 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use keystead_net::body::{self, BodyError};
 use keystead_net::listener::{Body, ResponseFuture, Service};
-use keystead_region::sigv4;
+use keystead_sigv4 as sigv4;
 use keystead_xks::ErrorName::{
     AuthenticationFailedException, InvalidUriPathException, ThrottlingException,
     ValidationException,

@@ -29,9 +29,9 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use keystead_admin_api::proto;
+use keystead_audit::{AuditTrail, Operator};
 use keystead_crypto::digest;
 use keystead_region::accounts::NewAccount;
-use keystead_region::audit::{AuditTrail, Operator};
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use keystead_types::AccountId;

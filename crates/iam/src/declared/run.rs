@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use keystead_audit::{AuditTrail, Operator};
 use keystead_crypto::random;
 use keystead_region::accounts::{self, NewAccount};
-use keystead_region::audit::{AuditTrail, Operator, OperatorRecord};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::outcome;
-use keystead_types::{AccountId, RequestId};
+use keystead_types::AccountId;
 
 use super::Plan;
 use super::dry_run::rejection_message;
@@ -85,13 +85,11 @@ impl Run {
 
     /// Audits a step before it is applied, like every other call of an operator.
     fn audit_step(&self, step: &Step) -> Result<(), StepError> {
-        let failed = || StepError::Audit(step.to_string());
-        let id = RequestId::from_random(random::bytes().map_err(|_| failed())?);
-        let record = OperatorRecord::new(&self.operator, step.operation(), id, clock::now());
-        let record = record.with_account_and_parameters(step.account, step.parameters());
-        self.audit.append(&record).map_err(|error| {
+        let (account, parameters) = (step.account, step.parameters());
+        let event = self.operator.change_event(step.operation(), clock::now(), account, parameters);
+        event.and_then(|event| self.audit.append(&event)).map_err(|error| {
             tracing::error!(%error, operation = step.operation(), "a step could not be audited");
-            failed()
+            StepError::Audit(step.to_string())
         })
     }
 

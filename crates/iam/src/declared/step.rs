@@ -3,7 +3,7 @@
 use std::fmt;
 
 use keystead_admin_api::proto::{self, StepKind};
-use keystead_region::audit::Parameters;
+use keystead_audit::Parameters;
 use keystead_types::AccountId;
 
 use crate::iam::Proposal;

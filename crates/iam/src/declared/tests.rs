@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use keystead_audit::{AuditTrail, Operator};
 use keystead_crypto::seal::Seal;
 use keystead_lifecycle::boot::{DataLocation, Setup};
-use keystead_region::audit::{AuditTrail, Operator};
 use keystead_region::region::RegionServer;
 use keystead_state::proto as state;
 use keystead_state::proto::command::Operation;

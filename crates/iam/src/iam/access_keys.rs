@@ -2,8 +2,8 @@
 
 use keystead_api::iam;
 use keystead_api::query::{Fault, messages};
+use keystead_audit::Parameters;
 use keystead_region::access_key;
-use keystead_region::audit::Parameters;
 use keystead_state::proto::{self, outcome};
 use keystead_state::{Credential, User};
 use keystead_types::AccessKeyId;

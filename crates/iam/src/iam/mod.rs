@@ -27,7 +27,7 @@ mod users;
 use keystead_access::resource::Resource;
 use keystead_api::query::Fault;
 use keystead_api::{Message, iam};
-use keystead_region::audit::Parameters;
+use keystead_audit::Parameters;
 use keystead_state::proto::outcome;
 
 use self::call::Call;

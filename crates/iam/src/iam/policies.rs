@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use keystead_api::iam::{self, EntityType, PolicyScopeType, PolicyUsageType};
 use keystead_api::query::{Fault, messages};
+use keystead_audit::Parameters;
 use keystead_crypto::random;
-use keystead_region::audit::Parameters;
 use keystead_state::proto::{self, outcome};
 use keystead_state::{ManagedPolicy, PolicyUse};
 use keystead_types::{AccountId, InvalidIdentifier, PolicyId, PolicyName};

@@ -2,7 +2,7 @@
 
 use keystead_api::iam;
 use keystead_api::query::{Fault, encode_document, messages};
-use keystead_region::audit::Parameters;
+use keystead_audit::Parameters;
 use keystead_state::PolicyVersion;
 use keystead_state::proto::{self, outcome};
 

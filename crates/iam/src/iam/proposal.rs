@@ -2,7 +2,7 @@
 
 use keystead_api::query as wire;
 use keystead_api::query::Fault;
-use keystead_region::audit::Parameters;
+use keystead_audit::Parameters;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use keystead_state::proto::Reason;

@@ -2,8 +2,8 @@
 
 use keystead_api::iam;
 use keystead_api::query::{Fault, messages};
+use keystead_audit::Parameters;
 use keystead_crypto::random;
-use keystead_region::audit::Parameters;
 use keystead_state::limits::ROLE_SESSION_SECONDS;
 use keystead_state::proto::{self, outcome};
 use keystead_types::{RoleId, RoleName};

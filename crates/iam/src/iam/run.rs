@@ -5,11 +5,11 @@ use keystead_access::author::Author;
 use keystead_access::authorise::Authoriser;
 use keystead_access::conditions::{ConditionContext, RequestSource};
 use keystead_access::pipeline::Failure;
-use keystead_access::record::Record;
 use keystead_access::resource::Resource;
 use keystead_api::query as wire;
 use keystead_api::query::{Fault, IAM_NAMESPACE, messages};
-use keystead_region::audit::Parameters;
+use keystead_audit::Event;
+use keystead_audit::Parameters;
 use keystead_state::View;
 use keystead_state::proto::outcome;
 
@@ -20,10 +20,10 @@ use crate::query_call::{AttemptResult, QueryCall};
 /// Executes a read-only operation.
 pub(super) fn query<'a, O: Query>(
     request: &'a QueryCall<'a>,
-    record: &'a mut Record,
+    event: &'a mut Event,
 ) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
-        let input: O = decode_and_authorise(request, record)?;
+        let input: O = decode_and_authorise(request, event)?;
         let output = input.answer(call(request, &request.view))?;
         Ok(encode::<O>(request, &output))
     })
@@ -32,11 +32,11 @@ pub(super) fn query<'a, O: Query>(
 /// Proposes a change, and responds once it is applied.
 pub(super) fn change<'a, O: Change>(
     request: &'a QueryCall<'a>,
-    record: &'a mut Record,
+    event: &'a mut Event,
 ) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
-        record.set_read_only(false);
-        let input: O = decode_and_authorise(request, record)?;
+        event.read_only = Some(false);
+        let input: O = decode_and_authorise(request, event)?;
         let operation = input.command(call(request, &request.view))?;
         let principal = &request.caller.principal;
         let author = Author { caller: &request.caller, view: &request.view };
@@ -45,7 +45,7 @@ pub(super) fn change<'a, O: Change>(
         let command = author.command(request_id, operation);
         let _step = request.request.trace.step("commit");
         let applied = request.region.propose(command).await.map_err(Fault::from)?;
-        record.set_log_index(applied.index);
+        event.set_log_index(applied.index);
         match applied.outcome.result {
             Some(outcome::Result::Stale(_)) => Err(Failure::Stale),
             Some(outcome::Result::Rejected(rejected)) => {
@@ -54,7 +54,7 @@ pub(super) fn change<'a, O: Change>(
             Some(outcome) => {
                 let view = request.region.view();
                 let output = input.answer(call(request, &view), &outcome)?;
-                record.set_response(O::record_response(&output));
+                event.set_response(O::record_response(&output));
                 Ok(encode::<O>(request, &output))
             }
             None => Err(messages::internal().into()),
@@ -65,14 +65,14 @@ pub(super) fn change<'a, O: Change>(
 /// Decodes, validates and authorises a request.
 fn decode_and_authorise<O: Operation>(
     request: &QueryCall<'_>,
-    record: &mut Record,
+    event: &mut Event,
 ) -> Result<O, Fault> {
     let input: O = wire::decode(request.form)?;
-    record.set_parameters(Parameters::of(&input));
+    event.set_parameters(Parameters::of(&input));
     let call = call(request, &request.view);
     let mut resources = vec![input.target(call)?];
     resources.extend(input.second_target(call));
-    authorise(request, &mut resources, O::ACTION, record)?;
+    authorise(request, &mut resources, O::ACTION, event)?;
     drop(resources);
     Ok(input)
 }
@@ -82,7 +82,7 @@ pub fn authorise(
     request: &QueryCall<'_>,
     resources: &mut [Resource<'_>],
     action: &'static str,
-    record: &mut Record,
+    event: &mut Event,
 ) -> Result<(), Fault> {
     for resource in &mut *resources {
         if resource.action.is_empty() {
@@ -96,7 +96,7 @@ pub fn authorise(
         session: request.caller.session.as_ref(),
         source: RequestSource::Request(request.request),
     };
-    Authoriser::new(&request.caller.principal, condition_context).check(resources, record)?;
+    Authoriser::new(&request.caller.principal, condition_context).check(resources, event)?;
     Ok(())
 }
 
@@ -105,7 +105,7 @@ pub fn authorise(
 pub fn authorise_by_parameters(
     request: &QueryCall<'_>,
     action: &'static str,
-    record: &mut Record,
+    event: &mut Event,
 ) -> Result<(), Fault> {
     let call = call(request, &request.view);
     let [user, role] = ["UserName", "RoleName"].map(|name| request.form.get(name));
@@ -114,7 +114,7 @@ pub fn authorise_by_parameters(
         (None, Some(name)) => call.on_role(name),
         (None, None) => call.on_wildcard(),
     };
-    authorise(request, &mut [resource], action, record)?;
+    authorise(request, &mut [resource], action, event)?;
     user.map(|name| call.user(name)).transpose()?;
     role.map(|name| call.role(name)).transpose()?;
     Ok(())

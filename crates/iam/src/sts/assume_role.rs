@@ -6,13 +6,13 @@ use std::sync::Arc;
 use keystead_access::authorise::Authoriser;
 use keystead_access::caller::Caller;
 use keystead_access::conditions::{ConditionContext, RequestSource};
-use keystead_access::record::Record;
 use keystead_access::resource::{self, ResolvedTarget, Resource};
 use keystead_access::role_session::*;
 use keystead_access::sessions::{Session, SessionTag};
 use keystead_api::query::{Fault, messages};
 use keystead_api::{messages as errors, sts};
-use keystead_region::audit::Parameters;
+use keystead_audit::Event;
+use keystead_audit::Parameters;
 use keystead_state::Role;
 use keystead_types::{IamArn, Principal};
 
@@ -30,7 +30,7 @@ impl Operation for sts::AssumeRoleRequest {
 
     const OPERATION: &'static str = "AssumeRole";
 
-    fn record(&self) -> Parameters {
+    fn audit_parameters(&self) -> Parameters {
         let mut recorded = Self { token_code: None, ..self.clone() };
         for context in &mut recorded.provided_contexts {
             context.context_assertion = None;
@@ -38,7 +38,7 @@ impl Operation for sts::AssumeRoleRequest {
         Parameters::of(&recorded)
     }
 
-    fn answer(&self, call: &QueryCall<'_>, record: &mut Record) -> Result<Self::Output, Fault> {
+    fn answer(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
         let invalid = || messages::invalid_role_arn(self.role_arn());
         let arn: IamArn = self.role_arn().parse().map_err(|_| invalid())?;
         arn.role_name().ok_or_else(invalid)?;
@@ -55,7 +55,7 @@ impl Operation for sts::AssumeRoleRequest {
             tags: session_tags(self, call.caller.session.as_ref())?,
             source_identity: source_identity(self, call)?,
         };
-        let role = asked.authorise(&arn, record)?;
+        let role = asked.authorise(&arn, event)?;
         let (session, principal) = asked.session(&role)?;
         let packed_policy_size = packed_percent(&session)?;
         let issued = issue(call.region, &session, self.minimum_session_token_size)?;
@@ -71,7 +71,7 @@ impl Operation for sts::AssumeRoleRequest {
             source_identity: Some(session.source_identity).filter(|text| !text.is_empty()),
         };
         let credentials = output.credentials.as_ref().map(without_secrets);
-        record.set_response(Parameters::of(&Self::Output { credentials, ..output.clone() }));
+        event.set_response(Parameters::of(&Self::Output { credentials, ..output.clone() }));
         Ok(output)
     }
 }
@@ -87,7 +87,7 @@ struct AssumeRoleCall<'a> {
 impl AssumeRoleCall<'_> {
     /// Returns the role if the caller may assume it as requested. A missing role gets the same
     /// denial as an existing one.
-    fn authorise(&self, arn: &IamArn, record: &mut Record) -> Result<Arc<Role>, Fault> {
+    fn authorise(&self, arn: &IamArn, event: &mut Event) -> Result<Arc<Role>, Fault> {
         let Caller { principal, session, .. } = &self.call.caller;
         let view = &self.call.view;
         let role = arn.role_name().and_then(|name| view.role_named(arn.account, name));
@@ -119,7 +119,7 @@ impl AssumeRoleCall<'_> {
             session: session.as_ref(),
             source: RequestSource::Request(self.call.request),
         };
-        Authoriser::new(principal, condition_context).check(&mut resources, record)?;
+        Authoriser::new(principal, condition_context).check(&mut resources, event)?;
         role.cloned().ok_or_else(|| denied().into())
     }
 

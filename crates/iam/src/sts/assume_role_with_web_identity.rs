@@ -2,12 +2,13 @@
 //! requests are unsigned: the provider's token identifies the caller.
 
 use futures::future::BoxFuture;
-use keystead_access::record::Record;
+use keystead_access::audit_identity;
 use keystead_access::role_session::*;
 use keystead_access::web_identity::{WebIdentity, WebIdentityContext};
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::{query as wire, sts};
-use keystead_region::audit::Parameters;
+use keystead_audit::Event;
+use keystead_audit::Parameters;
 use keystead_region::throttle::Class;
 use keystead_types::IamArn;
 
@@ -19,18 +20,18 @@ pub(super) const OPERATION: &str = "AssumeRoleWithWebIdentity";
 
 pub(super) fn handle<'a>(
     call: &'a UnsignedCall<'a>,
-    record: &'a mut Record,
+    event: &'a mut Event,
 ) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
         let mut input: sts::AssumeRoleWithWebIdentityRequest = wire::decode(call.form)?;
         // SDKs send a token file's trailing newline as part of the token.
         input.web_identity_token = input.web_identity_token.map(|token| token.trim().to_owned());
-        record.set_parameters(Parameters::of(&sts::AssumeRoleWithWebIdentityRequest {
+        event.set_parameters(Parameters::of(&sts::AssumeRoleWithWebIdentityRequest {
             web_identity_token: None,
             ..input.clone()
         }));
-        call.region.issuers.wait_for_key(input.web_identity_token()).await;
-        let output = answer(call, &input, record)?;
+        call.region.settings.issuers.wait_for_key(input.web_identity_token()).await;
+        let output = answer(call, &input, event)?;
         Ok(call.format.reply(OPERATION, STS_NAMESPACE, call.id, &output))
     })
 }
@@ -38,7 +39,7 @@ pub(super) fn handle<'a>(
 fn answer(
     call: &UnsignedCall<'_>,
     input: &sts::AssumeRoleWithWebIdentityRequest,
-    record: &mut Record,
+    event: &mut Event,
 ) -> Result<sts::AssumeRoleWithWebIdentityResponse, Fault> {
     let invalid = || messages::invalid_role_arn(input.role_arn());
     let arn: IamArn = input.role_arn().parse().map_err(|_| invalid())?;
@@ -48,12 +49,18 @@ fn answer(
     }
     let at = WebIdentityContext { region: call.region, view: &call.view, request: call.request };
     let identity = WebIdentity::verify(&at, input.web_identity_token(), &arn)?;
-    record.set_web_identity(&identity.provider.arn(), &identity.audience, &identity.claims.subject);
+    audit_identity::set_web_identity(
+        event,
+        &identity.provider.arn(),
+        &identity.audience,
+        &identity.claims.subject,
+    );
     // Throttle only here, because the account to charge is unknown until the token is verified.
     call.region.throttle.charge(arn.account, Class::Iam)?;
     let _admitted = call.region.throttle.admit(arn.account)?;
-    let (session, principal) =
-        identity.assume_role(&at, input, &arn, |why| record.set_denial_reason(why))?;
+    let (session, principal) = identity.assume_role(&at, input, &arn, |why| {
+        event.additional_data().keystead_decision = Some(why.to_string())
+    })?;
     let packed_policy_size = packed_percent(&session)?;
     let issued = issue(call.region, &session, input.minimum_session_token_size)?;
     let output = sts::AssumeRoleWithWebIdentityResponse {
@@ -71,7 +78,7 @@ fn answer(
         source_identity: Some(session.source_identity).filter(|text| !text.is_empty()),
     };
     let credentials = output.credentials.as_ref().map(without_secrets);
-    record.set_response(Parameters::of(&sts::AssumeRoleWithWebIdentityResponse {
+    event.set_response(Parameters::of(&sts::AssumeRoleWithWebIdentityResponse {
         credentials,
         ..output.clone()
     }));

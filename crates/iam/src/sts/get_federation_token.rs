@@ -2,13 +2,13 @@
 //! intersection of the requesting user's policies and the session policies in the request.
 
 use keystead_access::condition_values::ConditionValues;
-use keystead_access::record::Record;
 use keystead_access::resource::{IamEntity, RequestedName, ResolvedTarget, Resource};
 use keystead_access::role_session::{managed_policies, packed_percent, policy, session_tags};
 use keystead_access::sessions::{Holder, Session};
 use keystead_api::query::{Fault, messages};
 use keystead_api::sts;
-use keystead_region::audit::Parameters;
+use keystead_audit::Event;
+use keystead_audit::Parameters;
 use keystead_types::Principal;
 
 use super::{Operation, begin_session, issue, without_secrets};
@@ -23,11 +23,11 @@ impl Operation for sts::GetFederationTokenRequest {
 
     const OPERATION: &'static str = "GetFederationToken";
 
-    fn record(&self) -> Parameters {
+    fn audit_parameters(&self) -> Parameters {
         Parameters::of(self)
     }
 
-    fn answer(&self, call: &QueryCall<'_>, record: &mut Record) -> Result<Self::Output, Fault> {
+    fn answer(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
         let Principal::User { account, name: user, id } = &call.caller.principal else {
             return Err(messages::only_users_federate());
         };
@@ -55,7 +55,7 @@ impl Operation for sts::GetFederationTokenRequest {
                 condition_values: Vec::new(),
             }),
         };
-        authorise(call, &mut [resource], "sts:GetFederationToken", record)?;
+        authorise(call, &mut [resource], "sts:GetFederationToken", event)?;
 
         // Reuses the helpers of AssumeRole, which has the same session parameters.
         let asked = sts::AssumeRoleRequest {
@@ -88,7 +88,7 @@ impl Operation for sts::GetFederationTokenRequest {
             packed_policy_size: packed_percent(&session)?,
         };
         let credentials = output.credentials.as_ref().map(without_secrets);
-        record.set_response(Parameters::of(&Self::Output { credentials, ..output.clone() }));
+        event.set_response(Parameters::of(&Self::Output { credentials, ..output.clone() }));
         Ok(output)
     }
 }

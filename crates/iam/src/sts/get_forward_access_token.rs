@@ -8,18 +8,19 @@
 
 use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderName, HeaderValue};
-use keystead_access::authenticate::{self, AuthenticationError, Forwarded};
+use keystead_access::authenticate::{self, Forwarded};
 use keystead_access::author::Author;
 use keystead_access::caller::Caller;
+use keystead_access::credentials::AuthenticationError;
 use keystead_access::pipeline::Failure;
-use keystead_access::record::Record;
 use keystead_access::role_session::*;
 use keystead_access::sessions::{Holder, Session, ViaService};
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::{query as wire, sts};
+use keystead_audit::Event;
+use keystead_audit::Parameters;
 use keystead_crypto::digest::sha256;
-use keystead_region::audit::Parameters;
-use keystead_region::sigv4;
+use keystead_sigv4 as sigv4;
 use keystead_state::View;
 use keystead_state::proto::{self, Reason, outcome};
 use keystead_types::{Principal, ServiceName, UnixMillis};
@@ -39,11 +40,11 @@ const SECRET_PARAMETERS: [&str; 3] = ["X-Amz-Signature", "X-Amz-Security-Token",
 /// No policy is checked here: the user's rights are checked when the service uses a key.
 pub(super) fn handle<'a>(
     call: &'a QueryCall<'a>,
-    record: &'a mut Record,
+    event: &'a mut Event,
 ) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
         let input: sts::GetForwardAccessTokenRequest = wire::decode(call.form)?;
-        record.set_parameters(Parameters::of(&sts::GetForwardAccessTokenRequest {
+        event.set_parameters(Parameters::of(&sts::GetForwardAccessTokenRequest {
             headers: Vec::new(),
             path: input.path.as_deref().map(without_credentials),
             ..input.clone()
@@ -53,9 +54,9 @@ pub(super) fn handle<'a>(
         };
         let (user, signed) = verify_forwarded_request(&input, call, name)?;
         let output = answer(call, name, &user, signed)?;
-        prevent_replay(call, record).await?;
+        prevent_replay(call, event).await?;
         let credentials = output.credentials.as_ref().map(without_secrets);
-        record.set_response(Parameters::of(&sts::GetForwardAccessTokenResponse {
+        event.set_response(Parameters::of(&sts::GetForwardAccessTokenResponse {
             credentials,
             ..output.clone()
         }));
@@ -96,7 +97,7 @@ fn answer(
 
 /// Records the call in the state, so that no node accepts it again. The command has no request id,
 /// because a request id would make a replay return the first result.
-async fn prevent_replay(call: &QueryCall<'_>, record: &mut Record) -> Result<(), Failure<Fault>> {
+async fn prevent_replay(call: &QueryCall<'_>, event: &mut Event) -> Result<(), Failure<Fault>> {
     let unsigned = |_| messages::internal();
     let (signature, at) = authenticate::signature(call.request).map_err(unsigned)?;
     let digest = sha256(signature.as_bytes()).to_vec();
@@ -104,7 +105,7 @@ async fn prevent_replay(call: &QueryCall<'_>, record: &mut Record) -> Result<(),
     let author = Author { caller: &call.caller, view: &call.view };
     let command = author.command([], operation);
     let applied = call.region.propose(command).await.map_err(Fault::from)?;
-    record.set_log_index(applied.index);
+    event.set_log_index(applied.index);
     match applied.outcome.result {
         Some(outcome::Result::Done(_)) => Ok(()),
         Some(outcome::Result::Stale(_)) => Err(Failure::Stale),

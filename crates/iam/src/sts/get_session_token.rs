@@ -1,10 +1,10 @@
 //! GetSessionToken: temporary credentials of a user, or of the root of an account.
 
-use keystead_access::record::Record;
 use keystead_access::sessions::Holder;
 use keystead_api::query::{Fault, messages};
 use keystead_api::sts;
-use keystead_region::audit::Parameters;
+use keystead_audit::Event;
+use keystead_audit::Parameters;
 use keystead_types::Principal;
 
 use super::{Operation, issue, reject_mfa, without_secrets};
@@ -22,12 +22,12 @@ impl Operation for sts::GetSessionTokenRequest {
 
     const OPERATION: &'static str = "GetSessionToken";
 
-    fn record(&self) -> Parameters {
+    fn audit_parameters(&self) -> Parameters {
         Parameters::of(&Self { token_code: None, ..self.clone() })
     }
 
     /// No policy is checked, because the session has no more rights than the caller.
-    fn answer(&self, call: &QueryCall<'_>, record: &mut Record) -> Result<Self::Output, Fault> {
+    fn answer(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
         reject_mfa(self.serial_number.as_deref(), self.token_code.as_deref())?;
         if call.caller.session.is_some() {
             return Err(messages::session_token_from_session());
@@ -51,7 +51,7 @@ impl Operation for sts::GetSessionTokenRequest {
         let session = begin_session(call).session(holder, valid_after, seconds)?;
         let issued = issue(call.region, &session, self.minimum_session_token_size)?;
         let credentials = Some(without_secrets(&issued.credentials));
-        record.set_response(Parameters::of(&Self::Output { credentials, ..Default::default() }));
+        event.set_response(Parameters::of(&Self::Output { credentials, ..Default::default() }));
         Ok(Self::Output {
             credentials: Some(issued.credentials),
             session_token_size: issued.size,

@@ -1,9 +1,9 @@
 //! GetAccessKeyInfo and DecodeAuthorizationMessage.
 
-use keystead_access::record::Record;
 use keystead_api::query::{Fault, messages};
 use keystead_api::sts;
-use keystead_region::audit::Parameters;
+use keystead_audit::Event;
+use keystead_audit::Parameters;
 
 use super::Operation;
 use crate::iam::authorise_by_parameters;
@@ -14,13 +14,13 @@ impl Operation for sts::GetAccessKeyInfoRequest {
 
     const OPERATION: &'static str = "GetAccessKeyInfo";
 
-    fn record(&self) -> Parameters {
+    fn audit_parameters(&self) -> Parameters {
         Parameters::of(self)
     }
 
     /// Reveals a key's account only to callers in that account.
-    fn answer(&self, call: &QueryCall<'_>, record: &mut Record) -> Result<Self::Output, Fault> {
-        authorise_by_parameters(call, "sts:GetAccessKeyInfo", record)?;
+    fn answer(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
+        authorise_by_parameters(call, "sts:GetAccessKeyInfo", event)?;
         let id = self.access_key_id();
         let credential = id.parse().ok().and_then(|id| call.view.credential(&id));
         let own = credential.filter(|key| key.account == call.caller.principal.account());
@@ -34,13 +34,13 @@ impl Operation for sts::DecodeAuthorizationMessageRequest {
 
     const OPERATION: &'static str = "DecodeAuthorizationMessage";
 
-    fn record(&self) -> Parameters {
+    fn audit_parameters(&self) -> Parameters {
         Parameters::none()
     }
 
     /// Always fails, because Keystead never issues encoded authorisation messages.
-    fn answer(&self, call: &QueryCall<'_>, record: &mut Record) -> Result<Self::Output, Fault> {
-        authorise_by_parameters(call, "sts:DecodeAuthorizationMessage", record)?;
+    fn answer(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault> {
+        authorise_by_parameters(call, "sts:DecodeAuthorizationMessage", event)?;
         Err(messages::invalid_encoded_message())
     }
 }

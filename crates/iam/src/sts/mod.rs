@@ -9,13 +9,13 @@ mod lookups;
 
 use futures::future::BoxFuture;
 use keystead_access::caller::Caller;
-use keystead_access::record::Record;
 use keystead_access::role_session::{SessionBuilder, source_access_key};
 use keystead_access::sessions::{self, Holder, Session};
 use keystead_api::query::{Fault, STS_NAMESPACE, messages};
 use keystead_api::{Message, query as wire, sts};
+use keystead_audit::Event;
+use keystead_audit::Parameters;
 use keystead_policy::{Document, Kind};
-use keystead_region::audit::Parameters;
 use keystead_region::convert;
 use keystead_region::region::RegionServer;
 use keystead_state::{AWS_POLICY_VERSION, View};
@@ -52,20 +52,20 @@ trait Operation: Message {
     const OPERATION: &'static str;
 
     /// Returns the request parameters for the audit trail.
-    fn record(&self) -> Parameters;
+    fn audit_parameters(&self) -> Parameters;
 
     /// Builds the response from the request's View.
-    fn answer(&self, call: &QueryCall<'_>, record: &mut Record) -> Result<Self::Output, Fault>;
+    fn answer(&self, call: &QueryCall<'_>, event: &mut Event) -> Result<Self::Output, Fault>;
 }
 
 fn handle<'a, O: Operation>(
     call: &'a QueryCall<'a>,
-    record: &'a mut Record,
+    event: &'a mut Event,
 ) -> BoxFuture<'a, AttemptResult> {
     Box::pin(async move {
         let input: O = wire::decode(call.form)?;
-        record.set_parameters(input.record());
-        let output = input.answer(call, record)?;
+        event.set_parameters(input.audit_parameters());
+        let output = input.answer(call, event)?;
         Ok(call.format.reply(O::OPERATION, STS_NAMESPACE, call.id, &output))
     })
 }
@@ -75,12 +75,12 @@ impl Operation for sts::GetCallerIdentityRequest {
 
     const OPERATION: &'static str = "GetCallerIdentity";
 
-    fn record(&self) -> Parameters {
+    fn audit_parameters(&self) -> Parameters {
         Parameters::none()
     }
 
     /// No policy can deny this action.
-    fn answer(&self, call: &QueryCall<'_>, _: &mut Record) -> Result<Self::Output, Fault> {
+    fn answer(&self, call: &QueryCall<'_>, _: &mut Event) -> Result<Self::Output, Fault> {
         let principal = &call.caller.principal;
         Ok(Self::Output {
             user_id: Some(principal.unique_id()),

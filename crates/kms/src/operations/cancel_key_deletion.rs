@@ -3,9 +3,7 @@
 use keystead_api::kms;
 use keystead_state::proto;
 
-use super::{
-    Call, Failure, Operation, Outcome, Parameters, Plan, Record, Rules, StateRule, Target,
-};
+use super::{Call, Event, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target};
 use crate::propose;
 
 pub struct CancelKeyDeletion;
@@ -38,7 +36,7 @@ impl Operation for CancelKeyDeletion {
         Parameters::new().text("keyId", &input.key_id)
     }
 
-    fn audit_response(_: &Call<'_>, output: &Self::Output, record: &mut Record) {
-        record.set_response(Parameters::new().text("keyId", &output.key_id));
+    fn audit_response(_: &Call<'_>, output: &Self::Output, event: &mut Event) {
+        event.set_response(Parameters::new().text("keyId", &output.key_id));
     }
 }

@@ -5,7 +5,7 @@ use keystead_state::proto::{self, Connection};
 use keystead_state::{Backend, KeyStore};
 
 use super::{
-    Call, Failure, Operation, Outcome, Parameters, Plan, Record, Target,
+    Call, Event, Failure, Operation, Outcome, Parameters, Plan, Target,
     key_store_settings as settings,
 };
 use crate::propose;
@@ -61,9 +61,8 @@ impl Operation for CreateCustomKeyStore {
         settings::audit_parameters(named, &self.changes)
     }
 
-    fn audit_response(_: &Call<'_>, output: &Self::Output, record: &mut Record) {
-        record
-            .set_response(Parameters::new().text("customKeyStoreId", &output.custom_key_store_id));
+    fn audit_response(_: &Call<'_>, output: &Self::Output, event: &mut Event) {
+        event.set_response(Parameters::new().text("customKeyStoreId", &output.custom_key_store_id));
     }
 }
 

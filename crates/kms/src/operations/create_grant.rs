@@ -10,8 +10,8 @@ use keystead_types::{GrantId, GrantOperation, KeySpec, KeyUsage};
 
 use super::key_material::parse_name;
 use super::{
-    Call, Deferred, Failure, Operation, Outcome, Parameters, Plan, Record, Rules, StateRule,
-    Target, grants, parsed,
+    Call, Deferred, Event, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target,
+    grants, parsed,
 };
 use crate::propose;
 
@@ -109,8 +109,8 @@ impl Operation for CreateGrant {
             .flag("dryRun", input.dry_run)
     }
 
-    fn audit_response(_: &Call<'_>, output: &Self::Output, record: &mut Record) {
-        record.set_response(Parameters::new().text("grantId", &output.grant_id));
+    fn audit_response(_: &Call<'_>, output: &Self::Output, event: &mut Event) {
+        event.set_response(Parameters::new().text("grantId", &output.grant_id));
     }
 }
 

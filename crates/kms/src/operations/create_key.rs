@@ -4,15 +4,15 @@ use keystead_access::conditions::KeyProperties;
 use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::material::KeyMaterial;
 use keystead_crypto::spec;
-use keystead_region::region::KeyAttributes;
+use keystead_region::materials::KeyAttributes;
 use keystead_state::proto;
 use keystead_types::{KeyArn, KeyId, KeySpec, KeyUsage, Origin};
 
 use super::fixed_key::{self, FixedKey};
 use super::key_material::parse_name;
 use super::{
-    Call, Failure, Operation, Outcome, Parameters, Plan, Record, Target, custom_store_key,
-    metadata, put_key_policy, tags,
+    Call, Event, Failure, Operation, Outcome, Parameters, Plan, Target, custom_store_key, metadata,
+    put_key_policy, tags,
 };
 use crate::propose;
 
@@ -78,7 +78,7 @@ impl Operation for CreateKey {
         let mut tags = tags::parse(&input.tags)?;
         tags::check_count(call, &tags)?;
 
-        let fixed = match region.allows_fixed_keys {
+        let fixed = match region.settings.development.is_some() {
             true => FixedKey::take(&mut tags, spec, origin, input.multi_region())?,
             false => FixedKey::default(),
         };
@@ -158,11 +158,11 @@ impl Operation for CreateKey {
             .list("tags", tags::audit_parameters(&input.tags))
     }
 
-    fn audit_response(_: &Call<'_>, output: &Self::Output, record: &mut Record) {
+    fn audit_response(_: &Call<'_>, output: &Self::Output, event: &mut Event) {
         let metadata = output.key_metadata.as_ref();
-        record.set_response(Parameters::new().message("keyMetadata", metadata));
+        event.set_response(Parameters::new().message("keyMetadata", metadata));
         if let Some(arn) = metadata.and_then(|metadata| metadata.arn().parse::<KeyArn>().ok()) {
-            record.add_resource(arn.account, arn.into());
+            event.add_resource(arn.account, arn.into());
         }
     }
 }

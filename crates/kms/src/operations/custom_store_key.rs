@@ -4,7 +4,7 @@ use keystead_api::{Error, ErrorCode, kms, messages};
 use keystead_crypto::context::CanonicalContext;
 use keystead_crypto::double_encryption::DoubleEncryption;
 use keystead_crypto::material::KeyMaterial;
-use keystead_region::key_stores::{Fault, RequestMetadata, label};
+use keystead_key_stores::{Fault, RequestMetadata, label};
 use keystead_state::proto::{Connection, StoredKey};
 use keystead_state::{Backend, Key};
 use keystead_types::{KeyId, KeySpec, MaterialId, Origin};

@@ -27,7 +27,7 @@ impl Operation for DisconnectCustomKeyStore {
         key_store::require(store, &[Connected, Connecting, Failed])?;
         propose::commit(call, key_store::set_connection(store, Disconnecting)).await?;
         let view = call.region.view();
-        call.region.key_stores.close_outdated(&view);
+        call.kms.key_stores.close_outdated(&view);
         // Complete the disconnection here, because scripts update or delete the store next. If this
         // fails, the leader completes it.
         if let Some(store) = view.key_stores().get(&store.id)

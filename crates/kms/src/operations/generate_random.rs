@@ -1,7 +1,7 @@
 //! GenerateRandom: returns random bytes from this node, or from the HSM of a key store.
 
 use keystead_api::{Error, ErrorCode, kms, messages};
-use keystead_region::key_stores::Fault;
+use keystead_key_stores::Fault;
 use keystead_state::Backend;
 use keystead_state::proto::Connection;
 

@@ -3,7 +3,7 @@
 use keystead_api::kms::ExpirationModelType;
 use keystead_api::{Error, ErrorCode, Timestamp, kms, messages};
 use keystead_crypto::material::{KeyMaterial, MaterialError};
-use keystead_region::region::KeyAttributes;
+use keystead_region::materials::KeyAttributes;
 use keystead_state::Key;
 use keystead_state::proto::{self, ImportIntent, Reason};
 use keystead_types::{KeySpec, MaterialId, UnixMillis};
@@ -170,7 +170,7 @@ async fn unwrap_material(
             MaterialError::Unsupported(_) | MaterialError::Crypto(_) => messages::internal(),
         })
     };
-    call.region.private_key_pool.run(call.account(), work).await?
+    call.kms.private_key_pool.run(call.account(), work).await?
 }
 
 fn rejection(call: &Call<'_>, key: &Key, id: MaterialId, reason: Reason) -> Error {

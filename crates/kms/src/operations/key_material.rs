@@ -44,7 +44,7 @@ pub(super) async fn with_material<T: Send + 'static>(
 ) -> Result<T, Error> {
     let material = material(call, key)?;
     let result = if spec::of(key.spec).slow {
-        call.region.private_key_pool.run(call.account(), move || work(&material)).await?
+        call.kms.private_key_pool.run(call.account(), move || work(&material)).await?
     } else {
         work(&material)
     };

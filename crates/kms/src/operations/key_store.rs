@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use keystead_api::{Error, ErrorCode};
-use keystead_region::key_stores::{Fault, KeyStoreClient, RequestMetadata};
+use keystead_key_stores::{Fault, KeyStoreClient, RequestMetadata};
 use keystead_state::KeyStore;
 use keystead_state::proto::{self, Connection};
 
@@ -49,7 +49,7 @@ pub(super) fn set_connection(store: &KeyStore, connection: Connection) -> proto:
 /// Returns this node's connection to a store, which may belong to any account.
 pub(super) fn link(call: &Call<'_>, id: &str) -> Result<Arc<KeyStoreClient>, Fault> {
     let store = call.view.key_stores().get(id).ok_or(Fault::Internal)?;
-    call.region.key_stores.client_for(store, call.region.keyring())
+    call.kms.key_stores.client_for(store, call.region.keyring())
 }
 
 /// Builds the request metadata that is sent to an XKS proxy.

@@ -2,7 +2,7 @@
 
 use keystead_api::kms::{UpdateCustomKeyStoreRequest as Changes, XksProxyConnectivityType};
 use keystead_api::{Error, ErrorCode};
-use keystead_region::key_stores::{AttemptReason, Fault, seal_secret};
+use keystead_key_stores::{AttemptReason, Fault, seal_secret};
 use keystead_state::proto::ProxyBackend;
 use keystead_state::{Backend, KeyStore};
 
@@ -109,7 +109,7 @@ pub(super) fn require(kind: &str, members: &[ParameterPresence]) -> Result<(), E
 
 /// Tests new settings against the proxy or HSM. As in AWS, a password is only tested on connect.
 pub(super) async fn verify(call: &Call<'_>, store: &KeyStore) -> Result<(), Error> {
-    let links = &call.region.key_stores;
+    let links = &call.kms.key_stores;
     let _trial = links.acquire_test_permit(store.account).map_err(Fault::into_settings_error)?;
     let test_client =
         || links.test_client(&call.view, store, call.region.keyring(), AttemptReason::NewSettings);

@@ -75,10 +75,10 @@ mod symmetric;
 mod tags;
 
 use keystead_access::pipeline::Failure;
-use keystead_access::record::Record;
 use keystead_access::target::{Target, TargetName};
 use keystead_api::{Error, Message};
-use keystead_region::audit::Parameters;
+use keystead_audit::Event;
+use keystead_audit::Parameters;
 use keystead_state::proto::outcome::Result as Outcome;
 
 use crate::call::Call;
@@ -136,7 +136,7 @@ pub trait Operation: Send + Sync + Sized + 'static {
     fn audit_parameters(&self, input: &Self::Input) -> Parameters;
 
     /// Adds a success to the audit record: `responseElements`, a created key, or a warning.
-    fn audit_response(_call: &Call<'_>, _output: &Self::Output, _record: &mut Record) {}
+    fn audit_response(_call: &Call<'_>, _output: &Self::Output, _record: &mut Event) {}
 }
 
 /// A parsed value, or its error. AWS reports most invalid values only to authorised callers.

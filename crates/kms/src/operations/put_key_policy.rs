@@ -57,7 +57,7 @@ impl Operation for PutKeyPolicy {
 
 /// Rejects a key policy that is too large or malformed. The error locates the mistake.
 pub(super) fn check_document(call: &Call<'_>, text: &str) -> Result<(), Error> {
-    let most = call.region.quotas.policy_size;
+    let most = call.region.settings.quotas.policy_size;
     if text.len() > most {
         return Err(messages::policy_too_large(most));
     }

@@ -11,8 +11,8 @@ use keystead_types::{KeyState, Region};
 use tokio::time::Instant;
 
 use super::{
-    Call, Deferred, Failure, Operation, Outcome, Parameters, Plan, Record, Rules, StateRule,
-    Target, metadata, parsed, put_key_policy, tags,
+    Call, Deferred, Event, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target,
+    metadata, parsed, put_key_policy, tags,
 };
 use crate::propose;
 
@@ -102,11 +102,11 @@ impl Operation for ReplicateKey {
             .list("tags", tags::audit_parameters(&input.tags))
     }
 
-    fn audit_response(_: &Call<'_>, output: &Self::Output, record: &mut Record) {
+    fn audit_response(_: &Call<'_>, output: &Self::Output, event: &mut Event) {
         let elements = Parameters::new()
             .message("replicaKeyMetadata", output.replica_key_metadata.as_ref())
             .text("replicaPolicy", &output.replica_policy);
-        record.set_response(elements);
+        event.set_response(elements);
     }
 }
 

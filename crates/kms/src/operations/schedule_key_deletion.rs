@@ -5,9 +5,7 @@ use keystead_region::convert;
 use keystead_state::proto;
 use keystead_types::UnixMillis;
 
-use super::{
-    Call, Failure, Operation, Outcome, Parameters, Plan, Record, Rules, StateRule, Target,
-};
+use super::{Call, Event, Failure, Operation, Outcome, Parameters, Plan, Rules, StateRule, Target};
 use crate::propose;
 
 pub struct ScheduleKeyDeletion;
@@ -78,18 +76,18 @@ impl Operation for ScheduleKeyDeletion {
             .number("pendingWindowInDays", Some(window_days(input)))
     }
 
-    fn audit_response(call: &Call<'_>, output: &Self::Output, record: &mut Record) {
+    fn audit_response(call: &Call<'_>, output: &Self::Output, event: &mut Event) {
         let elements = Parameters::new()
             .text("keyId", &output.key_id)
             .name("keyState", output.key_state().as_text())
             .time("deletionDate", output.deletion_date)
             .number("pendingWindowInDays", output.pending_window_in_days);
-        record.set_response(elements);
+        event.set_response(elements);
         if let Some(last) = call.last_key().and_then(|key| call.last_use(key))
             && last.at.plus(RECENT_USE_MS) > call.time()
         {
             let (at, name) = (last.at, last.operation);
-            record.warning(&format!("The key was used in the last 30 days: at {at} by {name}."));
+            event.add_warning(&format!("The key was used in the last 30 days: at {at} by {name}."));
         }
     }
 }

@@ -26,7 +26,7 @@ pub(super) fn parse(tags: &[kms::Tag]) -> Result<Tags, Error> {
 
 /// Rejects more tags than a key may have.
 pub(super) fn check_count(call: &Call<'_>, tags: &Tags) -> Result<(), Error> {
-    let most = call.region.quotas.resources.tags_per_key;
+    let most = call.region.settings.quotas.resources.tags_per_key;
     if tags.len() > most { Err(messages::tags_too_many()) } else { Ok(()) }
 }
 

@@ -68,7 +68,7 @@ fn needs_replica_check(key: &Key, region: &Region) -> bool {
 /// Fetches the replica from its Region, and checks that its state and key policy allow the request.
 async fn check_new_primary(call: &Call<'_>, key: &Key, region: &Region) -> Result<(), Error> {
     let Some(peer) = call.view.region_peer(region) else { return Ok(()) };
-    let details = match call.region.describe_replica(&call.view, peer, key.id).await {
+    let details = match call.kms.peers.describe_replica(&call.view, peer, key.id).await {
         Ok(Some(details)) => details,
         // The peer is too old for this query, so only the state machine validates the request.
         Ok(None) => return Ok(()),
@@ -110,6 +110,7 @@ fn authorise(
         session: call.caller.session.as_ref(),
         source: RequestSource::Request(call.request),
     };
-    let mut record = call.request.record(call.operation, call.region.name());
-    Authoriser::new(&call.caller.principal, condition_context).check(&mut [resource], &mut record)
+    let mut event =
+        call.request.audit_event(keystead_audit::KMS_SOURCE, call.operation, call.region.name());
+    Authoriser::new(&call.caller.principal, condition_context).check(&mut [resource], &mut event)
 }

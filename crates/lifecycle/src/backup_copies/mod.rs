@@ -9,11 +9,10 @@ mod s3;
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
+use crate::backup::{Copies, CopyDestination, Schedule};
 use futures::future::join_all;
-use keystead_region::backups::{Copies, CopyDestination, Schedule};
 use keystead_region::region::RegionServer;
 use keystead_types::NodeId;
 use tokio::time::sleep;
@@ -33,15 +32,14 @@ enum Store {
 }
 
 /// Copies scheduled backups to all configured destinations, forever.
-pub async fn run_copies(server: Arc<RegionServer>) {
-    let Some(schedule) = &server.backups else { return };
-    join_all(schedule.copies.iter().map(|place| run_copies_to(&server, schedule, place))).await;
+pub async fn run_copies(server: &RegionServer, schedule: &Schedule) {
+    join_all(schedule.copies.iter().map(|place| run_copies_to(server, schedule, place))).await;
 }
 
 async fn run_copies_to(server: &RegionServer, schedule: &Schedule, place: &CopyDestination) {
     let (mut last, mut wait) = (None, INITIAL_RETRY_DELAY);
     loop {
-        let newest = newest_verified(server).await;
+        let newest = newest_verified(server, schedule).await;
         let Some((owner, newest)) = newest.filter(|(_, name)| last.as_ref() != Some(name)) else {
             sleep(POLL_INTERVAL).await;
             continue;

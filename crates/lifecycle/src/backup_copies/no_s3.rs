@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use keystead_region::backups::S3Location;
+use crate::backup::S3Location;
 
 /// An S3 destination. Uninhabited, because this build cannot call S3.
 pub(super) enum Bucket {}

@@ -3,8 +3,9 @@
 //! Its private key is stored encrypted in the replicated state, so that every member can sign.
 
 use keystead_crypto::CryptoError;
+use keystead_crypto::keyring::Purpose;
 use keystead_raft::peer::Realm;
-use keystead_region::region::RegionServer;
+use keystead_region::region::{RegionServer, decryption_error};
 use keystead_types::{ClusterId, NodeId};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -14,6 +15,8 @@ use rustls_pki_types::PrivatePkcs8KeyDer;
 use time::{Duration, OffsetDateTime};
 use zeroize::Zeroizing;
 
+/// The associated data (AAD) of the sealed private key. It equals no access key id.
+const KEY_BINDING: &[u8] = b"cluster authority";
 /// How long the CA certificate is valid.
 const CA_VALIDITY: Duration = Duration::days(20 * 365);
 /// How long a node's certificate is valid. Members renew theirs after half of this time.
@@ -144,7 +147,16 @@ impl PublicKeyData for Point<'_> {
 pub fn load_authority(server: &RegionServer) -> Result<Authority, AuthorityError> {
     let view = server.view();
     let stored = view.authority().ok_or(AuthorityError::Missing)?;
-    let key = server.open_authority_key(&stored.sealed_key);
+    let key = server.keyring().open_value(Purpose::Credential, KEY_BINDING, &stored.sealed_key);
+    let key = key.map_err(|_| decryption_error("the key of the cluster's authority"));
     let key = key.map_err(|_| AuthorityError::Unreadable)?;
     Authority::load(server.node().status().realm, &stored.certificate, &key)
+}
+
+/// Encrypts the private key of a CA for the replicated state.
+pub(super) fn seal_key(
+    server: &RegionServer,
+    authority: &Authority,
+) -> Result<Vec<u8>, CryptoError> {
+    server.keyring().seal_value(Purpose::Credential, KEY_BINDING, &authority.key())
 }

@@ -1,6 +1,7 @@
 //! Adds a started node to the Raft membership, and detects when the node has been removed.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -16,15 +17,48 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a member checks whether it has been removed.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The role that this node wants in its cluster, and whether it has lost its membership.
+#[derive(Default)]
+pub struct Enrolment {
+    /// Whether the node is a permanent learner, without a vote.
+    learner: bool,
+    /// Whether other members have reported that this node was removed.
+    removed: AtomicBool,
+}
+
+impl Enrolment {
+    pub fn new(learner: bool) -> Self {
+        Self { learner, ..Self::default() }
+    }
+
+    /// Returns whether the node has reached its intended role, voter or learner. A node that is
+    /// still catching up serves requests, but no other node may be taken down in the meantime.
+    pub fn is_full_member(&self, region: &RegionServer) -> bool {
+        match region.node().standing() {
+            Standing::Voter => true,
+            Standing::Learner => self.learner,
+            Standing::Absent => false,
+        }
+    }
+
+    pub fn was_removed(&self) -> bool {
+        self.removed.load(Ordering::Relaxed)
+    }
+}
+
 /// Requests membership as a learner or voter until it is granted, then waits until the node is
 /// removed. A removed node does not request membership again, because that would undo the removal.
-pub fn enrol<'a>(region: &'a RegionServer, seeds: &'a [String]) -> BoxFuture<'a, ()> {
+pub fn enrol<'a>(
+    region: &'a RegionServer,
+    enrolment: &'a Enrolment,
+    seeds: &'a [String],
+) -> BoxFuture<'a, ()> {
     Box::pin(async move {
-        become_member(region, seeds).await;
+        become_member(region, enrolment.learner, seeds).await;
         while !region.node().was_removed(&addresses(seeds).await).await {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        region.mark_removed();
+        enrolment.removed.store(true, Ordering::Relaxed);
         tracing::error!(
             "this node was removed from its cluster; empty its data directory to let it join again"
         );
@@ -56,8 +90,8 @@ pub fn check_for_rollback<'a>(
     })
 }
 
-async fn become_member(region: &RegionServer, seeds: &[String]) {
-    let (node, learner) = (region.node(), region.is_learner());
+async fn become_member(region: &RegionServer, learner: bool, seeds: &[String]) {
+    let node = region.node();
     let wanted = if learner { Standing::Learner } else { Standing::Voter };
     let mut last_logged = String::new();
     loop {

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use keystead_audit::{AuditTrail, Event, Operator, Parameters};
 use keystead_crypto::seal::SealedRoot;
 use keystead_raft::peer::join::{
     Admission, Applicant, Greeting, JoinHost, Secret, root_message_binding,
 };
-use keystead_region::audit::{AuditTrail, OperatorRecord};
 use keystead_region::clock;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command};
@@ -103,10 +103,10 @@ impl JoinHost for MemberHost {
             return Err("a node of this id is connected: this one is a copy, or not sealed".into());
         }
         self.consume_token(used).await?;
-        let record = OperatorRecord::for_member(node, "UnsealMember", clock::now());
-        audit
-            .append(&record.map_err(|error| error.to_string())?)
-            .map_err(|error| error.to_string())?;
+        let request_parameters = Some(Parameters::new().text("nodeId", &Some(node.to_string())));
+        let event = Operator::this_process().call_event("UnsealMember", clock::now());
+        let written = event.and_then(|event| audit.append(&Event { request_parameters, ..event }));
+        written.map_err(|error| error.to_string())?;
         tracing::warn!(%node, "unsealed another member");
         self.encrypt_root_key(node, keys)
     }

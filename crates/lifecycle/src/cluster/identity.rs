@@ -209,8 +209,7 @@ pub async fn ensure_authority(region: &RegionServer) -> Result<Authority, Identi
     let boot = |error| IdentityFileError::Boot(Box::new(error));
     if region.view().authority().is_none() {
         let new = Authority::generate(region.node().status().realm)?;
-        let sealed_key =
-            region.seal_authority_key(&new.key()).map_err(|error| boot(error.into()))?;
+        let sealed_key = authority::seal_key(region, &new).map_err(|error| boot(error.into()))?;
         let certificate = new.certificate().to_vec();
         let operation = proto::CreateAuthority { certificate, sealed_key };
         let operation = command::Operation::CreateAuthority(operation);

@@ -18,7 +18,7 @@ pub use authority::{Authority, AuthorityError};
 pub use discovery::{
     ClusterDiscovery, DiscoveryError, IssuedAdmission, find_member_seed, join, join_with_admission,
 };
-pub use enrol::{check_for_rollback, enrol};
+pub use enrol::{Enrolment, check_for_rollback, enrol};
 pub use host::{MemberHost, admission};
 pub use identity::ensure_authority;
 pub use identity::{Credentials, IdentityFileError, ensure_identity, has_identity, run_renewals};

@@ -21,7 +21,8 @@ pub async fn rotate_authority(region: &RegionServer) -> Result<(), IdentityFileE
     ensure_authority(region).await?;
     let boot = |error| IdentityFileError::Boot(Box::new(error));
     let new = Authority::generate(region.node().status().realm)?;
-    let sealed_key = region.seal_authority_key(&new.key()).map_err(|error| boot(error.into()))?;
+    let sealed_key =
+        super::authority::seal_key(region, &new).map_err(|error| boot(error.into()))?;
     let certificate = new.certificate().to_vec();
     let operation = proto::RotateAuthority { certificate, sealed_key };
     region.apply_system(command::Operation::RotateAuthority(operation)).await.map_err(boot)

@@ -11,7 +11,7 @@ use keystead_state::proto as state;
 use keystead_state::proto::command;
 use zeroize::Zeroizing;
 
-use super::{AutomaticSeals, SealChangeError, Secrets};
+use super::{AutomaticSeals, PreparedChanges, SealChangeError, Secrets};
 
 pub enum NewSeal {
     /// A seal file on this node.
@@ -40,7 +40,7 @@ pub struct SealState {
     pub opens: bool,
 }
 
-/// Wraps the root key with an additional seal. With `prepare`, a share-based seal takes effect only
+/// Wraps the root key with an additional seal. With `prepared`, a share-based seal takes effect only
 /// after [`confirm_seal`], because the shares may be lost before they reach their holders.
 ///
 /// # Errors
@@ -49,7 +49,7 @@ pub async fn add_seal(
     server: &RegionServer,
     new: NewSeal,
     automatic: AutomaticSeals,
-    prepare: bool,
+    prepared: Option<&PreparedChanges>,
 ) -> Result<CreatedSeal, SealChangeError> {
     let cluster = server.view().cluster_id().ok_or(RegionError::NotInitialised)?;
     // Use a blocking thread: passphrase derivation and PKCS#11 calls are slow.
@@ -59,8 +59,8 @@ pub async fn add_seal(
         return Err(SealChangeError::Exists(seal.id().to_owned()));
     }
     let (root, id) = (server.keyring().seal_root(&seal, cluster)?, seal.id().to_owned());
-    if prepare && !shares.is_empty() {
-        *server.next_seal.lock().unwrap_or_else(PoisonError::into_inner) = Some(root);
+    if let Some(prepared) = prepared.filter(|_| !shares.is_empty()) {
+        *prepared.seal.lock().unwrap_or_else(PoisonError::into_inner) = Some(root);
         return Ok(CreatedSeal { id, shares, waits: true });
     }
     add_sealed_root(server, root).await?;
@@ -77,13 +77,13 @@ pub async fn add_seal(
 /// [`SealChangeError`]. Nothing has changed in that case.
 pub async fn confirm_seal(
     server: &RegionServer,
+    prepared: &PreparedChanges,
     id: &str,
     shares: &[String],
 ) -> Result<(), SealChangeError> {
     let cluster = server.view().cluster_id().ok_or(RegionError::NotInitialised)?;
-    let prepared = server.next_seal.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    let prepared = prepared.filter(|root| root.seal_id == id);
-    let root = prepared.ok_or(SealChangeError::PreparedSealLost)?;
+    let root = prepared.seal.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let root = root.filter(|root| root.seal_id == id).ok_or(SealChangeError::PreparedSealLost)?;
     if !shares.is_empty() {
         let (mut secrets, roots) = (Secrets::default(), [root.clone()]);
         let mut opened = None;
@@ -95,7 +95,7 @@ pub async fn confirm_seal(
         }
     }
     add_sealed_root(server, root).await?;
-    server.next_seal.lock().unwrap_or_else(PoisonError::into_inner).take();
+    prepared.seal.lock().unwrap_or_else(PoisonError::into_inner).take();
     Ok(())
 }
 

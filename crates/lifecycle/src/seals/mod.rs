@@ -13,6 +13,7 @@ mod gate;
 #[cfg_attr(not(feature = "kms-seal"), path = "no_kms.rs")]
 mod kms;
 mod open_seals;
+mod prepared;
 mod root_rotation;
 mod secrets;
 
@@ -24,9 +25,9 @@ pub use change::{
 pub use error::SealChangeError;
 pub use gate::{OpenedSeal, UnsealError, UnsealGate};
 pub use keystead_hsm::Pkcs11Key;
-pub use keystead_region::next_root::NextRootKey;
 pub use kms::KmsKey;
 pub use open_seals::run_seals;
+pub use prepared::{NextRootKey, PreparedChanges};
 pub use root_rotation::ManualSeals;
 pub use root_rotation::{prepare_root, rotate_root};
 pub use secrets::FailedAttempts;

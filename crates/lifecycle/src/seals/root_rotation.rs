@@ -15,14 +15,13 @@ use keystead_crypto::random;
 use keystead_crypto::seal::shares::{self, Share, ShareScheme};
 use keystead_crypto::seal::{Kind, Seal, SealError, SealedRoot, passphrase};
 use keystead_region::error::RegionError;
-use keystead_region::next_root::NextRootKey;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
 use keystead_state::proto::{self, command};
 use keystead_types::{NodeId, lower_hex};
 use zeroize::Zeroizing;
 
-use super::{AutomaticSeals, SealChangeError};
+use super::{AutomaticSeals, NextRootKey, PreparedChanges, SealChangeError};
 
 /// The timeout of the read barrier.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,6 +40,7 @@ pub struct ManualSeals {
 /// [`SealChangeError`].
 pub async fn prepare_root(
     server: &RegionServer,
+    prepared: &PreparedChanges,
     manual: ManualSeals,
     automatic: AutomaticSeals,
 ) -> Result<(Arc<NextRootKey>, Vec<Share>), SealChangeError> {
@@ -66,7 +66,7 @@ pub async fn prepare_root(
     }
     let id = lower_hex(&random::bytes::<8>()?);
     let next = Arc::new(NextRootKey { id, sealed, root, replaced, members });
-    *server.next_root.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&next));
+    *prepared.root.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&next));
     Ok((next, shares))
 }
 
@@ -75,8 +75,12 @@ pub async fn prepare_root(
 ///
 /// # Errors
 /// [`SealChangeError`].
-pub async fn rotate_root(server: &RegionServer, id: &str) -> Result<Vec<NodeId>, SealChangeError> {
-    let next = server.next_root.lock().unwrap_or_else(PoisonError::into_inner).clone();
+pub async fn rotate_root(
+    server: &RegionServer,
+    prepared: &PreparedChanges,
+    id: &str,
+) -> Result<Vec<NodeId>, SealChangeError> {
+    let next = prepared.root.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let next = next.filter(|next| next.id == id).ok_or(SealChangeError::PreparedRootLost)?;
     let view = latest_view(server).await?;
     // A member that was removed in the meantime may have received the key.
@@ -96,7 +100,7 @@ pub async fn rotate_root(server: &RegionServer, id: &str) -> Result<Vec<NodeId>,
     };
     match server.apply_system(command::Operation::RotateRoot(rotate)).await {
         Ok(()) => {
-            server.next_root.lock().unwrap_or_else(PoisonError::into_inner).take();
+            prepared.root.lock().unwrap_or_else(PoisonError::into_inner).take();
             Ok(unreached)
         }
         Err(RegionError::Unacknowledged(error)) => Err(SealChangeError::OutcomeUnknown(error)),

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
+use keystead_audit::RecentEvents;
 use keystead_net::listener::{Body, ResponseFuture, Service};
-use keystead_region::audit::RecentRecords;
 use keystead_server::{Front, is_from_page};
 use rustls::ServerConnection;
 use serde::Deserialize;
@@ -93,7 +93,7 @@ async fn handle_control_request(
     Ok(Response::builder().status(StatusCode::NO_CONTENT).body(Body::empty())?)
 }
 
-fn recorded_calls_json(recent: &RecentRecords, query: Option<&str>) -> Result<Vec<u8>> {
+fn recorded_calls_json(recent: &RecentEvents, query: Option<&str>) -> Result<Vec<u8>> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct AuditEvent<'a> {

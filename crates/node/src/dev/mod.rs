@@ -53,8 +53,8 @@ pub async fn run(
         let DevConfig { folder, accounts, regions, .. } = &node.config;
         if let Some(folder) = folder {
             let admin = AdminSocket::bind(&folder.join(AdminSocket::NAME)).await?;
-            let running = &node.current().running;
-            let (readiness, audit) = (running.readiness.clone(), running.front.audit().clone());
+            let current = node.current();
+            let (readiness, audit) = (current.running.readiness.clone(), current.audit.clone());
             tokio::spawn(admin.serve(readiness, audit, Box::pin(std::future::pending())));
         }
         let (address, readiness) = (OPERATIONS_ADDRESS.into(), node.readiness.subscribe());

@@ -6,21 +6,22 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use keystead_admin_api::proto::DeclaredState;
+use keystead_audit::{AuditTrail, RecentEvents, Sink};
 use keystead_config::ExternalConfig;
 use keystead_crypto::seal::{self, Seal};
 use keystead_lifecycle::boot::{self, DataLocation, NewKey, Setup};
-use keystead_peers::{Exchange, LocalRegionTransport};
+use keystead_peers::LocalRegionTransport;
 use keystead_region::accounts::{self, NewAccount};
-use keystead_region::audit::{AuditTrail, RecentRecords};
 use keystead_region::faults::Faults;
-use keystead_region::region::RegionServer;
-use keystead_server::{Front, FrontOptions, Readiness};
+use keystead_region::region::{RegionServer, RequestSettings};
+use keystead_server::{Front, FrontOptions, Readiness, RegionOptions, ServedRegion};
 use keystead_types::Region;
 use tokio::sync::{Mutex, watch};
 
 use super::directory::SEAL_FILE;
 use crate::declared;
 use crate::serve::{self, Running};
+use crate::setup::kms_options;
 
 /// The node's initial state. The files are read once, so each reset gives the same state.
 pub struct DevConfig {
@@ -38,7 +39,8 @@ pub struct DevConfig {
 /// The state that a reset replaces, so that earlier requests cannot affect the new Regions.
 pub struct Regions {
     pub running: Running,
-    pub calls: Arc<RecentRecords>,
+    pub audit: Arc<AuditTrail>,
+    pub calls: Arc<RecentEvents>,
     pub faults: Arc<Faults>,
 }
 
@@ -92,29 +94,33 @@ impl DevConfig {
         started.map(Arc::new)
     }
 
-    async fn start_all(&self, regions: &mut Vec<Arc<RegionServer>>) -> Result<Regions> {
-        let (calls, faults) = (Arc::<RecentRecords>::default(), Arc::<Faults>::default());
-        for name in &self.regions {
-            let (backends, roots) = (self.external.backends(name)?, self.external.attestation()?);
-            let region = self.open(name).await.with_context(|| format!("start {name}"))?;
-            let region = region.with_key_stores(backends).with_attestation(roots);
-            regions.push(Arc::new(region.for_development(faults.clone())));
+    async fn start_all(&self, regions: &mut Vec<Arc<ServedRegion>>) -> Result<Regions> {
+        let (calls, faults) = (Arc::<RecentEvents>::default(), Arc::<Faults>::default());
+        let mut sinks: Vec<Arc<dyn Sink>> = vec![Arc::new(std::io::stderr())];
+        if self.folder.is_none() {
+            sinks.insert(0, calls.clone());
         }
-        let copies = self.folder.is_none().then(|| calls.clone());
-        let audit = Arc::new(AuditTrail::standard_error().with_recent_records(copies));
-        let exchanges = regions.iter().map(|region| Exchange::new(region.clone(), audit.clone()));
-        let exchanges: Vec<_> = exchanges.collect();
+        let audit = Arc::new(AuditTrail::new(sinks));
+        for name in &self.regions {
+            let options =
+                RegionOptions { kms: kms_options(&self.external, name)?, ..Default::default() };
+            let settings =
+                RequestSettings { development: Some(faults.clone()), ..Default::default() };
+            let region = self.open(name).await.with_context(|| format!("start {name}"))?;
+            regions.push(ServedRegion::new(region.with_settings(settings), audit.clone(), options));
+        }
+        let exchanges: Vec<_> = regions.iter().map(|region| region.exchange.clone()).collect();
         LocalRegionTransport::connect(&exchanges).await?;
         for region in regions.iter() {
-            self.seed_region(region, &audit).await?;
+            self.seed_region(&region.server, &audit).await?;
         }
         // Do not report the steps of --apply among the calls that a test made.
         calls.clear();
         let readiness = Arc::new(Readiness::new(regions.clone()));
         let jwks_account = self.accounts.first().map(|first| first.account);
         let options = FrontOptions { bearer_tokens: true, refuse_origin: true, jwks_account };
-        let front = Front::new(regions.clone(), audit, readiness.clone(), options);
-        Ok(Regions { running: Running::start(front, exchanges, readiness), calls, faults })
+        let front = Front::new(regions.clone(), readiness.clone(), options);
+        Ok(Regions { running: Running::start(front, readiness), audit, calls, faults })
     }
 
     async fn open(&self, region: &Region) -> Result<RegionServer> {

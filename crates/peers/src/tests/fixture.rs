@@ -3,11 +3,11 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use keystead_audit::AuditTrail;
 use keystead_crypto::random;
 use keystead_crypto::seal::Seal;
 use keystead_lifecycle::boot::{DataLocation, Setup};
 use keystead_region::accounts::{self, NewAccount};
-use keystead_region::audit::AuditTrail;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::{self, command, outcome};
 use keystead_state::{Key, RegionPeer};

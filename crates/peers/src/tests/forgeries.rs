@@ -106,7 +106,7 @@ async fn forged_and_replayed_requests_are_rejected() {
     }
     assert!(rotate(&world.here, id).await);
     let (view, peer) = (world.here.view(), peer_of(&world.here, &world.there));
-    let standing = world.here.describe_replica(&view, &peer, id).await.unwrap().unwrap();
+    let standing = world.from_here.ask(&view, &peer, id).await.unwrap();
     assert_eq!(standing.state, KeyState::Enabled);
     let recorded = transcript.all();
     let before = replicated_state(&world.there.view(), "us-east-1", id);

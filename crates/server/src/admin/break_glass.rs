@@ -8,10 +8,10 @@ use std::sync::{Mutex, PoisonError};
 
 use keystead_admin_api::proto;
 use keystead_admin_api::proto::break_glass_request::What;
+use keystead_audit::Parameters;
 use keystead_crypto::seal::{Kind, SealedRoot};
 use keystead_lifecycle::seals::{FailedAttempts, Secrets};
 use keystead_region::access_key;
-use keystead_region::audit::Parameters;
 use keystead_region::region::RegionServer;
 use keystead_state::proto::command;
 use keystead_state::{View, proto as state};
@@ -19,7 +19,8 @@ use keystead_types::{AccountId, ClusterId, KeyArn, KeyId};
 use tonic::Status;
 use zeroize::Zeroizing;
 
-use crate::admin::refusal::refused;
+use super::accounts::account_id;
+use super::errors::{internal, refused};
 
 /// The maximum number of secrets in one call. No seal has more shares.
 const MAX_SECRETS: usize = 255;
@@ -84,8 +85,7 @@ pub(super) async fn run(
             Ok(proto::BreakGlassResponse::default())
         }
         What::AccountRoot(account) => {
-            let invalid = |_| Status::invalid_argument(format!("{account:?} is not an account id"));
-            let account: AccountId = account.parse().map_err(invalid)?;
+            let account = account_id(account)?;
             let unknown = || Status::not_found(format!("there is no account {account}"));
             view.account(account).ok_or_else(unknown)?;
             record(account, Parameters::new().text("accountRoot", &Some(account.to_string())))?;
@@ -101,11 +101,10 @@ async fn replace_root_access_key(
     view: &View,
     account: AccountId,
 ) -> Result<proto::BreakGlassResponse, Status> {
-    let failed = |error: &dyn std::fmt::Display| Status::internal(error.to_string());
     let keys: Vec<_> = view.access_keys_of(account, None).collect();
     let (account, user) = (account.number(), String::new());
-    let (id, secret) = access_key::generate().map_err(|error| failed(&error))?;
-    let sealed_secret = region.seal_secret(id.as_str(), &secret).map_err(|error| failed(&error))?;
+    let (id, secret) = access_key::generate().map_err(internal)?;
+    let sealed_secret = region.seal_secret(id.as_str(), &secret).map_err(internal)?;
     if keys.len() >= keystead_state::limits::ACCESS_KEYS_PER_OWNER
         && let Some(oldest) = keys.iter().min_by_key(|key| (key.active, key.created))
     {

@@ -3,18 +3,18 @@
 use keystead_admin_api::proto::region_incident::What;
 use keystead_admin_api::proto::{self, FailOverKey};
 use keystead_region::clock;
-use keystead_region::error::RegionError;
-use keystead_region::region::RegionServer;
-use keystead_state::proto::{self as state, command, outcome};
+use keystead_region::peer_queries::PeerQueries;
+use keystead_state::proto::{self as state, command};
 use keystead_state::{GivenUp, Key, Revision, View};
 use keystead_types::{KeyId, Region};
 use tonic::Status;
 
-use crate::admin::refusal::refused;
+use super::errors::refused;
+use crate::served_region::ServedRegion;
 
 /// Lists the keys that a failover affects, and performs the failover if the request asks for it.
 pub(super) async fn run(
-    region: &RegionServer,
+    ServedRegion { server: region, exchange, .. }: &ServedRegion,
     view: &View,
     request: &proto::FailOverRequest,
 ) -> Result<proto::FailOverResponse, Status> {
@@ -23,7 +23,7 @@ pub(super) async fn run(
         return Err(Status::invalid_argument(format!("{lost} is the Region that was asked")));
     }
     if let Some(peer) = view.region_peer(&lost)
-        && region.is_peer_reachable(view, peer).await
+        && exchange.is_reachable(view, peer).await
     {
         return Err(Status::failed_precondition(format!(
             "{lost} is reachable. Use UpdatePrimaryRegion to move its primary keys without data \
@@ -41,14 +41,7 @@ pub(super) async fn run(
     if request.carry_out {
         let keys = named.into_iter().map(Into::into).collect();
         let command = state::FailOver { region: lost.to_string(), keys };
-        let command = command::Operation::FailOver(command);
-        let applied = region
-            .propose_system(command)
-            .await
-            .map_err(|error| refused(RegionError::from(error)))?;
-        if let Some(outcome::Result::Rejected(rejected)) = applied.outcome.result {
-            return Err(refused(rejected.reason()));
-        }
+        region.apply_system(command::Operation::FailOver(command)).await.map_err(refused)?;
     }
     let heard_ms =
         region.peer_tracker.status_of(&lost).last_response.map(|last_response| last_response.0);

@@ -5,16 +5,21 @@
 //! process's own user and root are served. Remote operators need a certificate from a CA that signs
 //! only for operators.
 
+mod accounts;
 mod break_glass;
+mod calls;
 mod certificate;
+mod declared;
+mod errors;
 mod fail_over;
 mod listener;
-mod refusal;
+mod members;
 mod regions;
 mod repair;
 mod root_of_trust;
 mod service;
 mod services;
+mod status;
 mod withdraw;
 
 use std::fs::{File, OpenOptions, Permissions, TryLockError};
@@ -27,7 +32,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use keystead_admin_api::proto::admin_server::AdminServer;
 use keystead_admin_api::proto::root_of_trust_server::RootOfTrustServer;
-use keystead_region::audit::AuditTrail;
+use keystead_audit::AuditTrail;
 use tokio::net::{UnixListener, UnixSocket, UnixStream};
 use tonic::service::Routes;
 use tonic::transport::Server;

@@ -9,7 +9,7 @@ use keystead_state::proto::command;
 use keystead_types::{ClusterId, Region};
 use tonic::Status;
 
-use crate::admin::refusal::refused;
+use super::errors::refused;
 
 /// The maximum number of endpoints of a peer.
 const MAX_ENDPOINTS: usize = 16;

@@ -9,21 +9,22 @@ use keystead_admin_api::proto;
 use keystead_admin_api::proto::add_seal_request::Kind;
 use keystead_admin_api::proto::root_of_trust_server::RootOfTrust;
 use keystead_crypto::seal::{self, SealedRoot};
+use keystead_lifecycle::backup::CopyStatus;
 use keystead_lifecycle::cluster::Ticket;
 use keystead_lifecycle::seals::{
     self, AutomaticSeals, ManualSeals, NewSeal, Progress, SealState, UnsealError, has_manual_seal,
     states, warnings,
 };
 use keystead_lifecycle::{backup, backup_folder, rewrap};
-use keystead_region::backups::CopyStatus;
 use keystead_region::region::RegionServer;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
 
 use super::break_glass;
+use super::errors::refused;
 use super::service::AdminService;
-use crate::admin::refusal::refused;
+use crate::served_region::ServedRegion;
 
 /// The timeout for testing the seals when a call needs only the warnings about them.
 const SEAL_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -91,7 +92,7 @@ impl RootOfTrust for AdminService {
     ) -> Result<Response<proto::SealNodeResponse>, Status> {
         self.audit_call(&request, "SealNode")?;
         for region in self.readiness.regions().unwrap_or_default() {
-            let view = region.view();
+            let view = region.server.view();
             // Check for a manual seal first: an unreachable token or KMS must not delay sealing.
             if !has_manual_seal(view.sealed_roots())
                 && !self.seal_states(view.sealed_roots()).await?.iter().any(|seal| seal.opens)
@@ -114,8 +115,9 @@ impl RootOfTrust for AdminService {
     ) -> Result<Response<proto::AddSealResponse>, Status> {
         self.audit_call(&request, "AddSeal")?;
         let proto::AddSealRequest { region, kind, prepare } = request.into_inner();
-        let region = self.region(&region)?;
-        let made = seals::add_seal(region, new_seal(kind)?, self.automatic_seals(), prepare).await;
+        let ServedRegion { server: region, prepared, .. } = &**self.served(&region)?;
+        let prepared = prepare.then_some(prepared);
+        let made = seals::add_seal(region, new_seal(kind)?, self.automatic_seals(), prepared).await;
         let made = made.map_err(refused)?;
         Ok(Response::new(proto::AddSealResponse {
             seal: made.id,
@@ -131,8 +133,8 @@ impl RootOfTrust for AdminService {
     ) -> Result<Response<proto::ConfirmSealResponse>, Status> {
         self.audit_call(&request, "ConfirmSeal")?;
         let proto::ConfirmSealRequest { region, seal, shares } = request.into_inner();
-        let region = self.region(&region)?;
-        seals::confirm_seal(region, &seal, &shares).await.map_err(refused)?;
+        let ServedRegion { server: region, prepared, .. } = &**self.served(&region)?;
+        seals::confirm_seal(region, prepared, &seal, &shares).await.map_err(refused)?;
         let warnings = self.seal_warnings(region).await?;
         Ok(Response::new(proto::ConfirmSealResponse { warnings }))
     }
@@ -197,9 +199,9 @@ impl RootOfTrust for AdminService {
         let proto::PrepareRootRequest { region, shares, passphrase } = request.into_inner();
         let shares = shares.map(share_counts).transpose()?;
         let manual = ManualSeals { shares, passphrase: passphrase.map(Zeroizing::new) };
-        let region = self.region(&region)?;
-        let prepared = seals::prepare_root(region, manual, self.automatic_seals()).await;
-        let (next, shares) = prepared.map_err(refused)?;
+        let ServedRegion { server, prepared, .. } = &**self.served(&region)?;
+        let next = seals::prepare_root(server, prepared, manual, self.automatic_seals()).await;
+        let (next, shares) = next.map_err(refused)?;
         Ok(Response::new(proto::PrepareRootResponse {
             id: next.id.clone(),
             seals: next.sealed.iter().map(|root| root.seal_id.clone()).collect(),
@@ -214,7 +216,8 @@ impl RootOfTrust for AdminService {
     ) -> Result<Response<proto::RotateRootResponse>, Status> {
         self.audit_call(&request, "RotateRoot")?;
         let proto::RotateRootRequest { region, id } = request.into_inner();
-        let untold = seals::rotate_root(self.region(&region)?, &id).await.map_err(refused)?;
+        let ServedRegion { server, prepared, .. } = &**self.served(&region)?;
+        let untold = seals::rotate_root(server, prepared, &id).await.map_err(refused)?;
         let untold = untold.iter().map(ToString::to_string).collect();
         Ok(Response::new(proto::RotateRootResponse { untold }))
     }
@@ -242,11 +245,11 @@ impl RootOfTrust for AdminService {
         request: Request<proto::BackupScheduleRequest>,
     ) -> Result<Response<proto::BackupScheduleResponse>, Status> {
         self.audit_call(&request, "BackupSchedule")?;
-        let region = self.region(&request.get_ref().region)?;
-        let Some(schedule) = &region.backups else {
+        let region = self.served(&request.get_ref().region)?;
+        let Some(schedule) = &region.maintenance.backups else {
             return Ok(Response::new(proto::BackupScheduleResponse::default()));
         };
-        let ages = backup_folder::ages(region).await;
+        let ages = backup_folder::ages(&region.server, schedule).await;
         let ages = ages.map_err(|error| Status::internal(format!("the folder: {error}")))?;
         Ok(Response::new(proto::BackupScheduleResponse {
             folder: schedule.folder.display().to_string(),
@@ -254,7 +257,7 @@ impl RootOfTrust for AdminService {
             keep: u32::try_from(schedule.keep).unwrap_or(u32::MAX),
             age_ms: ages.created.map(millis),
             restored_age_ms: ages.verified.map(millis),
-            failure: region.backup_failure.load().as_deref().cloned().unwrap_or_default(),
+            failure: schedule.last_failure.load().as_deref().cloned().unwrap_or_default(),
             copies: schedule
                 .copies
                 .iter()

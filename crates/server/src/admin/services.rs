@@ -14,7 +14,7 @@ use keystead_types::{AccessKeyId, ServiceName};
 use tonic::Status;
 use zeroize::Zeroizing;
 
-use crate::admin::refusal::refused;
+use super::errors::{internal, refused};
 
 /// Registers a service.
 pub(super) async fn add(region: &RegionServer, name: &str) -> Result<proto::ServiceKey, Status> {
@@ -72,9 +72,8 @@ pub(super) async fn create_key(
     name: &str,
 ) -> Result<proto::ServiceKey, Status> {
     let account = account(&region.view(), name)?.id;
-    let failed = |error: &dyn std::fmt::Display| Status::internal(error.to_string());
-    let (id, secret) = access_key::generate().map_err(|error| failed(&error))?;
-    let sealed_secret = region.seal_secret(id.as_str(), &secret).map_err(|error| failed(&error))?;
+    let (id, secret) = access_key::generate().map_err(internal)?;
+    let sealed_secret = region.seal_secret(id.as_str(), &secret).map_err(internal)?;
     let command = state::CreateAccessKey {
         account: account.number(),
         user: String::new(),

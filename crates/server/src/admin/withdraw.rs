@@ -1,8 +1,8 @@
 //! The admin call that withdraws a published key.
 
 use keystead_admin_api::proto::WithdrawKeyResponse;
+use keystead_audit::Parameters;
 use keystead_kms::published;
-use keystead_region::audit::Parameters;
 use keystead_region::error::RegionError;
 use keystead_region::region::RegionServer;
 use keystead_state::View;
@@ -11,7 +11,7 @@ use keystead_types::{AccountId, KeyArn};
 use tonic::Status;
 
 use super::break_glass::key_id;
-use super::refusal::refused;
+use super::errors::refused;
 
 /// Deletes the aliases that publish a key, after `record` has written the audit record.
 pub(super) async fn run(

@@ -1,6 +1,8 @@
 //! Reports where copies of deleted key material may remain.
 
 use keystead_admin_api::proto;
+use keystead_lifecycle::erasure::copies_from_before;
+use keystead_lifecycle::maintenance::Maintenance;
 use keystead_types::{KeyArn, KeyId};
 
 use super::{ExplainError, Explainer};
@@ -13,6 +15,7 @@ impl Explainer<'_> {
     pub(crate) fn erasure_status(
         &self,
         key: &str,
+        maintenance: &Maintenance,
     ) -> Result<proto::ErasureStatusResponse, ExplainError> {
         let id = self.key_id(key)?;
         let (present, lost) = (self.view.key(&id), self.view.erasures().of(&id));
@@ -38,7 +41,7 @@ impl Explainer<'_> {
             exists: present.is_some(),
             nodes: members.collect(),
             copies: lost
-                .map(|lost| keystead_lifecycle::erasure::copies_from_before(self.region, lost.at))
+                .map(|lost| copies_from_before(self.region, maintenance, lost.at))
                 .unwrap_or_default(),
         })
     }

@@ -41,10 +41,10 @@ impl Explainer<'_> {
 
     fn unsafe_settings(&self) -> Vec<proto::UnsafeSetting> {
         // A development node has no such settings.
-        if self.region.allows_fixed_keys {
+        if self.region.settings.development.is_some() {
             return Vec::new();
         }
-        let settings = self.region.security.unsafe_settings();
+        let settings = self.region.settings.security.unsafe_settings();
         settings
             .map(|off| proto::UnsafeSetting { setting: off.setting.into(), risk: off.risk.into() })
             .collect()

@@ -3,56 +3,27 @@
 //!
 //! Every operation is unary: one frame in, one frame out, and the status in the trailers. This
 //! module parses the frames itself, so that a framing error is reported and audited like any other
-//! client error. tonic serves reflection and health.
+//! client error.
 
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::{HeaderMap, HeaderValue, Response, header};
 use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
-use keystead_access::request::{Authentication, TlsConnection, WireRequest};
+use keystead_access::credentials::{AuthenticationError, Credentials, ROLE_ARN_METADATA};
+use keystead_access::pipeline::Reply;
+use keystead_access::token_proof;
 use keystead_api::{Error, ErrorCode, Wire, messages};
-use keystead_kms::handle::{KmsRequest, Reply};
-use keystead_net::body;
-use keystead_net::listener::CLIENT_WINDOW;
-use keystead_net::proxies::Client;
-use keystead_region::throttle::Connection;
+use keystead_sigv4::Rejection;
 use keystead_types::RequestId;
 use tonic::body::Body;
 use tonic::metadata::{MetadataMap, MetadataValue};
-use tonic::service::Routes;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
-use tower::ServiceExt;
 
-use super::{
-    Front, add_state_headers, body_error, grpc_sts, health, is_grpc, refuse, serialization_error,
-};
-use crate::front::health::SERVICE;
-use crate::readiness::Readiness;
-
-/// The path prefixes of the standard gRPC services.
-const HEALTH: &str = "/grpc.health.";
-const REFLECTION: &str = "/grpc.reflection.";
-
-/// The maximum size of a health or reflection request, which names a service, symbol or file.
-const MAX_STANDARD_REQUEST_BYTES: usize = 4096;
-
-/// The memory that a stalled reflection call can hold: its requests and a few descriptors.
-const REFLECTION_BYTES: usize = 2 * CLIENT_WINDOW as usize;
-
-/// The descriptors of all served services.
-const DESCRIPTORS: [&[u8]; 6] = [
-    keystead_api::FILE_DESCRIPTOR_SET,
-    keystead_api::STS_FILE_DESCRIPTOR_SET,
-    tonic_health::pb::FILE_DESCRIPTOR_SET,
-    // For the error details.
-    tonic_types::pb::FILE_DESCRIPTOR_SET,
-    tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET,
-    tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET,
-];
+use super::health::SERVICE;
+use super::request::{ConnectionInfo, HttpRequest, header_text};
+use super::{Front, add_state_headers, grpc_sts, serialization_error};
 
 /// `ErrorInfo.domain` of every error.
 const ERROR_DOMAIN: &str = "keystead";
@@ -72,80 +43,59 @@ const MAX_ERROR_MESSAGE_BYTES: usize = 2400;
 /// The size of the prefix of each message: a compression flag and the length.
 const FRAME_HEADER: usize = 5;
 
-/// The reflection and health services. Built on first use, because reflection would delay startup.
-pub(super) struct StandardServices {
-    readiness: Arc<Readiness>,
-    routes: OnceLock<Routes>,
-}
-
-impl StandardServices {
-    pub(super) fn new(readiness: Arc<Readiness>) -> Self {
-        Self { readiness, routes: OnceLock::new() }
-    }
-
-    /// Handles a call for which [`is_standard_service`] returns `true`.
-    pub(super) async fn serve(&self, request: http::Request<Incoming>) -> Response<Body> {
-        let is_reflection = request.uri().path().starts_with(REFLECTION);
-        let bytes = if is_reflection { REFLECTION_BYTES } else { MAX_STANDARD_REQUEST_BYTES };
-        if let Err(error) = body::reserve_stream(&request, bytes) {
-            return status(&body_error(error), None).into_http();
-        }
-        let routes = self.routes.get_or_init(|| self.build()).clone();
-        routes.oneshot(request.map(Body::new)).await.unwrap_or_else(|never| match never {})
-    }
-
-    fn build(&self) -> Routes {
-        let health = health::service(self.readiness.clone());
-        let routes = Routes::new(health.max_decoding_message_size(MAX_STANDARD_REQUEST_BYTES));
-        let reflection = || {
-            let builder = tonic_reflection::server::Builder::configure();
-            DESCRIPTORS.into_iter().fold(builder, |builder, descriptors| {
-                builder.register_encoded_file_descriptor_set(descriptors)
-            })
-        };
-        match (reflection().build_v1(), reflection().build_v1alpha()) {
-            (Ok(current), Ok(older)) => routes
-                .add_service(current.max_decoding_message_size(MAX_STANDARD_REQUEST_BYTES))
-                .add_service(older.max_decoding_message_size(MAX_STANDARD_REQUEST_BYTES))
-                .prepare(),
-            (Err(error), _) | (_, Err(error)) => {
-                tracing::error!(%error, "gRPC reflection is not available");
-                routes.prepare()
-            }
-        }
-    }
-}
-
-/// Returns whether a request is for health or reflection, which read their own bodies.
-pub(super) fn is_standard_service(request: &http::Request<Incoming>) -> bool {
-    let path = request.uri().path();
-    is_grpc(request.headers()) && (path.starts_with(HEALTH) || path.starts_with(REFLECTION))
-}
-
 pub(super) async fn serve(
     front: &Front,
-    request: http::Request<Incoming>,
-    body: Result<Bytes, Error>,
-    source: Client,
-    (connection, tls): (Arc<Connection>, Option<TlsConnection>),
+    mut request: HttpRequest,
+    info: &ConnectionInfo,
 ) -> Response<Body> {
+    let HttpRequest { head, context, .. } = &mut request;
+    context.credentials = match &info.certified {
+        Some(certified) => Credentials::Certificate(certified.clone()),
+        None => {
+            bearer_credentials(&head.headers, context.client.is_secure, front.options.bearer_tokens)
+                .unwrap_or_else(Credentials::Invalid)
+        }
+    };
+    let request_id = context.request_id;
+    let Reply { result, index, leader } = invoke(front, request).await;
+    let mut response = match result.and_then(|message| frame(&message)) {
+        Ok(framed) => message(framed, request_id),
+        Err(error) => status(&error, Some(request_id)).into_http(),
+    };
+    add_state_headers(response.headers_mut(), index, leader.as_deref());
+    response
+}
+
+/// Reads `authorization: Bearer TOKEN`. The scheme is case-insensitive (RFC 9110, section 11.1).
+fn bearer_credentials(
+    headers: &HeaderMap,
+    is_secure: bool,
+    accepts_access_keys: bool,
+) -> Result<Credentials, AuthenticationError> {
     // Accept tokens only over TLS: an eavesdropper could reuse them.
-    let is_secure = source.secure.unwrap_or(tls.is_some());
-    let has_token = is_secure && request.headers().contains_key(header::AUTHORIZATION);
-    let method = method_of(grpc_sts::SERVICE, request.uri().path());
-    let authentication = match &tls {
-        Some(TlsConnection { certified: Some(_), .. }) => Authentication::Certificate,
-        _ if front.options.bearer_tokens => Authentication::AccessKeyOrToken,
-        _ if has_token || method.is_some_and(grpc_sts::allows_anonymous) => Authentication::Token,
-        _ => Authentication::Missing { is_secure },
-    };
-    let (parts, _) = request.into_parts();
-    let message = refuse_compression(&parts.headers).and(body).and_then(unframe);
-    let request = match WireRequest::new(parts, message, source, (connection, tls)) {
-        Ok(request) => request.with_authentication(authentication),
-        Err(error) => return status(&error, None).into_http(),
-    };
-    respond(answer(front, request).await)
+    let has_token = is_secure && headers.contains_key(header::AUTHORIZATION);
+    if !has_token && !accepts_access_keys {
+        return Err(AuthenticationError::unrecognised(if is_secure {
+            "The call has no credentials. Send the metadata 'authorization: Bearer TOKEN' (`keystead \
+            token` prints a token), or use a client certificate."
+        } else {
+            "gRPC calls need TLS here, with a token or a client certificate."
+        }));
+    }
+    let text = |name| header_text(headers, name);
+    let value = text("authorization").ok_or(Rejection::MissingAuthentication)?;
+    let bearer = value.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+    let token = bearer.map(|(_, token)| token.trim()).filter(|token| !token.is_empty());
+    let malformed = "The metadata 'authorization' must be 'Bearer TOKEN'.";
+    let token = token.ok_or_else(|| AuthenticationError::unrecognised(malformed))?;
+    Ok(match token.split_once(':').filter(|_| accepts_access_keys) {
+        Some((id, secret)) => {
+            Credentials::AccessKey { id: id.into(), secret: secret.to_owned().into() }
+        }
+        None => {
+            Credentials::from_token(token, text(token_proof::METADATA), text(ROLE_ARN_METADATA))
+        }
+    })
 }
 
 /// Returns the response for a call whose deadline has passed.
@@ -153,32 +103,24 @@ pub(super) fn deadline_exceeded() -> Response<Body> {
     Status::deadline_exceeded("The deadline of the call has passed.").into_http()
 }
 
-async fn answer(front: &Front, mut request: WireRequest) -> Reply {
-    if let Some(method) = method_of(grpc_sts::SERVICE, request.uri.path()).map(str::to_owned) {
-        let request_id = request.request_id;
-        let result = grpc_sts::serve(front, request, &method).await;
-        return Reply { result, index: None, leader: None, request_id };
+async fn invoke(front: &Front, request: HttpRequest) -> Reply<Bytes> {
+    let HttpRequest { head, body, context } = request;
+    let Some(default) = front.default_region() else { return Err(messages::internal()).into() };
+    if let Some(method) = method_of(grpc_sts::SERVICE, head.uri.path()) {
+        return grpc_sts::invoke(default, &context, method, body).await.into();
     }
-    let Some(default) = front.default_region() else {
-        return Reply::early_error(messages::internal(), request.request_id);
-    };
-    let body_error = request.body_error.take();
     let found = || {
-        let method = method_of(SERVICE, request.uri.path()).unwrap_or_default();
-        let (operation, handler) = front.registry.find(method)?;
-        let region = match request.header(REGION) {
+        let invoke =
+            front.registry.find(method_of(SERVICE, head.uri.path()).unwrap_or_default())?;
+        let region = match header_text(&head.headers, REGION) {
             None => default,
             Some(name) => front.region(name).ok_or_else(|| messages::other_region(name))?,
         };
-        body_error.map_or_else(|| Ok((operation, handler, region.clone())), Err)
+        Ok((invoke, region, body?))
     };
     match found() {
-        Err(error) => refuse(front, &request, default.name(), error).await,
-        Ok((operation, handler, region)) => {
-            let audit = front.audit.clone();
-            let kms_request = KmsRequest { region, audit, request, wire: Wire::Proto, operation };
-            handler(kms_request).await
-        }
+        Err(error) => Err(default.kms.reject(&context, error).await).into(),
+        Ok((invoke, region, body)) => invoke(&region.kms, &context, Wire::Proto, body).await,
     }
 }
 
@@ -203,15 +145,17 @@ pub(super) fn deadline(headers: &HeaderMap) -> Option<Duration> {
     })
 }
 
-/// Rejects compressed requests, because a small one could expand to a large one.
-fn refuse_compression(headers: &HeaderMap) -> Result<(), Error> {
-    match headers.get(ENCODING) {
-        Some(encoding) if encoding != "identity" => {
-            let text = "Compressed messages are not supported; send them uncompressed.";
-            Err(Error::new(ErrorCode::UnsupportedOperationException, text))
-        }
-        _ => Ok(()),
+/// Returns the message of a request. Rejects compression, because a small request could expand to a
+/// large one.
+pub(super) fn request_message(
+    headers: &HeaderMap,
+    body: Result<Bytes, Error>,
+) -> Result<Bytes, Error> {
+    if headers.get(ENCODING).is_some_and(|encoding| encoding != "identity") {
+        let text = "Compressed messages are not supported; send them uncompressed.";
+        return Err(Error::new(ErrorCode::UnsupportedOperationException, text));
     }
+    unframe(body?)
 }
 
 /// Extracts the only message of a body, which is a gRPC Length-Prefixed-Message.
@@ -235,16 +179,6 @@ fn frame(message: &Bytes) -> Result<Bytes, Error> {
     framed.put_u32(length);
     framed.put_slice(message);
     Ok(framed.freeze())
-}
-
-fn respond(reply: Reply) -> Response<Body> {
-    let Reply { result, index, leader, request_id } = reply;
-    let mut response = match result.and_then(|message| frame(&message)) {
-        Ok(framed) => message(framed, request_id),
-        Err(error) => status(&error, Some(request_id)).into_http(),
-    };
-    add_state_headers(response.headers_mut(), index, leader.as_deref());
-    response
 }
 
 fn message(framed: Bytes, request_id: RequestId) -> Response<Body> {

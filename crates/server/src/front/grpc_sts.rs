@@ -1,17 +1,15 @@
 //! STS over gRPC. Requests are converted to query protocol forms, and JSON responses back to
 //! protobuf.
 
-use std::time::Instant;
-
 use bytes::Bytes;
-use keystead_access::request::WireRequest;
+use keystead_access::context::RequestContext;
 use keystead_api::query::{Fault, FaultCode, Format, Params};
 use keystead_api::{Error, ErrorCode, Message, Wire, messages, sts};
+use keystead_iam::service::STS;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 use serde_json::Value;
 
-use super::Front;
-use super::query::{STS, answer};
+use crate::served_region::ServedRegion;
 
 pub(super) const SERVICE: &str = "keystead.sts.v1.SecurityTokenService";
 
@@ -45,32 +43,21 @@ const fn operation<I: Message, O: Message>(name: &'static str) -> Operation {
     (name, form::<I>, reply::<O>)
 }
 
-/// Returns whether an operation needs no credentials.
-pub(super) fn allows_anonymous(method: &str) -> bool {
-    method == "AssumeRoleWithWebIdentity"
-}
-
-/// Executes one call. The body of `request` is the protobuf message.
-pub(super) async fn serve(
-    front: &Front,
-    mut request: WireRequest,
+/// Executes one call, whose protobuf message is `body`.
+pub(super) async fn invoke(
+    region: &ServedRegion,
+    context: &RequestContext,
     method: &str,
+    body: Result<Bytes, Error>,
 ) -> Result<Bytes, Error> {
-    let begun = Instant::now();
     let found = OPERATIONS.iter().find(|(name, ..)| *name == method);
     let (name, form, reply) = *found.ok_or_else(messages::unknown_operation)?;
-    let form = match request.body_error.take() {
-        Some(body_error) => Err(body_error),
-        None => form(&request.body),
-    };
-    let form = form.map(|mut form| {
+    let form = body.and_then(|body| form(&body)).map_err(Fault::from).map(|mut form| {
         form.set("Action", name);
         form
     });
-    let id = request.request_id.to_string();
-    let answering = (&STS, Format::Json);
-    let answered = answer(front, &request, answering, form.map_err(Fault::from), (&id, begun));
-    let text = answered.await.map_err(|fault| to_grpc_error(&fault))?;
+    let result = STS.invoke(&region.server, &region.audit, context, form, Format::Json).await;
+    let text = result.map_err(|fault| to_grpc_error(&fault))?;
     let result = serde_json::from_str::<Value>(&text).ok();
     let result = result
         .and_then(|answer| reply(&answer[format!("{name}Response")][format!("{name}Result")]));

@@ -1,50 +1,46 @@
 //! AWS JSON 1.1: `x-amz-target` names the operation, and errors carry `__type`.
 
 use http::{Response, StatusCode};
-use keystead_access::request::WireRequest;
+use keystead_access::credentials::Credentials;
+use keystead_access::pipeline::Reply;
 use keystead_api::{Error, Wire, messages};
-use keystead_kms::handle::{KmsRequest, Reply};
+use keystead_sigv4::{ReceivedRequest, scoped_region};
 use keystead_types::RequestId;
 use tonic::body::Body;
 
-use super::{Front, add_common_headers, add_state_headers, full_response, refuse, scoped_region};
+use super::request::{HttpRequest, header_text};
+use super::{Front, add_common_headers, add_state_headers, full_response};
 
 const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
 
 const TARGET_PREFIX: &str = "TrentService.";
 
-pub(super) async fn serve(front: &Front, mut request: WireRequest) -> Response<Body> {
-    let request_id = request.request_id;
-    let region = scoped_region(front, &request).or_else(|| front.default_region()).cloned();
-    let Some(region) = region else { return error(&messages::internal(), Some(request_id)) };
-    let found = match request.body_error.take() {
-        Some(body_error) => Err(body_error),
-        None => {
-            let target = request.header("x-amz-target").unwrap_or_default();
-            front.registry.find(target.strip_prefix(TARGET_PREFIX).unwrap_or_default())
+pub(super) async fn serve(front: &Front, request: HttpRequest) -> Response<Body> {
+    let HttpRequest { head, body, mut context } = request;
+    let request_id = Some(context.request_id);
+    let Some(region) = front.region_or_default(scoped_region(&head.headers)) else {
+        return error(&messages::internal(), request_id);
+    };
+    let target = header_text(&head.headers, "x-amz-target").unwrap_or_default();
+    let operation = target.strip_prefix(TARGET_PREFIX).unwrap_or_default();
+    let found = body.and_then(|body| Ok((front.registry.find(operation)?, body)));
+    let Reply { result, index, leader } = match found {
+        Err(error) => Err(region.kms.reject(&context, error).await).into(),
+        Ok((invoke, body)) => {
+            let signed = ReceivedRequest { head, presigned: None, body: body.clone() };
+            context.credentials = Credentials::Signature(Box::new(signed));
+            invoke(&region.kms, &context, Wire::AwsJson, body).await
         }
     };
-    let audit = front.audit.clone();
-    let reply = match found {
-        Err(error) => refuse(front, &request, region.name(), error).await,
-        Ok((operation, handler)) => {
-            let kms_request = KmsRequest { region, audit, request, wire: Wire::AwsJson, operation };
-            handler(kms_request).await
-        }
-    };
-    respond(reply)
-}
-
-fn respond(reply: Reply) -> Response<Body> {
-    let mut response = match reply.result {
+    let mut response = match result {
         Ok(body) => {
             let mut response = full_response(StatusCode::OK, CONTENT_TYPE, body);
-            add_common_headers(&mut response, Some(reply.request_id));
+            add_common_headers(&mut response, request_id);
             response
         }
-        Err(failure) => error(&failure, Some(reply.request_id)),
+        Err(failure) => error(&failure, request_id),
     };
-    add_state_headers(response.headers_mut(), reply.index, reply.leader.as_deref());
+    add_state_headers(response.headers_mut(), index, leader.as_deref());
     response
 }
 

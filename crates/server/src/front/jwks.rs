@@ -3,19 +3,21 @@
 //! A verifier trusts every key in a set, so each account has its own set. With a shared set, any
 //! account could sign the tokens of all others.
 
+use http::request::Parts;
 use http::{HeaderValue, Method, Response, StatusCode, header};
 use keystead_kms::published;
 use tonic::body::Body;
 
+use super::routes::JWKS_PATH;
 use super::{Front, full_response, json, text_response};
-
-pub(super) const PATH: &str = "/.well-known/jwks.json";
 
 /// For up to `max-age`, a cache may serve a withdrawn key or lack a new one.
 const CACHE_CONTROL_VALUE: &str = "public, max-age=60";
 
-/// Serves an account's key set. `prefix` is the part of the path before [`PATH`].
-pub(super) async fn serve(front: &Front, method: &Method, prefix: &str) -> Response<Body> {
+/// Serves an account's key set.
+pub(super) async fn serve(front: &Front, head: &Parts) -> Response<Body> {
+    let (method, prefix) =
+        (&head.method, head.uri.path().strip_suffix(JWKS_PATH).unwrap_or_default());
     if method != Method::GET && method != Method::HEAD {
         let mut response = text_response(StatusCode::METHOD_NOT_ALLOWED, "Use GET.\n");
         response.headers_mut().insert(header::ALLOW, HeaderValue::from_static("GET, HEAD"));
@@ -30,7 +32,7 @@ pub(super) async fn serve(front: &Front, method: &Method, prefix: &str) -> Respo
                     The path without an account needs the setting jwks.account.\n";
         return text_response(StatusCode::NOT_FOUND, text);
     };
-    let set = match published::key_set(region, account).await {
+    let set = match published::key_set(&region.server, account).await {
         Ok(set) => set,
         Err(error) => return json::error(&error, None),
     };

@@ -2,40 +2,41 @@
 
 mod browser;
 mod grpc;
+mod grpc_standard;
 mod grpc_sts;
 mod health;
 mod json;
 mod jwks;
 mod query;
+mod request;
+mod routes;
 mod run_to_completion;
 mod sealed;
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
-use keystead_access::pipeline;
-use keystead_access::request::{TlsConnection, WireRequest};
 use keystead_api::{Error, ErrorCode};
-use keystead_kms::handle::Reply;
 use keystead_kms::registry::Registry;
 use keystead_net::body::{self, BodyError};
 use keystead_net::listener::{CloseConnection, ResponseFuture, Service};
 use keystead_net::proxies::{Proxies, ProxyOptions};
-use keystead_region::audit::AuditTrail;
-use keystead_region::region::RegionServer;
-use keystead_region::throttle::{Connection, FairScheduler};
-use keystead_types::{AccountId, Region, RequestId};
+use keystead_region::throttle::FairScheduler;
+use keystead_types::{AccountId, RequestId};
 use rustls::ServerConnection;
-use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 use tonic::body::Body;
 
 use crate::readiness::Readiness;
+use crate::served_region::ServedRegion;
+use request::{ConnectionInfo, HttpRequest};
+use routes::{Route, is_grpc};
 use run_to_completion::RunToCompletion;
 
 pub use browser::is_from_page;
@@ -47,10 +48,6 @@ const MAX_BODY: usize = 1024 * 1024;
 
 /// How long a client may take to send its body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The maximum number of concurrent requests per connection, including cancelled ones still
-/// running.
-const MAX_REQUESTS_PER_CONNECTION: usize = 128;
 
 /// Options for handling client requests.
 #[derive(Debug, Clone, Copy, Default)]
@@ -65,12 +62,11 @@ pub struct FrontOptions {
 
 /// Serves client requests for all Regions on one listener.
 pub struct Front {
-    regions: Vec<Arc<RegionServer>>,
-    audit: Arc<AuditTrail>,
+    regions: Vec<Arc<ServedRegion>>,
     registry: Registry,
     options: FrontOptions,
     proxies: Proxies,
-    grpc: grpc::StandardServices,
+    grpc: grpc_standard::StandardServices,
     scheduler: FairScheduler,
     /// Requests that are still running after their caller cancelled or disconnected.
     detached: TaskTracker,
@@ -79,16 +75,15 @@ pub struct Front {
 impl Front {
     /// Creates the front end for these Regions. The first Region is the default.
     pub fn new(
-        regions: Vec<Arc<RegionServer>>,
-        audit: Arc<AuditTrail>,
+        regions: Vec<Arc<ServedRegion>>,
         readiness: Arc<Readiness>,
         options: FrontOptions,
     ) -> Self {
-        let grpc = grpc::StandardServices::new(readiness);
+        let grpc = grpc_standard::StandardServices::new(readiness);
         let proxies = Proxies::default();
-        let (registry, scheduler) = (Registry::new(), FairScheduler::new());
+        let (registry, scheduler) = (Registry::default(), FairScheduler::new());
         let detached = TaskTracker::new();
-        Self { regions, audit, registry, options, proxies, grpc, scheduler, detached }
+        Self { regions, registry, options, proxies, grpc, scheduler, detached }
     }
 
     /// Sets the trusted proxies.
@@ -98,13 +93,8 @@ impl Front {
     }
 
     /// Returns the served Regions.
-    pub fn regions(&self) -> &[Arc<RegionServer>] {
+    pub fn regions(&self) -> &[Arc<ServedRegion>] {
         &self.regions
-    }
-
-    /// Returns the audit trail.
-    pub fn audit(&self) -> &Arc<AuditTrail> {
-        &self.audit
     }
 
     /// Waits up to `grace` for the requests whose callers cancelled or disconnected.
@@ -118,42 +108,36 @@ impl Front {
         }
     }
 
-    fn region(&self, name: &str) -> Option<&Arc<RegionServer>> {
-        self.regions.iter().find(|region| region.name().as_str() == name)
+    fn region(&self, name: &str) -> Option<&Arc<ServedRegion>> {
+        self.regions.iter().find(|region| region.server.name().as_str() == name)
     }
 
     /// Returns the Region for requests that name none.
-    fn default_region(&self) -> Option<&Arc<RegionServer>> {
+    fn default_region(&self) -> Option<&Arc<ServedRegion>> {
         self.regions.first()
+    }
+
+    /// Returns the Region of a signature's credential scope if this node serves it, else the default.
+    fn region_or_default(&self, scope: Option<&str>) -> Option<&Arc<ServedRegion>> {
+        scope.and_then(|name| self.region(name)).or_else(|| self.default_region())
     }
 }
 
-/// The state of one client connection.
-#[derive(Clone)]
-pub struct ConnectionInfo {
-    peer: IpAddr,
-    connection: Arc<Connection>,
-    tls: Option<TlsConnection>,
-    running: Arc<Semaphore>,
-}
-
 impl Service for Front {
-    type ConnectionInfo = ConnectionInfo;
+    type ConnectionInfo = Arc<ConnectionInfo>;
 
-    fn connection_info(&self, peer: IpAddr, session: Option<&ServerConnection>) -> ConnectionInfo {
-        let running = Arc::new(Semaphore::new(MAX_REQUESTS_PER_CONNECTION));
-        ConnectionInfo {
-            peer,
-            connection: Connection::new(peer),
-            tls: session.map(TlsConnection::from_session),
-            running,
-        }
+    fn connection_info(
+        &self,
+        peer: IpAddr,
+        session: Option<&ServerConnection>,
+    ) -> Arc<ConnectionInfo> {
+        Arc::new(ConnectionInfo::new(peer, session))
     }
 
     fn answer(
         self: Arc<Self>,
         mut request: http::Request<Incoming>,
-        ConnectionInfo { peer, connection, tls, running }: ConnectionInfo,
+        info: Arc<ConnectionInfo>,
     ) -> ResponseFuture {
         Box::pin(async move {
             let deadline = is_grpc(request.headers()).then(|| grpc::deadline(request.headers()));
@@ -161,18 +145,21 @@ impl Service for Front {
             let answering = async move {
                 // Read the body before waiting for a permit or for the scheduler. Otherwise the
                 // connection's buffers would fill up while the request waits.
-                if grpc::is_standard_service(&request) && !self.is_blocked_browser_request(&request)
+                if grpc_standard::is_standard_service(&request)
+                    && !self.is_blocked_browser_request(request.headers())
                 {
                     return Box::pin(self.grpc.serve(request)).await;
                 }
-                let body = read(&mut request).await;
-                let permit = running.acquire_owned().await;
+                let body =
+                    body::read(&mut request, MAX_BODY, BODY_TIMEOUT).await.map_err(body_error);
+                let permit = info.permits.clone().acquire_owned().await;
                 let answering = async move {
                     let _permit = permit;
-                    let answering = self.route(request, body, peer, (connection.clone(), tls));
-                    let mut response = self.scheduler.run(&connection, answering).await;
+                    let (head, _) = request.into_parts();
+                    let answering = self.route(head, body, &info);
+                    let mut response = self.scheduler.run(&info.connection, answering).await;
                     // Close the connection: load balancers avoid a diverged node only for new ones.
-                    if self.regions.iter().any(|region| region.node().has_diverged()) {
+                    if self.regions.iter().any(|region| region.server.node().has_diverged()) {
                         response.extensions_mut().insert(CloseConnection);
                     }
                     response
@@ -191,63 +178,44 @@ impl Service for Front {
 }
 
 impl Front {
-    fn is_blocked_browser_request(&self, request: &http::Request<Incoming>) -> bool {
-        self.options.refuse_origin && browser::may_be_from_page(request.headers())
+    fn is_blocked_browser_request(&self, headers: &HeaderMap) -> bool {
+        self.options.refuse_origin && browser::may_be_from_page(headers)
     }
 
     async fn route(
         &self,
-        request: http::Request<Incoming>,
+        head: Parts,
         body: Result<Bytes, Error>,
-        peer: IpAddr,
-        transport: (Arc<Connection>, Option<TlsConnection>),
+        info: &ConnectionInfo,
     ) -> Response<Body> {
-        if let Some(prefix) = request.uri().path().strip_suffix(jwks::PATH) {
-            return Box::pin(jwks::serve(self, request.method(), prefix)).await;
-        }
-        if self.is_blocked_browser_request(&request) {
-            return text_response(StatusCode::FORBIDDEN, "Requests from web pages are refused.\n");
-        }
-        let source = self.proxies.client(peer, request.headers());
-        if is_grpc(request.headers()) {
-            return grpc::serve(self, request, body, source, transport).await;
-        }
-        let is_action = query::is_in_url(&request);
-        if (request.method() != Method::POST && !is_action) || request.uri().path() != "/" {
-            let text = "There is nothing here but POST / and GET /ACCOUNT/.well-known/jwks.json.\n";
-            return text_response(StatusCode::NOT_FOUND, text);
-        }
-        let (parts, _) = request.into_parts();
-        let body = if parts.headers.contains_key(header::CONTENT_ENCODING) {
-            Err(serialization_error("Content-Encoding is not supported."))
-        } else {
-            body
+        let route = Route::of(&head);
+        let body = match route {
+            Route::Jwks => return Box::pin(jwks::serve(self, &head)).await,
+            _ if self.is_blocked_browser_request(&head.headers) => {
+                return text_response(
+                    StatusCode::FORBIDDEN,
+                    "Requests from web pages are refused.\n",
+                );
+            }
+            Route::NotFound => {
+                let text =
+                    "There is nothing here but POST / and GET /ACCOUNT/.well-known/jwks.json.\n";
+                return text_response(StatusCode::NOT_FOUND, text);
+            }
+            Route::Grpc => grpc::request_message(&head.headers, body),
+            _ if head.headers.contains_key(header::CONTENT_ENCODING) => {
+                Err(serialization_error("Content-Encoding is not supported."))
+            }
+            Route::Query | Route::AwsJson => body,
         };
-        let request = match WireRequest::new(parts, body, source, transport) {
-            Ok(request) => request,
-            Err(error) => return json::error(&error, None),
-        };
-        let is_form = is_form(&request.headers) && !request.headers.contains_key("x-amz-target");
-        if is_action || is_form {
-            query::serve(self, request).await
-        } else {
-            json::serve(self, request).await
+        match (route, HttpRequest::new(head, body, info, &self.proxies)) {
+            (Route::Grpc, Ok(request)) => grpc::serve(self, request, info).await,
+            (Route::Grpc, Err(error)) => grpc::status(&error, None).into_http(),
+            (Route::Query, Ok(request)) => query::serve(self, request).await,
+            (_, Ok(request)) => json::serve(self, request).await,
+            (_, Err(error)) => json::error(&error, None),
         }
     }
-}
-
-/// Rejects a request before it reaches a handler, and writes its audit record.
-async fn refuse(front: &Front, request: &WireRequest, region: &Region, error: Error) -> Reply {
-    let record = request.record("Unknown", region);
-    let refused = Err::<Bytes, _>(error);
-    let result =
-        pipeline::audit_and_finish(&front.audit, request, Instant::now(), record, refused).await;
-    Reply { result, index: None, leader: None, request_id: request.request_id }
-}
-
-/// Reads a body within its limits of size, time and memory.
-async fn read(request: &mut http::Request<Incoming>) -> Result<Bytes, Error> {
-    body::read(request, MAX_BODY, BODY_TIMEOUT).await.map_err(body_error)
 }
 
 fn body_error(error: BodyError) -> Error {
@@ -266,18 +234,6 @@ fn body_error(error: BodyError) -> Error {
 
 fn serialization_error(text: &'static str) -> Error {
     Error::new(ErrorCode::SerializationException, text)
-}
-
-fn is_grpc(headers: &HeaderMap) -> bool {
-    content_type(headers).starts_with("application/grpc")
-}
-
-fn is_form(headers: &HeaderMap) -> bool {
-    content_type(headers).starts_with("application/x-www-form-urlencoded")
-}
-
-fn content_type(headers: &HeaderMap) -> &str {
-    headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
 /// Adds headers with the log index at which the request was evaluated, and with the leader.
@@ -313,10 +269,4 @@ fn full_response(status: StatusCode, content_type: &'static str, body: Bytes) ->
 
 fn text_response(status: StatusCode, text: &'static str) -> Response<Body> {
     full_response(status, "text/plain; charset=utf-8", Bytes::from_static(text.as_bytes()))
-}
-
-/// Returns the Region in the signature's credential scope, if this node serves it.
-fn scoped_region<'a>(front: &'a Front, request: &WireRequest) -> Option<&'a Arc<RegionServer>> {
-    let presigned = request.presigned.as_ref().and_then(|presigned| presigned.scope_part(2));
-    front.region(presigned.or_else(|| keystead_region::sigv4::scoped_region(&request.headers))?)
 }

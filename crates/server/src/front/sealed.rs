@@ -11,7 +11,8 @@ use keystead_net::listener::{Listener, ResponseFuture};
 use keystead_types::RequestId;
 use rustls::ServerConnection;
 
-use super::{grpc, is_form, is_grpc, json, query};
+use super::routes::{is_form, is_grpc};
+use super::{grpc, json, query};
 use crate::front::Service;
 
 /// Rejects every request with the "sealed" error.
@@ -28,7 +29,7 @@ impl Service for SealedService {
             let id = random::bytes().ok().map(RequestId::from_random);
             if is_grpc(headers) {
                 grpc::status(&error, id).into_http()
-            } else if is_form(headers) && !headers.contains_key("x-amz-target") {
+            } else if is_form(headers) {
                 query::unavailable(headers, error, id)
             } else {
                 json::error(&error, id)

@@ -10,13 +10,12 @@ use std::time::Duration;
 
 use keystead_admin_api::client::{AdminClient, AdminClientError};
 use keystead_admin_api::proto::Role;
+use keystead_audit::AuditTrail;
 use keystead_crypto::seal::Seal;
 use keystead_lifecycle::boot::{DataLocation, Setup};
 use keystead_region::accounts::{self, NewAccount};
-use keystead_region::audit::AuditTrail;
-use keystead_region::region::RegionServer;
-use keystead_server::Readiness;
 use keystead_server::admin::{AdminSocket, AdminSocketError};
+use keystead_server::{Readiness, ServedRegion};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -26,13 +25,14 @@ fn folder() -> (TempDir, PathBuf) {
     (folder, path)
 }
 
-async fn region(name: &str) -> Arc<RegionServer> {
+async fn region(name: &str) -> Arc<ServedRegion> {
     let (name, seals) = (name.parse().unwrap(), [Seal::in_memory().unwrap()]);
     let setup = Setup::alone(&name, &DataLocation::Memory, &seals);
-    Arc::new(setup.open_or_initialise().await.unwrap())
+    let audit = Arc::new(AuditTrail::standard_error());
+    ServedRegion::new(setup.open_or_initialise().await.unwrap(), audit, Default::default())
 }
 
-async fn serve(path: &Path, regions: Vec<Arc<RegionServer>>, audit: AuditTrail) {
+async fn serve(path: &Path, regions: Vec<Arc<ServedRegion>>, audit: AuditTrail) {
     let socket = AdminSocket::bind(path).await.unwrap();
     let served = Arc::new(Readiness::new(regions));
     tokio::spawn(socket.serve(served, Arc::new(audit), Box::pin(pending())));
@@ -60,7 +60,7 @@ async fn status_reports_each_region() {
         secret: "test".to_owned().into(),
         service: None,
     };
-    accounts::ensure_account(&regions[0], &account).await.unwrap();
+    accounts::ensure_account(&regions[0].server, &account).await.unwrap();
     serve(&path, regions.clone(), AuditTrail::standard_error()).await;
 
     let status = AdminClient::connect(&path).await.unwrap().status().await.unwrap();
@@ -71,8 +71,8 @@ async fn status_reports_each_region() {
     let (first, second) = (&status.regions[0], &status.regions[1]);
     assert_eq!(first.role(), Role::Leader);
     assert_eq!(first.leader.as_ref(), Some(&first.node_id));
-    assert_eq!(first.node_id, regions[0].node().status().node_id.to_string());
-    assert_eq!(first.applied, Some(regions[0].view().applied()));
+    assert_eq!(first.node_id, regions[0].server.node().status().node_id.to_string());
+    assert_eq!(first.applied, Some(regions[0].server.view().applied()));
     assert_ne!(first.cluster_id, second.cluster_id);
     assert_eq!((first.accounts, second.accounts), (1, 0));
     assert_eq!((first.keys, first.disk_full, &first.failure), (0, false, &None));

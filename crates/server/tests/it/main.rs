@@ -1,4 +1,4 @@
 //! Tests the server through its public interface.
 
 mod admin;
-mod sigv4;
+mod typed_entry;

@@ -1,0 +1,70 @@
+//! Describes the caller of a request in its audit event.
+
+use std::collections::BTreeMap;
+
+use keystead_audit::identity::{
+    SessionAttributes, SessionContext, SessionIssuer, UserIdentity, WebIdFederationData,
+};
+use keystead_audit::{AsText, Event};
+use keystead_types::{OidcProviderArn, Principal};
+
+use crate::caller::Caller;
+use crate::sessions::Session;
+
+pub fn set_caller(event: &mut Event, caller: &Caller) {
+    let Caller { principal, access_key_id, session } = caller;
+    let invoked_by = principal.service().or(caller.via().map(|via| &via.service));
+    event.user_identity = UserIdentity {
+        invoked_by: invoked_by.map(ToString::to_string),
+        principal_id: Some(principal.unique_id()),
+        arn: principal.service().is_none().then(|| AsText(principal.clone())),
+        account_id: Some(AsText(principal.account())),
+        access_key_id: access_key_id.clone().map(AsText),
+        user_name: principal.user_name().map(str::to_owned),
+        session_context: session.as_ref().map(|session| session_context(principal, session).into()),
+        ..UserIdentity::of_type(principal.kind())
+    };
+    event.recipient_account_id = Some(AsText(principal.account()));
+    if let Some(uri) = session.as_ref().and_then(Session::certificate_uri) {
+        event.additional_data().keystead_certificate_uri = Some(uri.to_owned());
+    }
+}
+
+/// Describes a caller that an OIDC provider authenticated.
+pub fn set_web_identity(
+    event: &mut Event,
+    provider: &OidcProviderArn,
+    audience: &str,
+    subject: &str,
+) {
+    event.user_identity = UserIdentity {
+        principal_id: Some(format!("{provider}:{audience}:{subject}")),
+        user_name: Some(subject.to_owned()),
+        identity_provider: Some(AsText(provider.clone())),
+        ..UserIdentity::of_type("WebIdentityUser")
+    };
+    event.recipient_account_id = Some(AsText(provider.account));
+}
+
+fn session_context(principal: &Principal, session: &Session) -> SessionContext {
+    let issuer = || {
+        Some(SessionIssuer {
+            r#type: "Role",
+            principal_id: principal.role_id()?.to_owned(),
+            arn: principal.role_arn()?,
+            account_id: AsText(principal.account()),
+            user_name: principal.role_name()?.to_owned(),
+        })
+    };
+    let federation = |provider: &OidcProviderArn| WebIdFederationData {
+        federated_provider: AsText(provider.clone()),
+        attributes: BTreeMap::from([(format!("{}:sub", provider.issuer), session.subject.clone())]),
+    };
+    let creation_date = AsText(session.issued);
+    SessionContext {
+        session_issuer: issuer(),
+        web_id_federation_data: session.federated_by().map(federation),
+        attributes: SessionAttributes { creation_date, mfa_authenticated: "false" },
+        source_identity: Some(session.source_identity.clone()).filter(|name| !name.is_empty()),
+    }
+}

@@ -1,0 +1,133 @@
+//! Everything about a request but its operation and input, independent of the protocol.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use keystead_api::{Error, messages};
+use keystead_audit::{AsText, Event, Parameters, SourceAddress, TlsDetails};
+use keystead_crypto::{digest, random};
+use keystead_region::clock;
+use keystead_region::throttle::Connection;
+use keystead_sigv4::Rejection;
+use keystead_state::View;
+use keystead_telemetry::RequestTrace;
+use keystead_types::{Principal, Region, RequestId, UnixMillis};
+
+use crate::credentials::Credentials;
+
+const MAX_USER_AGENT_CHARS: usize = 1024;
+
+pub struct RequestContext {
+    pub request_id: RequestId,
+    pub event_id: RequestId,
+    /// The node's time when the request arrived.
+    pub time: UnixMillis,
+    pub started: Instant,
+    pub credentials: Credentials,
+    pub client: ClientInfo,
+    /// Set if the client sent an id by which a retry can be recognised.
+    pub invocation: Option<Invocation>,
+    pub connection: Arc<Connection>,
+    pub trace: RequestTrace,
+}
+
+/// The properties of the original client, behind any proxies, that conditions can test.
+pub struct ClientInfo {
+    pub address: IpAddr,
+    /// Whether the client used TLS, to this node or to a proxy that terminates TLS.
+    pub is_secure: bool,
+    pub tls: Option<TlsDetails>,
+    pub user_agent: Option<String>,
+    pub referer: Option<String>,
+    /// The resource and the account for which a service says that it makes the request.
+    pub source_arn: Option<String>,
+    pub source_account: Option<String>,
+}
+
+/// The parts that are the same in all retries of one call.
+pub struct Invocation {
+    /// The id that the client chose.
+    pub id: String,
+    /// The encoded input: a body and a query string.
+    pub body: Bytes,
+    pub query: String,
+}
+
+impl RequestContext {
+    /// Creates the context of a request that has just arrived, without credentials.
+    ///
+    /// # Errors
+    /// The random generator failed.
+    pub fn new(
+        client: ClientInfo,
+        connection: Arc<Connection>,
+        trace: RequestTrace,
+    ) -> Result<Self, Error> {
+        // Generate both ids at once: the call to the generator costs more than the bytes.
+        let drawn = random::bytes::<32>().map_err(|_| messages::internal())?;
+        let id = |start: usize| RequestId::from_random(std::array::from_fn(|at| drawn[start + at]));
+        Ok(Self {
+            request_id: id(0),
+            event_id: id(16),
+            time: clock::now(),
+            started: Instant::now(),
+            credentials: Credentials::Invalid(Rejection::MissingAuthentication.into()),
+            client,
+            invocation: None,
+            connection,
+            trace,
+        })
+    }
+
+    /// Returns the idempotency key: a value that is the same only for this request and its retries.
+    ///
+    /// # Errors
+    /// The random generator failed.
+    pub fn idempotency_key(
+        &self,
+        principal: &Principal,
+        operation: &str,
+    ) -> Result<[u8; 32], Error> {
+        let Some(Invocation { id, body, query }) = &self.invocation else {
+            return random::bytes().map_err(|_| messages::internal());
+        };
+        let mut identity = Vec::with_capacity(160);
+        for part in [principal.to_string().as_bytes(), operation.as_bytes(), id.as_bytes()] {
+            identity.extend_from_slice(part);
+            identity.push(0);
+        }
+        identity.extend_from_slice(&digest::sha256(body));
+        identity.extend_from_slice(query.as_bytes());
+        Ok(digest::sha256(&identity))
+    }
+
+    /// Starts the audit event of this request. `source` is the `eventSource` of the service.
+    pub fn audit_event(
+        &self,
+        source: &'static str,
+        operation: &'static str,
+        region: &Region,
+    ) -> Event {
+        let agent = self.client.user_agent.as_deref().unwrap_or_default();
+        let end = agent.char_indices().nth(MAX_USER_AGENT_CHARS).map_or(agent.len(), |(at, _)| at);
+        let address = SourceAddress::Ip(self.client.address);
+        Event {
+            aws_region: Some(AsText(region.clone())),
+            user_agent: Some(agent[..end].to_owned()),
+            request_parameters: Some(Parameters::none()),
+            response_elements: Some(Parameters::none()),
+            request_id: Some(AsText(self.request_id)),
+            read_only: Some(true),
+            resources: Some(Vec::new()),
+            tls_details: self.client.tls.clone(),
+            ..Event::new(source, operation, self.event_id, self.time, address)
+        }
+    }
+
+    /// Returns the later of the node's clock and the replicated clock, for expiry checks.
+    pub fn now(&self, view: &View) -> UnixMillis {
+        self.time.max(view.clock())
+    }
+}

@@ -1,0 +1,76 @@
+//! The credentials of a request, before they are verified.
+
+use keystead_api::query::Fault;
+use keystead_api::{Error, ErrorCode};
+use keystead_net::client_certificate::Certified;
+use keystead_sigv4::{ReceivedRequest, Rejection};
+use zeroize::Zeroizing;
+
+use crate::token_proof;
+
+/// The gRPC metadata key that names the role to assume with an OIDC token.
+pub const ROLE_ARN_METADATA: &str = "keystead-role-arn";
+
+pub enum Credentials {
+    /// AWS Signature Version 4, with the request that it signs.
+    Signature(Box<ReceivedRequest>),
+    /// An access key and its secret in clear, which only development nodes accept.
+    AccessKey { id: String, secret: Zeroizing<String> },
+    /// A session token, and the proof that the caller knows its secret access key.
+    SessionToken { token: Zeroizing<String>, proof: Option<Zeroizing<String>> },
+    /// The token of an OIDC provider, and the ARN of the role to assume with it.
+    OidcToken { token: Zeroizing<String>, role_arn: Option<String> },
+    /// The identity in the client certificate of the connection.
+    Certificate(Certified),
+    /// Missing or malformed credentials, with the error that authentication reports.
+    Invalid(AuthenticationError),
+}
+
+impl Credentials {
+    /// Classifies a bearer token. A proof in the token takes precedence over `proof`.
+    pub fn from_token(token: &str, proof: Option<&str>, role_arn: Option<&str>) -> Self {
+        let secret = |text: &str| Zeroizing::new(text.to_owned());
+        if token.contains('.') {
+            return Self::OidcToken { token: secret(token), role_arn: role_arn.map(str::to_owned) };
+        }
+        let (token, own_proof) = token_proof::split(token);
+        Self::SessionToken { token: secret(token), proof: own_proof.or(proof).map(secret) }
+    }
+}
+
+/// The reason why authentication failed.
+#[derive(Debug, Clone)]
+pub enum AuthenticationError {
+    /// The credentials or the signature were rejected.
+    Rejected(Rejection),
+    /// Any other failure, with the error to return.
+    Failed(Error),
+}
+
+impl AuthenticationError {
+    /// Creates an error that explains why credentials other than a signature were rejected.
+    pub fn unrecognised(text: impl Into<String>) -> Self {
+        Error::new(ErrorCode::UnrecognizedClientException, text.into()).into()
+    }
+}
+
+impl From<Rejection> for AuthenticationError {
+    fn from(rejection: Rejection) -> Self {
+        Self::Rejected(rejection)
+    }
+}
+
+impl From<Error> for AuthenticationError {
+    fn from(error: Error) -> Self {
+        Self::Failed(error)
+    }
+}
+
+impl From<AuthenticationError> for Fault {
+    fn from(denied: AuthenticationError) -> Self {
+        match denied {
+            AuthenticationError::Rejected(rejection) => Error::from(rejection).into(),
+            AuthenticationError::Failed(error) => error.into(),
+        }
+    }
+}

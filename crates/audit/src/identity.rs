@@ -1,0 +1,81 @@
+//! The `userIdentity` of an audit event: who made the request.
+
+use std::collections::BTreeMap;
+
+use keystead_types::{AccessKeyId, AccountId, OidcProviderArn, Principal, UnixMillis};
+use serde::Serialize;
+
+use crate::AsText;
+
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct UserIdentity {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub r#type: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub principal_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub arn: Option<AsText<Principal>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub account_id: Option<AsText<AccountId>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub access_key_id: Option<AsText<AccessKeyId>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub session_context: Option<Box<SessionContext>>,
+    /// The service that made the request, for itself or on behalf of this identity.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub invoked_by: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub identity_provider: Option<AsText<OidcProviderArn>>,
+    /// The process of an operator on this machine.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub process_id: Option<i32>,
+}
+
+impl UserIdentity {
+    pub fn of_type(name: &'static str) -> Self {
+        Self { r#type: Some(name), ..Self::default() }
+    }
+}
+
+/// The issuer and creation time of temporary credentials.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SessionContext {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub session_issuer: Option<SessionIssuer>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub web_id_federation_data: Option<WebIdFederationData>,
+    pub attributes: SessionAttributes,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_identity: Option<String>,
+}
+
+/// The role of a session.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SessionIssuer {
+    pub r#type: &'static str,
+    pub principal_id: String,
+    pub arn: String,
+    pub account_id: AsText<AccountId>,
+    pub user_name: String,
+}
+
+/// The OIDC provider that authenticated a session.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct WebIdFederationData {
+    pub federated_provider: AsText<OidcProviderArn>,
+    /// The subject of the provider's token, keyed by its condition key.
+    pub attributes: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SessionAttributes {
+    pub creation_date: AsText<UnixMillis>,
+    pub mfa_authenticated: &'static str,
+}

@@ -1,0 +1,79 @@
+//! Operators, and the audit events of their admin API calls.
+
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use keystead_types::{AccountId, UnixMillis};
+
+use crate::event::random_id;
+use crate::identity::UserIdentity;
+use crate::{AsText, Event, EventType, Parameters, SourceAddress};
+
+/// An authenticated operator.
+#[derive(Debug, Clone)]
+pub enum Operator {
+    /// A process on this machine, identified by the kernel.
+    Local {
+        /// The user id.
+        user: u32,
+        /// The process id, if the kernel reports it.
+        process: Option<i32>,
+    },
+    /// A remote operator, identified by a certificate from the operators' CA.
+    Remote {
+        /// The name in the certificate.
+        name: Arc<str>,
+        address: IpAddr,
+    },
+}
+
+impl Operator {
+    /// Returns the operator identity of this process, for changes made before it serves requests.
+    pub fn this_process() -> Self {
+        let process = i32::try_from(std::process::id()).ok();
+        Self::Local { user: rustix::process::getuid().as_raw(), process }
+    }
+
+    /// Returns the `principalId` for audit records.
+    pub fn principal_id(&self) -> String {
+        match self {
+            Self::Local { user, .. } => format!("operator:{user}"),
+            Self::Remote { name, .. } => format!("operator:{name}"),
+        }
+    }
+
+    /// Creates the event of this operator's call of `operation`. CloudTrail has no such event, but
+    /// fields with the same meaning use CloudTrail's names.
+    pub fn call_event(&self, operation: &'static str, time: UnixMillis) -> io::Result<Event> {
+        let (process_id, address) = match self {
+            Self::Local { process, .. } => (*process, SourceAddress::Local),
+            Self::Remote { address, .. } => (None, SourceAddress::Ip(address.to_canonical())),
+        };
+        let principal_id = Some(self.principal_id());
+        Ok(Event {
+            user_identity: UserIdentity {
+                principal_id,
+                process_id,
+                ..UserIdentity::of_type("Operator")
+            },
+            event_type: EventType::KeysteadAdminCall,
+            ..Event::new("admin.keystead", operation, random_id()?, time, address)
+        })
+    }
+
+    /// Creates the event of a change that this operator makes in `account`.
+    pub fn change_event(
+        &self,
+        operation: &'static str,
+        time: UnixMillis,
+        account: AccountId,
+        parameters: Parameters,
+    ) -> io::Result<Event> {
+        Ok(Event {
+            recipient_account_id: Some(AsText(account)),
+            request_parameters: Some(parameters),
+            ..self.call_event(operation, time)?
+        })
+    }
+}

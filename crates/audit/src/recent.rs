@@ -1,0 +1,65 @@
+//! Keeps the latest audit records in memory, for the assertions of test suites.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::sink::Sink;
+
+/// The maximum total size of the kept records: enough for about 30,000.
+const MAX_BYTES: usize = 32 * 1024 * 1024;
+
+#[derive(Debug, Default)]
+pub struct RecentEvents(Mutex<RecentLines>);
+
+#[derive(Debug, Default, Clone)]
+pub struct RecentLines {
+    /// The records as JSON, oldest first.
+    pub lines: VecDeque<Arc<[u8]>>,
+    /// The number of older records that were evicted.
+    pub dropped: u64,
+    bytes: usize,
+}
+
+impl Sink for RecentEvents {
+    fn append(&self, line: &[u8]) -> io::Result<()> {
+        let mut kept = self.lock();
+        kept.bytes += line.len();
+        kept.lines.push_back(line.into());
+        while kept.bytes > MAX_BYTES
+            && let Some(oldest) = kept.lines.pop_front()
+        {
+            kept.bytes -= oldest.len();
+            kept.dropped += 1;
+        }
+        Ok(())
+    }
+}
+
+impl RecentEvents {
+    pub fn read(&self) -> RecentLines {
+        self.lock().clone()
+    }
+
+    pub fn clear(&self) {
+        *self.lock() = RecentLines::default();
+    }
+
+    fn lock(&self) -> MutexGuard<'_, RecentLines> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn oldest_records_are_evicted_and_counted() {
+        let recent = RecentEvents::default();
+        (0..5).for_each(|number| recent.append(&vec![number; MAX_BYTES / 3]).unwrap());
+        let kept = recent.read();
+        let first_bytes: Vec<_> = kept.lines.iter().map(|line| line[0]).collect();
+        assert_eq!((first_bytes, kept.dropped), (vec![2, 3, 4], 2));
+    }
+}

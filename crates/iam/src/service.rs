@@ -1,0 +1,203 @@
+//! The entry to IAM and STS, which every protocol uses.
+
+use keystead_access::authenticate;
+use keystead_access::caller::Caller;
+use keystead_access::context::RequestContext;
+use keystead_access::credentials::AuthenticationError;
+use keystead_access::pipeline::{self, Attempt, RequestHandler};
+use keystead_api::query::{Fault, Format, IAM_NAMESPACE, Params, STS_NAMESPACE, messages};
+use keystead_audit::{AuditTrail, Event};
+use keystead_region::region::RegionServer;
+use keystead_region::throttle::Class;
+use keystead_sigv4::Rejection;
+use keystead_state::View;
+
+use crate::query_call::{AttemptResult, Handler, QueryCall, UnsignedCall, UnsignedHandler};
+use crate::{iam, sts, unsupported};
+
+/// The handler of an action.
+#[derive(Clone, Copy)]
+enum ActionHandler {
+    /// Runs after the caller is authenticated.
+    Signed(Handler),
+    /// Runs without authentication.
+    Unsigned(UnsignedHandler),
+}
+
+/// The AWS name of an action, and its handler.
+type Action = (&'static str, ActionHandler);
+
+/// A service that uses the query protocol.
+pub struct Service {
+    /// The service name in SigV4 credential scopes.
+    scope: &'static str,
+    /// The `eventSource` of audit records.
+    source: &'static str,
+    /// The XML namespace of responses.
+    pub namespace: &'static str,
+    /// The implemented actions that need a signature.
+    implemented: &'static [(&'static str, Handler)],
+    /// The implemented actions that need no signature.
+    unsigned: &'static [(&'static str, UnsignedHandler)],
+    /// Finds the handler that rejects an AWS action that Keystead does not support.
+    find_unsupported: fn(&str) -> Option<(&'static str, Handler)>,
+}
+
+pub static STS: Service = Service {
+    scope: "sts",
+    source: "sts.amazonaws.com",
+    namespace: STS_NAMESPACE,
+    implemented: sts::OPERATIONS,
+    unsigned: sts::UNSIGNED_OPERATIONS,
+    find_unsupported: unsupported::sts_handler,
+};
+
+static IAM: Service = Service {
+    scope: "iam",
+    source: "iam.amazonaws.com",
+    namespace: IAM_NAMESPACE,
+    implemented: iam::OPERATIONS,
+    unsigned: &[],
+    find_unsupported: unsupported::iam_handler,
+};
+
+impl Service {
+    /// Selects the service by the credential scope or, failing that, by the action.
+    pub fn of(scope: Option<&str>, action: &str) -> &'static Self {
+        match scope {
+            Some("sts") => &STS,
+            Some("iam") => &IAM,
+            _ if IAM.find(action).is_some() => &IAM,
+            _ => &STS,
+        }
+    }
+
+    /// Authenticates, throttles, authorises, executes and audits the action that `form` names.
+    /// Returns the response in `format`. A form that could not be read is audited as a failure.
+    pub async fn invoke(
+        &self,
+        region: &RegionServer,
+        audit: &AuditTrail,
+        request: &RequestContext,
+        form: Result<Params, Fault>,
+        format: Format,
+    ) -> Result<String, Fault> {
+        let found = form.and_then(|form| {
+            let action = form.get("Action").unwrap_or_default();
+            let found = self.find(action).ok_or_else(|| messages::invalid_action(action));
+            found.map(|(name, handler)| (form, name, handler))
+        });
+        let event = |name| request.audit_event(self.source, name, region.name());
+        match found {
+            Ok((form, name, handler)) => {
+                let id = &request.request_id.to_string();
+                let query =
+                    Query { region, request, service: self, form: &form, id, format, handler };
+                pipeline::run(&query, region, audit, request, event(name)).await.result
+            }
+            Err(fault) => Err(pipeline::reject(audit, request, event("Unknown"), fault).await),
+        }
+    }
+
+    /// Rejects callers that may not use this service. Temporary credentials of a user or root user
+    /// cannot call IAM, because there is no multi-factor authentication.
+    ///
+    /// A service principal has no IAM entities, and a request made via a service may only use keys.
+    fn check_caller(&self, caller: &Caller) -> Result<(), AuthenticationError> {
+        let service = caller.principal.service().is_some();
+        if (service && self.scope == IAM.scope) || caller.via().is_some() {
+            return Err(Rejection::InvalidToken.into());
+        }
+        let of_user = caller.session.as_ref().is_some_and(|session| !session.is_role_session());
+        if of_user && self.scope == IAM.scope {
+            return Err(Rejection::InvalidToken.into());
+        }
+        Ok(())
+    }
+
+    fn find(&self, action: &str) -> Option<Action> {
+        if let Some((name, handler)) = self.unsigned.iter().find(|(name, _)| *name == action) {
+            return Some((name, ActionHandler::Unsigned(*handler)));
+        }
+        let implemented = self.implemented.iter().find(|(name, _)| *name == action);
+        let implemented = implemented.copied().or_else(|| (self.find_unsupported)(action));
+        implemented.map(|(name, handler)| (name, ActionHandler::Signed(handler)))
+    }
+}
+
+/// One IAM or STS request in the request pipeline.
+struct Query<'a> {
+    region: &'a RegionServer,
+    request: &'a RequestContext,
+    service: &'a Service,
+    form: &'a Params,
+    id: &'a str,
+    format: Format,
+    handler: ActionHandler,
+}
+
+impl RequestHandler for Query<'_> {
+    type Response = String;
+    type Fault = Fault;
+
+    fn authenticate(&self, view: &View) -> Result<Option<Caller>, Fault> {
+        if matches!(self.handler, ActionHandler::Unsigned(_)) {
+            return Ok(None);
+        }
+        let Self { region, request, service, .. } = self;
+        let caller =
+            authenticate::authenticate_global_service(request, region, view, service.scope)?;
+        Ok(Some(caller))
+    }
+
+    async fn execute(&self, attempt: Attempt, event: &mut Event) -> AttemptResult {
+        let Self { region, request, form, id, format, .. } = *self;
+        let Attempt { view, caller, is_first } = attempt;
+        let (handler, caller) = match (self.handler, caller) {
+            (ActionHandler::Signed(handler), Some(caller)) => (handler, caller),
+            (ActionHandler::Signed(_), None) => return Err(messages::internal().into()),
+            (ActionHandler::Unsigned(handler), _) => {
+                return handler(&UnsignedCall { region, request, id, format, form, view }, event)
+                    .await;
+            }
+        };
+        self.service.check_caller(&caller).map_err(Fault::from)?;
+        let account = caller.principal.account();
+        if is_first {
+            region.throttle.charge(account, Class::Iam).map_err(Fault::from)?;
+        }
+        let _admitted = region.throttle.admit(account).map_err(Fault::from)?;
+        handler(&QueryCall { region, request, id, format, form, view, caller }, event).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn service_is_selected_by_credential_scope_then_by_action() {
+        for (signed_for, action, scope) in [
+            (Some("iam"), "ListUsers", "iam"),
+            (Some("iam"), "GetCallerIdentity", "iam"),
+            (Some("sts"), "ListUsers", "sts"),
+            (Some("sts"), "", "sts"),
+            (Some("kms"), "ListUsers", "iam"),
+            (None, "ListUsers", "iam"),
+            (None, "GetCallerIdentity", "sts"),
+            (None, "", "sts"),
+        ] {
+            assert_eq!(Service::of(signed_for, action).scope, scope, "{action}");
+        }
+    }
+
+    #[test]
+    fn action_lookup_is_per_service_and_case_sensitive() {
+        assert!(STS.find("GetCallerIdentity").is_some());
+        assert!(IAM.find("GetCallerIdentity").is_none());
+        assert!(IAM.find("ListUsers").is_some());
+        for action in ["ListUsers", "getCallerIdentity", ""] {
+            assert!(STS.find(action).is_none(), "{action}");
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Limits failed HSM logins per account, so that one account cannot lock out the others.
+//!
+//! A token counts the wrong PINs of all accounts together and does not report its limit, which may
+//! be three. So on a shared token an account gets only one failed attempt. The node then resets the
+//! token's counter by logging in with the known good PIN of a connected store.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use keystead_hsm::Failure;
+use keystead_region::clock;
+use keystead_types::{AccountId, UnixMillis};
+
+use crate::backends::Hsm;
+use crate::client::KeyStoreClient;
+use crate::fault::Fault;
+
+/// The maximum number of wrong PINs per account and token within `WINDOW_MS`. The node's own logins
+/// reset the token's failure counter, so only this constant limits PIN guessing.
+const MAX_WRONG_PINS: usize = 3;
+const WINDOW_MS: u64 = 3_600_000;
+
+/// Why a login with an unverified PIN is attempted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AttemptReason {
+    /// The store is being connected. Only the leader connects stores.
+    Connect,
+    /// New settings are being checked, for example when a store moves to another token. Any node
+    /// checks settings, and each node knows only its own attempts.
+    NewSettings,
+}
+
+/// This node's wrong PIN attempts, by token label: several `[[hsm]]` entries may name one token.
+#[derive(Default)]
+pub(crate) struct PinLimiter(Mutex<HashMap<String, Arc<tokio::sync::Mutex<Accounts>>>>);
+
+type Accounts = HashMap<AccountId, WrongPins>;
+
+#[derive(Default)]
+struct WrongPins {
+    /// The times of the wrong PINs within `WINDOW_MS`.
+    recent: Vec<UnixMillis>,
+    /// The number of wrong PINs since this node last logged in to the token.
+    since_login: usize,
+}
+
+/// A login with a PIN that may be wrong.
+pub(crate) struct PinAttempt {
+    pub hsm: Hsm,
+    pub account: AccountId,
+    pub reason: AttemptReason,
+    pub client: KeyStoreClient,
+    /// Whether another account has a connected store or keys on the token.
+    pub is_shared: bool,
+    /// A new client of a connected store on the same token. Its login resets the failure counter.
+    pub reset_client: Option<KeyStoreClient>,
+}
+
+impl PinLimiter {
+    /// Logs in if the account is within its limits. Attempts on one token run one at a time.
+    pub(crate) async fn log_in(&self, attempt: PinAttempt) -> Result<KeyStoreClient, Fault> {
+        let token = {
+            let mut tokens = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            tokens.entry(attempt.hsm.token.label.clone()).or_default().clone()
+        };
+        let mut accounts = token.lock_owned().await;
+        // Use a separate task: the token counts a wrong PIN even if the request is cancelled.
+        let tried = tokio::spawn(async move { attempt.run(&mut accounts).await });
+        tried.await.unwrap_or(Err(Fault::Internal))
+    }
+}
+
+impl PinAttempt {
+    async fn run(self, accounts: &mut Accounts) -> Result<KeyStoreClient, Fault> {
+        if self.client.has_wrong_pin() {
+            return Err(Failure::WrongPin.into());
+        }
+        let wrong = accounts.entry(self.account).or_default();
+        let now = clock::now();
+        wrong.recent.retain(|at| at.0.abs_diff(now.0) < WINDOW_MS);
+        if wrong.recent.len() >= MAX_WRONG_PINS {
+            return Err(self.log_rejection(Fault::TooManyPins));
+        }
+        if wrong.since_login >= self.max_unchecked_failures() {
+            let counts = self.hsm.reports_failed_login().await;
+            if counts.inspect_err(|fault| fault.log(self.client.store_id()))? {
+                return Err(self.log_rejection(Fault::FailedLoginReported));
+            }
+        }
+        let result = self.client.log_in().await;
+        let mut logged_in = result.is_ok();
+        if matches!(result, Err(Fault::Hsm(Failure::WrongPin))) {
+            wrong.recent.push(now);
+            wrong.since_login += 1;
+            logged_in = self.reset_failure_counter().await;
+        }
+        if logged_in {
+            accounts.values_mut().for_each(|wrong| wrong.since_login = 0);
+        }
+        result.map(|()| self.client)
+    }
+
+    /// Returns how many failed logins the account may make before the token's failure flag is
+    /// checked. After that, the account may try only while the flag is clear.
+    fn max_unchecked_failures(&self) -> usize {
+        match (self.is_shared, self.reason) {
+            (false, _) => MAX_WRONG_PINS,
+            (true, AttemptReason::Connect) => 1,
+            (true, AttemptReason::NewSettings) => 0,
+        }
+    }
+
+    async fn reset_failure_counter(&self) -> bool {
+        let Some(reset_client) = &self.reset_client else { return false };
+        reset_client.log_in().await.is_ok()
+    }
+
+    fn log_rejection(&self, fault: Fault) -> Fault {
+        fault.log(self.client.store_id());
+        fault
+    }
+}

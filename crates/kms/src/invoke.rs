@@ -1,0 +1,135 @@
+//! The typed entry to KMS, which every protocol uses.
+
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+use keystead_access::authenticate;
+use keystead_access::caller::Caller;
+use keystead_access::context::RequestContext;
+use keystead_access::pipeline::{self, Attempt, Failure, Reply, RequestHandler};
+use keystead_api::{Error, Message, Wire};
+use keystead_audit::{Event, KMS_SOURCE};
+use keystead_state::View;
+
+use crate::call::Call;
+use crate::operations::{Operation, Plan};
+use crate::service::Kms;
+use crate::steps;
+
+/// The input of an operation, not validated yet.
+pub enum Input<M> {
+    Message(M),
+    /// Decoded only after the caller is authenticated and within its quota.
+    Encoded(Wire, Bytes),
+}
+
+impl<M> From<M> for Input<M> {
+    fn from(message: M) -> Self {
+        Self::Message(message)
+    }
+}
+
+impl<M: Message> Input<M> {
+    fn validate(self) -> Result<M, Error> {
+        match self {
+            Self::Message(message) => keystead_api::validate(message),
+            Self::Encoded(wire, body) => keystead_api::decode(wire, &body),
+        }
+    }
+}
+
+impl Kms {
+    /// Authenticates, throttles, validates, authorises, executes and audits one call of `O`. The
+    /// future must be polled to its end, because otherwise a change could lack its audit event.
+    pub async fn invoke<O: Operation>(
+        &self,
+        request: &RequestContext,
+        input: impl Into<Input<O::Input>>,
+    ) -> Reply<O::Output> {
+        let input: Input<O::Input> = input.into();
+        let handler =
+            KmsHandler::<O, _> { kms: self, request, input: LazyLock::new(|| input.validate()) };
+        let mut event = request.audit_event(KMS_SOURCE, O::NAME, self.region.name());
+        event.read_only = Some(O::READ_ONLY);
+        pipeline::run(&handler, &self.region, &self.audit, request, event).await
+    }
+
+    /// Audits a request that names no operation or cannot be read. Returns the client's error.
+    pub async fn reject(&self, request: &RequestContext, error: Error) -> Error {
+        let event = request.audit_event(KMS_SOURCE, "Unknown", self.region.name());
+        pipeline::reject(&self.audit, request, event, error).await
+    }
+}
+
+/// Runs an operation through these steps:
+///
+/// ```text
+/// validate, parse ─ resolve ─ throttle ─ verify recipient ─ authorise ─ semantic checks
+///   ─ key state, usage, algorithm ─ dry run? ─ execute
+/// ```
+struct KmsHandler<'a, O: Operation, F> {
+    kms: &'a Kms,
+    request: &'a RequestContext,
+    /// The first attempt validates the input, and retries reuse it.
+    input: LazyLock<Result<O::Input, Error>, F>,
+}
+
+impl<O: Operation, F> RequestHandler for KmsHandler<'_, O, F>
+where
+    F: FnOnce() -> Result<O::Input, Error> + Send,
+{
+    type Response = O::Output;
+    type Fault = Error;
+
+    fn authenticate(&self, view: &View) -> Result<Option<Caller>, Error> {
+        authenticate::authenticate(self.request, &self.kms.region, view, "kms").map(Some)
+    }
+
+    /// This function is compiled for each operation, so the steps that do not depend on the
+    /// operation's type are in [`steps`].
+    async fn execute(&self, attempt: Attempt, event: &mut Event) -> Result<O::Output, Failure> {
+        let mut attestation = None;
+        let (mut call, is_charged) = steps::begin(self.kms, self.request, O::NAME, attempt)?;
+        let input = self.input.as_ref().map_err(Clone::clone)?;
+        let (operation, plan) = O::prepare(input);
+        event.set_parameters(operation.audit_parameters(input));
+        steps::check_via_service(&call, &O::RULES)?;
+        if O::EMPTY_REPLY && steps::already_succeeded(&call)? {
+            return Ok(O::Output::default());
+        }
+
+        let Plan { dry_run, executes_in_dry_run, .. } = plan;
+        let (_admitted, unsafe_use) =
+            steps::authorise(&mut call, &O::RULES, plan, is_charged, &mut attestation, event)
+                .await?;
+        let output = match replay_response::<O>(&call, input)? {
+            Some(output) => output,
+            None => {
+                operation.check(&call, input)?;
+                steps::check_keys(&call, &O::RULES).await?;
+                operation.check_key_supports(&call, input)?;
+                steps::end_dry_run(dry_run && !executes_in_dry_run)?;
+                let output = operation.execute(&call, input).await?;
+                steps::end_dry_run(dry_run)?;
+                call.record_key_usage();
+                output
+            }
+        };
+        O::audit_response(&call, &output, event);
+        steps::record_success(&call, unsafe_use, event);
+        Ok(output)
+    }
+}
+
+/// Returns the original response if this is a retry of a completed request. Executing it again
+/// could fail: for example, a key cannot be scheduled for deletion twice.
+fn replay_response<O: Operation>(
+    call: &Call<'_>,
+    input: &O::Input,
+) -> Result<Option<O::Output>, Error> {
+    if O::READ_ONLY || O::EMPTY_REPLY || call.request.invocation.is_none() {
+        return Ok(None);
+    }
+    let first = call.view.first_result(&call.idempotency_key()?);
+    Ok(first.and_then(|first| O::replay_response(call, input, &first)))
+}

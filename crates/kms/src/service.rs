@@ -1,0 +1,42 @@
+//! The KMS of one Region, with the parts that only its operations use.
+
+use std::sync::Arc;
+
+use keystead_audit::AuditTrail;
+use keystead_key_stores::{Backends, KeyStoreClients};
+use keystead_nitro::Roots;
+use keystead_region::peer_queries::PeerQueries;
+use keystead_region::region::RegionServer;
+use keystead_region::slow_work::SlowWork;
+
+#[derive(Default)]
+pub struct KmsOptions {
+    /// The proxies and HSMs that custom key stores may use.
+    pub backends: Backends,
+    /// The CAs of attestation documents, if any are configured.
+    pub attestation: Option<Arc<Roots>>,
+}
+
+/// The KMS of one Region. [`Kms::invoke`] calls an operation.
+pub struct Kms {
+    pub(crate) region: Arc<RegionServer>,
+    pub(crate) audit: Arc<AuditTrail>,
+    pub(crate) peers: Arc<dyn PeerQueries>,
+    pub(crate) attestation: Option<Arc<Roots>>,
+    /// Threads for slow private key operations, such as RSA.
+    pub(crate) private_key_pool: SlowWork,
+    pub key_stores: Arc<KeyStoreClients>,
+}
+
+impl Kms {
+    pub fn new(
+        region: Arc<RegionServer>,
+        audit: Arc<AuditTrail>,
+        peers: Arc<dyn PeerQueries>,
+        KmsOptions { backends, attestation }: KmsOptions,
+    ) -> Self {
+        let key_stores = Arc::new(KeyStoreClients::new(backends));
+        let private_key_pool = SlowWork::on_all_cores();
+        Self { region, audit, peers, attestation, private_key_pool, key_stores }
+    }
+}

@@ -1,0 +1,45 @@
+//! The schedule of a node's backups, and their test restore.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io};
+
+use arc_swap::ArcSwapOption;
+
+use super::destination::CopyDestination;
+
+pub const SAMPLES_EXTENSION: &str = "samples";
+
+/// The configuration of scheduled backups.
+#[derive(Debug, Clone)]
+pub struct Schedule {
+    /// The directory for backups.
+    pub folder: PathBuf,
+    /// The interval between backups.
+    pub every: Duration,
+    /// The number of backups to keep.
+    pub keep: usize,
+    pub copies: Vec<CopyDestination>,
+    /// The arguments that make this program run a test restore. The backup's path is appended.
+    pub rehearsal: Vec<OsString>,
+    /// The error of the last backup, if it failed.
+    pub last_failure: Arc<ArcSwapOption<String>>,
+}
+
+impl Schedule {
+    /// Runs a test restore of `backup` in a child process, so that it cannot affect the node.
+    pub fn run_test_restore(&self, backup: &Path) -> io::Result<()> {
+        let mut command = Command::new("/proc/self/exe");
+        command.args(&self.rehearsal).arg(backup).stdin(Stdio::null());
+        let output = command.output()?;
+        if output.status.success() {
+            return fs::remove_file(backup.with_extension(SAMPLES_EXTENSION));
+        }
+        let said = String::from_utf8_lossy(&output.stderr);
+        let last = said.trim_end().lines().next_back().unwrap_or_default().to_owned();
+        Err(io::Error::other(format!("it could not be restored on trial: {last}")))
+    }
+}

@@ -1,0 +1,64 @@
+//! Caches the public keys of token issuers in the data directory, for a node that starts during an
+//! issuer's outage. The files are sealed, because an attacker who could modify a key set could
+//! forge tokens.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use keystead_crypto::digest;
+use keystead_crypto::keyring::{Keyring, Purpose};
+use keystead_oidc::JwksStore;
+use keystead_types::{Issuer, lower_hex};
+
+/// The subdirectory of the data directory that holds the key sets.
+const FOLDER: &str = "issuers";
+
+/// The store for a Region's issuer key sets.
+pub struct IssuerKeys<'a> {
+    pub keyring: &'a Keyring,
+    /// Without a data directory, nothing is stored.
+    pub data_dir: Option<&'a Path>,
+}
+
+impl IssuerKeys<'_> {
+    fn path(&self, issuer: &Issuer) -> Option<PathBuf> {
+        let name = lower_hex(&digest::sha256(issuer.to_string().as_bytes()));
+        Some(self.data_dir?.join(FOLDER).join(name))
+    }
+
+    fn put(&self, issuer: &Issuer, document: &[u8]) -> io::Result<()> {
+        let Some(path) = self.path(issuer) else { return Ok(()) };
+        let sealed =
+            self.keyring.seal_value(Purpose::StateValue, &associated_data(issuer), document);
+        let sealed = sealed.map_err(io::Error::other)?;
+        let new = path.with_extension("new");
+        path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+        std::fs::write(&new, sealed)?;
+        std::fs::rename(new, path)
+    }
+}
+
+/// Returns the associated data (AAD) that binds a sealed key set to its issuer.
+fn associated_data(issuer: &Issuer) -> Vec<u8> {
+    format!("issuer keys {issuer}").into_bytes()
+}
+
+impl JwksStore for IssuerKeys<'_> {
+    fn read(&self, issuer: &Issuer) -> Option<Vec<u8>> {
+        let sealed = std::fs::read(self.path(issuer)?).ok()?;
+        let opened =
+            self.keyring.open_value(Purpose::StateValue, &associated_data(issuer), &sealed);
+        opened.ok().map(|document| document.to_vec())
+    }
+
+    fn write(&self, issuer: &Issuer, document: &[u8]) {
+        if let Err(error) = self.put(issuer, document) {
+            tracing::warn!(%error, %issuer, "cannot save the issuer's keys");
+        }
+    }
+
+    fn forget(&self, issuer: &Issuer) {
+        // A missing file is not an error.
+        let _ = self.path(issuer).map(std::fs::remove_file);
+    }
+}

@@ -1,0 +1,77 @@
+//! The admin calls for accounts.
+
+use keystead_admin_api::proto;
+use keystead_admin_api::proto::revoke_sessions_request::Of;
+use keystead_region::accounts::{self, NewAccount};
+use keystead_region::region::RegionServer;
+use keystead_state::View;
+use keystead_types::AccountId;
+use tonic::Status;
+
+use super::errors::refused;
+use crate::explain::Explainer;
+
+pub(super) async fn create(
+    region: &RegionServer,
+    account: &str,
+) -> Result<proto::CreateAccountResponse, Status> {
+    let account = account_id(account)?;
+    if region.view().account(account).is_some() {
+        return Err(Status::already_exists(format!("account {account} exists already")));
+    }
+    let new = NewAccount::generate(account).map_err(refused)?;
+    accounts::ensure_account(region, &new).await.map_err(refused)?;
+    Ok(proto::CreateAccountResponse {
+        access_key_id: new.access_key_id.to_string(),
+        secret_access_key: new.secret.to_string(),
+    })
+}
+
+pub(super) fn list(view: &View) -> proto::ListAccountsResponse {
+    let accounts = view.accounts().filter(|account| account.service.is_none());
+    let accounts = accounts.map(|account| proto::Account {
+        id: account.id.to_string(),
+        created_ms: account.created.0,
+        suspended: account.suspended,
+    });
+    proto::ListAccountsResponse { accounts: accounts.collect() }
+}
+
+pub(super) async fn suspend(
+    region: &RegionServer,
+    account: &str,
+    suspended: bool,
+) -> Result<(), Status> {
+    accounts::suspend_account(region, account_id(account)?, suspended).await.map_err(refused)
+}
+
+pub(super) async fn revoke_sessions(
+    region: &RegionServer,
+    request: proto::RevokeSessionsRequest,
+) -> Result<proto::RevokeSessionsResponse, Status> {
+    let proto::RevokeSessionsRequest { account, of, reached_too, .. } = request;
+    let view = region.view();
+    let role = match &of {
+        Some(Of::Role(name)) => name.parse().ok(),
+        _ => None,
+    };
+    let role = role.and_then(|name| view.role_named(account.parse().ok()?, &name));
+    let reached = role.map(|role| Explainer { region, view: &view }.reachable_roles(role));
+    let reached = reached.unwrap_or_default();
+    let owner = match of {
+        None => accounts::SessionOwner::Root,
+        Some(Of::User(name)) => accounts::SessionOwner::User(name),
+        Some(Of::Role(name)) => accounts::SessionOwner::Role(name),
+    };
+    accounts::revoke_sessions(region, account_id(&account)?, owner).await.map_err(refused)?;
+    for role in reached.iter().filter(|_| reached_too) {
+        let owner = accounts::SessionOwner::Role(role.name.to_string());
+        accounts::revoke_sessions(region, role.account, owner).await.map_err(refused)?;
+    }
+    let reached = reached.iter().map(|role| role.arn().to_string()).collect();
+    Ok(proto::RevokeSessionsResponse { reached })
+}
+
+pub(super) fn account_id(text: &str) -> Result<AccountId, Status> {
+    text.parse().map_err(|_| Status::invalid_argument(format!("{text:?} is not an account id")))
+}

@@ -1,0 +1,124 @@
+//! The admin calls for the members of a cluster and their certificates.
+
+use keystead_admin_api::proto;
+use keystead_crypto::random;
+use keystead_lifecycle::cluster::{self, Credentials};
+use keystead_raft::{Change, ChangeError};
+use keystead_region::clock;
+use keystead_region::region::RegionServer;
+use keystead_state::View;
+use keystead_types::{NodeId, UnixMillis};
+use tonic::{Response, Status};
+
+use super::errors::{internal, refused};
+
+/// The maximum lifetime of a join token.
+const MAX_JOIN_TOKEN_MS: u64 = UnixMillis::DAY;
+
+pub(super) fn list(region: &RegionServer) -> proto::MembersResponse {
+    let status = region.node().status();
+    let majority = status.comparison.as_ref().and_then(|last| last.majority);
+    let digests = status.comparison.map(|last| last.digests).unwrap_or_default();
+    let digest = |id| digests.iter().find(|(member, _)| *member == id);
+    let members = status.members.into_iter().map(|known| proto::Member {
+        in_majority: digest(known.id).zip(majority).map(|((_, own), majority)| *own == majority),
+        state_digest: digest(known.id).map(|(_, digest)| digest.to_string()),
+        leader: status.leader == Some(known.id),
+        self_: status.node_id == known.id,
+        name: known.member.name,
+        node_id: known.id.to_string(),
+        address: known.member.address,
+        voter: known.voter,
+        matched: known.matched,
+        answers: known.answers,
+    });
+    let members: Vec<_> = members.collect();
+    let leader = members.iter().find(|member| member.leader).map(|leader| leader.name.clone());
+    let region = region.name().to_string();
+    proto::MembersResponse { region, leader, members }
+}
+
+/// Finds a member by its node id, or by its name if the name is unique.
+pub(super) fn find(region: &RegionServer, named: &str) -> Result<NodeId, Status> {
+    let members = region.node().status().members;
+    let by_id = members.iter().find(|known| known.id.to_string() == named);
+    let mut by_name = members.iter().filter(|known| known.member.name == named);
+    match (by_id, by_name.next(), by_name.next()) {
+        (Some(found), _, _) | (None, Some(found), None) => Ok(found.id),
+        (None, Some(_), Some(_)) => Err(Status::invalid_argument(format!(
+            "several members are named {named:?}; use the node id"
+        ))),
+        (None, None, _) => Err(Status::not_found(format!("no member is named {named:?}"))),
+    }
+}
+
+/// Like [`find`], but an empty name selects no member.
+pub(super) fn find_optional(region: &RegionServer, named: &str) -> Result<Option<NodeId>, Status> {
+    (!named.is_empty()).then(|| find(region, named)).transpose()
+}
+
+pub(super) async fn change(
+    region: &RegionServer,
+    change: Change,
+) -> Result<Response<proto::ChangeResponse>, Status> {
+    match region.node().change(change).await {
+        Ok(_) => Ok(Response::new(proto::ChangeResponse {})),
+        Err(error @ ChangeError::NoLeader { .. }) => Err(Status::unavailable(error.to_string())),
+        Err(error @ ChangeError::Refused(_)) => Err(refused(error)),
+    }
+}
+
+/// Reports the progress of a rotation of the cluster's CA, and with `begin` starts one first.
+pub(super) async fn rotate_authority(
+    region: &RegionServer,
+    view: &View,
+    begin: bool,
+) -> Result<proto::RotateAuthorityResponse, Status> {
+    if begin {
+        cluster::rotate_authority(region).await.map_err(internal)?;
+    }
+    let progress = cluster::authority_progress(region).await.map_err(internal)?;
+    let peers = view.region_peers().map(|peer| peer.region.to_string()).collect();
+    let (done, waiting_for) = (progress.is_last && progress.behind.is_empty(), progress.behind);
+    Ok(proto::RotateAuthorityResponse { done, waiting_for, peers })
+}
+
+pub(super) fn issue_certificate(
+    region: &RegionServer,
+) -> Result<proto::IssueNodeCertificateResponse, Status> {
+    let node = random::bytes().map_err(internal)?;
+    let node = NodeId(u64::from_be_bytes(node));
+    let credentials = Credentials::generate(node).map_err(internal)?;
+    let admitted = cluster::admission(region, node, credentials.public_key());
+    let admission = admitted.map_err(Status::failed_precondition)?;
+    let roots = admission.roots.into_iter().map(|root| proto::SealedRoot {
+        seal_id: root.seal_id,
+        parameters: root.parameters,
+        check_value: root.check_value,
+        blob: root.blob,
+    });
+    Ok(proto::IssueNodeCertificateResponse {
+        node_id: node.to_string(),
+        cluster_id: admission.realm.cluster.to_string(),
+        incarnation: admission.realm.incarnation.0,
+        region: admission.region.to_string(),
+        certificate: admission.certificate,
+        authority: admission.authority,
+        key: credentials.key().to_vec(),
+        roots: roots.collect(),
+    })
+}
+
+pub(super) fn create_join_token(
+    region: &RegionServer,
+    valid_ms: u64,
+    sealed_node: &str,
+) -> Result<proto::CreateJoinTokenResponse, Status> {
+    if !(1..=MAX_JOIN_TOKEN_MS).contains(&valid_ms) {
+        return Err(Status::invalid_argument("a join token is valid for one day at most"));
+    }
+    let sealed = find_optional(region, sealed_node)?;
+    let token =
+        cluster::token::issue(region, clock::now().plus(valid_ms), sealed).map_err(refused)?;
+    Ok(proto::CreateJoinTokenResponse { token: token.to_string() })
+}

@@ -1,0 +1,56 @@
+//! The status of a node and its Regions.
+
+use keystead_admin_api::proto::{self, StatusResponse};
+use keystead_raft::Role;
+use keystead_region::region::RegionServer;
+
+use crate::readiness::Readiness;
+
+pub(super) async fn node_status(readiness: &Readiness) -> StatusResponse {
+    let regions = readiness.regions().unwrap_or_default();
+    StatusResponse {
+        version: crate::build_info::VERSION.to_owned(),
+        commit: crate::build_info::commit().to_owned(),
+        regions: regions.iter().map(|region| region_status(&region.server)).collect(),
+        sealed: readiness.unsealer().is_some_and(|unsealer| unsealer.is_waiting()),
+        not_ready: readiness.check().await.map_or_else(|why| why.to_string(), |()| String::new()),
+    }
+}
+
+fn region_status(region: &RegionServer) -> proto::RegionStatus {
+    let (status, view) = (region.node().status(), region.view());
+    proto::RegionStatus {
+        name: region.name().to_string(),
+        cluster_id: status.realm.cluster.to_string(),
+        node_id: status.node_id.to_string(),
+        role: role(status.role).into(),
+        term: status.term,
+        leader: status.leader.map(|leader| leader.to_string()),
+        last_log: status.last_log,
+        applied: status.applied,
+        snapshot: status.snapshot.map(|(index, digest)| proto::Snapshot {
+            index,
+            digest: keystead_types::lower_hex(&digest),
+        }),
+        purged: status.purged,
+        accounts: view.accounts().count() as u64,
+        keys: view.key_count() as u64,
+        cluster_version: view.cluster_version(),
+        clock_ms: view.clock().0,
+        disk_full: status.disk_full,
+        failure: status.failure,
+        comparison: status.comparison.as_ref().map(|last| last.verdict().as_str().to_owned()),
+        compared: status.comparison.map(|last| last.index),
+        diverged: status.diverged_at,
+    }
+}
+
+fn role(role: Role) -> proto::Role {
+    match role {
+        Role::Learner => proto::Role::Learner,
+        Role::Follower => proto::Role::Follower,
+        Role::Candidate => proto::Role::Candidate,
+        Role::Leader => proto::Role::Leader,
+        Role::Stopping => proto::Role::Stopping,
+    }
+}

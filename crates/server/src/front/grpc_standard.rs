@@ -1,0 +1,87 @@
+//! The standard gRPC services, health and reflection, which tonic serves.
+
+use std::sync::{Arc, OnceLock};
+
+use http::Response;
+use hyper::body::Incoming;
+use keystead_net::body;
+use keystead_net::listener::CLIENT_WINDOW;
+use tonic::body::Body;
+use tonic::service::Routes;
+use tower::ServiceExt;
+
+use super::grpc::status;
+use super::routes::is_grpc;
+use super::{body_error, health};
+use crate::readiness::Readiness;
+
+/// The path prefixes of the standard gRPC services.
+const HEALTH: &str = "/grpc.health.";
+const REFLECTION: &str = "/grpc.reflection.";
+
+/// The maximum size of a health or reflection request, which names a service, symbol or file.
+const MAX_STANDARD_REQUEST_BYTES: usize = 4096;
+
+/// The memory that a stalled reflection call can hold: its requests and a few descriptors.
+const REFLECTION_BYTES: usize = 2 * CLIENT_WINDOW as usize;
+
+/// The descriptors of all served services.
+const DESCRIPTORS: [&[u8]; 6] = [
+    keystead_api::FILE_DESCRIPTOR_SET,
+    keystead_api::STS_FILE_DESCRIPTOR_SET,
+    tonic_health::pb::FILE_DESCRIPTOR_SET,
+    // For the error details.
+    tonic_types::pb::FILE_DESCRIPTOR_SET,
+    tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET,
+    tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET,
+];
+
+/// The reflection and health services. Built on first use, because reflection would delay startup.
+pub(super) struct StandardServices {
+    readiness: Arc<Readiness>,
+    routes: OnceLock<Routes>,
+}
+
+impl StandardServices {
+    pub(super) fn new(readiness: Arc<Readiness>) -> Self {
+        Self { readiness, routes: OnceLock::new() }
+    }
+
+    /// Handles a call for which [`is_standard_service`] returns `true`.
+    pub(super) async fn serve(&self, request: http::Request<Incoming>) -> Response<Body> {
+        let is_reflection = request.uri().path().starts_with(REFLECTION);
+        let bytes = if is_reflection { REFLECTION_BYTES } else { MAX_STANDARD_REQUEST_BYTES };
+        if let Err(error) = body::reserve_stream(&request, bytes) {
+            return status(&body_error(error), None).into_http();
+        }
+        let routes = self.routes.get_or_init(|| self.build()).clone();
+        routes.oneshot(request.map(Body::new)).await.unwrap_or_else(|never| match never {})
+    }
+
+    fn build(&self) -> Routes {
+        let health = health::service(self.readiness.clone());
+        let routes = Routes::new(health.max_decoding_message_size(MAX_STANDARD_REQUEST_BYTES));
+        let reflection = || {
+            let builder = tonic_reflection::server::Builder::configure();
+            DESCRIPTORS.into_iter().fold(builder, |builder, descriptors| {
+                builder.register_encoded_file_descriptor_set(descriptors)
+            })
+        };
+        match (reflection().build_v1(), reflection().build_v1alpha()) {
+            (Ok(current), Ok(older)) => routes
+                .add_service(current.max_decoding_message_size(MAX_STANDARD_REQUEST_BYTES))
+                .add_service(older.max_decoding_message_size(MAX_STANDARD_REQUEST_BYTES))
+                .prepare(),
+            (Err(error), _) | (_, Err(error)) => {
+                tracing::error!(%error, "gRPC reflection is not available");
+                routes.prepare()
+            }
+        }
+    }
+}
+
+/// Returns whether a request is for health or reflection, which read their own bodies.
+pub(super) fn is_standard_service(request: &http::Request<Incoming>) -> bool {
+    let path = request.uri().path();
+    is_grpc(request.headers()) && (path.starts_with(HEALTH) || path.starts_with(REFLECTION))
+}

@@ -1,0 +1,102 @@
+//! Reads the context of a request from its connection and its HTTP headers.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::HeaderMap;
+use http::request::Parts;
+use keystead_access::context::{ClientInfo, Invocation, RequestContext};
+use keystead_api::Error;
+use keystead_audit::{AsText, TlsDetails};
+use keystead_net::client_certificate::{self, Certified};
+use keystead_net::proxies::Proxies;
+use keystead_region::throttle::Connection;
+use keystead_telemetry::{RequestTrace, TRACEPARENT_HEADER};
+use rustls::ServerConnection;
+use tokio::sync::Semaphore;
+
+/// The header that AWS SDKs set to the same value in all retries of one call.
+const INVOCATION_ID: &str = "amz-sdk-invocation-id";
+
+/// The gRPC metadata key with the same purpose as [`INVOCATION_ID`].
+const GRPC_REQUEST_ID: &str = "keystead-request-id";
+
+/// The maximum number of concurrent requests per connection, including cancelled ones still
+/// running.
+const MAX_REQUESTS_PER_CONNECTION: usize = 128;
+
+/// The state of one client connection.
+pub struct ConnectionInfo {
+    peer: IpAddr,
+    tls: Option<TlsDetails>,
+    /// The identity in the client certificate, if there is one.
+    pub(super) certified: Option<Certified>,
+    pub(super) connection: Arc<Connection>,
+    pub(super) permits: Arc<Semaphore>,
+}
+
+impl ConnectionInfo {
+    pub(super) fn new(peer: IpAddr, session: Option<&ServerConnection>) -> Self {
+        let tls = session.map(|session| TlsDetails {
+            tls_version: iana_name(session.protocol_version()),
+            cipher_suite: iana_name(session.negotiated_cipher_suite().map(|suite| suite.suite())),
+        });
+        let certificate = session.and_then(|session| session.peer_certificates()?.first());
+        let certified = certificate.and_then(client_certificate::certified);
+        let permits = Arc::new(Semaphore::new(MAX_REQUESTS_PER_CONNECTION));
+        Self { peer, tls, certified, connection: Connection::new(peer), permits }
+    }
+}
+
+/// A complete request. The adapter of its protocol adds the credentials to the context.
+pub(super) struct HttpRequest {
+    pub head: Parts,
+    /// The body, or the error that prevented reading it.
+    pub body: Result<Bytes, Error>,
+    pub context: RequestContext,
+}
+
+impl HttpRequest {
+    /// # Errors
+    /// The random generator failed.
+    pub fn new(
+        mut head: Parts,
+        body: Result<Bytes, Error>,
+        info: &ConnectionInfo,
+        proxies: &Proxies,
+    ) -> Result<Self, Error> {
+        // Release the listener's memory reservation, which a cancelled request must not keep.
+        head.extensions.clear();
+        let headers = &head.headers;
+        let text = |name| header_text(headers, name).map(str::to_owned);
+        let origin = proxies.client(info.peer, headers);
+        let client = ClientInfo {
+            address: origin.address,
+            is_secure: origin.secure.unwrap_or(info.tls.is_some()),
+            tls: info.tls.clone(),
+            user_agent: text("user-agent"),
+            referer: text("referer"),
+            source_arn: text("x-amz-source-arn"),
+            source_account: text("x-amz-source-account"),
+        };
+        let trace = RequestTrace::start(header_text(headers, TRACEPARENT_HEADER));
+        let mut context = RequestContext::new(client, info.connection.clone(), trace)?;
+        if let (Some(id), Ok(body)) = (text(INVOCATION_ID).or_else(|| text(GRPC_REQUEST_ID)), &body)
+        {
+            let query = head.uri.query().unwrap_or_default().to_owned();
+            context.invocation = Some(Invocation { id, body: body.clone(), query });
+        }
+        Ok(Self { head, body, context })
+    }
+}
+
+pub(super) fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    headers.get(name)?.to_str().ok()
+}
+
+/// Converts rustls's name of a TLS version or cipher suite to the IANA name.
+fn iana_name(item: Option<impl std::fmt::Debug>) -> AsText<Arc<str>> {
+    let name = item.map(|item| format!("{item:?}")).unwrap_or_default();
+    AsText(name.replace("TLSv1_", "TLSv1.").replace("TLS13_", "TLS_").into())
+}

@@ -1,0 +1,66 @@
+//! The parts that serve one Region on this node, and their background tasks.
+
+use std::sync::Arc;
+
+use keystead_audit::AuditTrail;
+use keystead_kms::{Kms, KmsOptions};
+use keystead_lifecycle::cluster::Enrolment;
+use keystead_lifecycle::issuer_keys::IssuerKeys;
+use keystead_lifecycle::maintenance::Maintenance;
+use keystead_lifecycle::seals::PreparedChanges;
+use keystead_lifecycle::{backup_copies, erasure, key_stores, scheduled_backups, scheduler};
+use keystead_peers::Exchange;
+use keystead_region::region::RegionServer;
+
+/// The settings of a Region's parts. The default suits a node without a configuration.
+#[derive(Default)]
+#[allow(missing_docs, reason = "the types of the fields are documented")]
+pub struct RegionOptions {
+    pub kms: KmsOptions,
+    pub maintenance: Maintenance,
+    pub enrolment: Enrolment,
+}
+
+/// One Region with everything that serves it. Each crate's part has only what that crate uses.
+#[allow(missing_docs, reason = "the types of the fields are documented")]
+pub struct ServedRegion {
+    pub server: Arc<RegionServer>,
+    pub audit: Arc<AuditTrail>,
+    pub kms: Kms,
+    pub exchange: Arc<Exchange>,
+    pub enrolment: Enrolment,
+    pub(crate) maintenance: Maintenance,
+    pub(crate) prepared: PreparedChanges,
+}
+
+impl ServedRegion {
+    /// Creates the parts around a started Region.
+    pub fn new(server: RegionServer, audit: Arc<AuditTrail>, options: RegionOptions) -> Arc<Self> {
+        let RegionOptions { kms, maintenance, enrolment } = options;
+        let (server, prepared) = (Arc::new(server), PreparedChanges::default());
+        let exchange = Exchange::new(server.clone(), audit.clone());
+        let kms = Kms::new(server.clone(), audit.clone(), exchange.clone(), kms);
+        Arc::new(Self { server, audit, kms, exchange, enrolment, maintenance, prepared })
+    }
+
+    /// Runs all background tasks of the Region, for ever.
+    pub async fn run_background_tasks(self: Arc<Self>) {
+        let Self { server, maintenance, .. } = &*self;
+        let (keyring, data_dir) = (server.keyring(), maintenance.data_dir.as_deref());
+        let issuer_keys = IssuerKeys { keyring, data_dir };
+        let backups = async {
+            let Some(schedule) = &maintenance.backups else { return };
+            let copies = backup_copies::run_copies(server, schedule);
+            tokio::join!(scheduled_backups::run_backups(server, schedule), copies);
+        };
+        tokio::join!(
+            scheduler::run_due_work(server, &self.audit),
+            scheduler::run_use_reports(server, maintenance.use_interval),
+            erasure::run_erasures(server, maintenance.erase_within),
+            server.settings.issuers.run(server.name(), || server.view(), &issuer_keys),
+            backups,
+            key_stores::run(server, &self.kms.key_stores),
+            self.exchange.clone().run()
+        );
+    }
+}

@@ -1,0 +1,298 @@
+//! Parses and checks the `Authorization` header and the related date and session token headers.
+
+use crate::date::{AmzDate, format_basic};
+use crate::rejection::{MAX_SIGNED_HEADERS, truncate_for_error};
+use crate::{
+    ALGORITHM, ExpectedScope, MAX_SKEW_SECONDS, Presigned, Rejection, Request, TERMINATOR,
+};
+use http::HeaderMap;
+use keystead_types::UnixMillis;
+
+/// The maximum length of an `Authorization` or date header in bytes, enough for 100 header names.
+const MAX_HEADER_BYTES: usize = 8 * 1024;
+/// Longest session token, in bytes; AWS's are below 4 KiB.
+const MAX_TOKEN_BYTES: usize = 16 * 1024;
+
+/// A parsed `Authorization` header with the request's date and session token. None of it can be
+/// trusted until the signature is verified.
+#[derive(Clone)]
+pub struct Authorization<'a> {
+    /// Access key id.
+    pub access_key_id: &'a str,
+    /// Day of the credential scope, `yyyymmdd`.
+    pub scope_date: &'a str,
+    /// Region of the credential scope.
+    pub region: &'a str,
+    /// Service of the credential scope.
+    pub service: &'a str,
+    /// Names of the signed headers: lower case, strictly ascending.
+    pub signed_headers: Vec<&'a str>,
+    /// The signature as sent. A valid one has 64 hexadecimal digits.
+    pub signature: &'a str,
+    /// `X-Amz-Security-Token`, if any.
+    pub session_token: Option<&'a str>,
+    /// The request's date.
+    pub date: AmzDate,
+    /// The number of seconds after `date` for which the signature is valid.
+    pub seconds: i64,
+}
+
+/// Parses the signature data of a request. This is cheap and needs no secret.
+///
+/// # Errors
+/// The `Authorization` header or the date is missing or malformed.
+pub fn parse<'a>(request: &Request<'a>) -> Result<Authorization<'a>, Rejection> {
+    let header = single_header(request.headers, "authorization", MAX_HEADER_BYTES)?;
+    match (request.presigned, header) {
+        (Some(presigned), None) => return parse_presigned(presigned),
+        (Some(_), Some(_)) => return Err(Rejection::SignedTwice),
+        (None, _) if is_presigned(request.query) => return Err(Rejection::Presigned),
+        (None, _) => {}
+    }
+    let header = header.ok_or(Rejection::MissingAuthentication)?;
+    if request.headers.get_all("host").iter().nth(1).is_some() {
+        return Err(Rejection::RepeatedHeader("host"));
+    }
+    let parameters = Parameters::parse(header)?;
+    let date = request_date(request.headers)?;
+    let (Some(credential), Some(signed_headers), Some(signature), Some(date)) =
+        (parameters.credential, parameters.signed_headers, parameters.signature, date.as_ref())
+    else {
+        return Err(parameters.missing(date.is_some()));
+    };
+    let [access_key_id, scope_date, region, service, terminator] = split_credential(credential)?;
+    let authorization = Authorization {
+        access_key_id,
+        scope_date,
+        region,
+        service,
+        signed_headers: split_signed_headers(signed_headers)?,
+        signature,
+        session_token: single_header(request.headers, "x-amz-security-token", MAX_TOKEN_BYTES)?,
+        date: date.clone(),
+        seconds: MAX_SKEW_SECONDS,
+    };
+    match terminator {
+        TERMINATOR => Ok(authorization),
+        _ => Err(Rejection::WrongTerminator),
+    }
+}
+
+fn parse_presigned(presigned: &Presigned) -> Result<Authorization<'_>, Rejection> {
+    let [access_key_id, scope_date, region, service, terminator] =
+        split_credential(&presigned.credential)?;
+    if terminator != TERMINATOR {
+        return Err(Rejection::WrongTerminator);
+    }
+    Ok(Authorization {
+        access_key_id,
+        scope_date,
+        region,
+        service,
+        signed_headers: split_signed_headers(&presigned.signed_headers)?,
+        signature: &presigned.signature,
+        session_token: presigned.session_token.as_deref(),
+        date: presigned.date.clone(),
+        seconds: presigned.seconds,
+    })
+}
+
+/// Returns the Region of the credential scope without validating the header. That is enough to
+/// route the request; the handler then parses and verifies the signature.
+pub fn scoped_region(headers: &HeaderMap) -> Option<&str> {
+    scope_part(headers, 2)
+}
+
+/// Returns the service of the credential scope without validating the header.
+pub fn scoped_service(headers: &HeaderMap) -> Option<&str> {
+    scope_part(headers, 3)
+}
+
+fn scope_part(headers: &HeaderMap, index: usize) -> Option<&str> {
+    let header = headers.get("authorization")?.to_str().ok()?;
+    let (_, credential) = header.split_once("Credential=")?;
+    credential.split('/').nth(index)
+}
+
+impl Authorization<'_> {
+    /// The credential scope without the access key.
+    pub fn scope(&self) -> String {
+        format!("{}/{}/{}/{TERMINATOR}", self.scope_date, self.region, self.service)
+    }
+
+    /// Whether the header (lower case) is among the signed ones.
+    pub fn signs(&self, header: &str) -> bool {
+        self.signed_headers.binary_search(&header).is_ok()
+    }
+
+    /// Runs the checks that need no secret: Region, service, scope date, clock, and that long-term
+    /// keys (`AKIA…`) have no session token while temporary ones (`ASIA…`) have one.
+    ///
+    /// # Errors
+    /// The first check that fails.
+    pub fn check(&self, now: UnixMillis, expect: &ExpectedScope<'_>) -> Result<(), Rejection> {
+        if !expect.regions.contains(&self.region) {
+            return Err(Rejection::WrongRegion);
+        }
+        if !expect.services.contains(&self.service) {
+            let services = expect.services.iter().map(|&name| name.to_owned()).collect();
+            return Err(Rejection::WrongService(services));
+        }
+        if self.scope_date != self.date.day() {
+            return Err(Rejection::WrongScopeDate {
+                scope: truncate_for_error(self.scope_date),
+                day: self.date.day().to_owned(),
+                date: self.date.text.clone(),
+            });
+        }
+        self.check_clock(i64::try_from(now.seconds()).unwrap_or(i64::MAX))?;
+        let has_token = self.session_token.is_some();
+        let (long_term, temporary) =
+            (self.access_key_id.starts_with("AKIA"), self.access_key_id.starts_with("ASIA"));
+        match (long_term && has_token) || (temporary && !has_token) {
+            true => Err(Rejection::InvalidToken),
+            false => Ok(()),
+        }
+    }
+
+    fn check_clock(&self, now: i64) -> Result<(), Rejection> {
+        let (earliest, latest) =
+            (now.saturating_sub(self.seconds), now.saturating_add(MAX_SKEW_SECONDS));
+        let signed = || self.date.text.clone();
+        if self.date.seconds < earliest {
+            let signed = signed();
+            let (limit, now) = (format_basic(earliest), format_basic(now));
+            return Err(Rejection::Expired { signed, limit, now, seconds: self.seconds });
+        }
+        if self.date.seconds > latest {
+            let signed = signed();
+            return Err(Rejection::NotYetCurrent {
+                signed,
+                limit: format_basic(latest),
+                now: format_basic(now),
+            });
+        }
+        Ok(())
+    }
+}
+
+/// The three parameters of the `Authorization` header, each of which may be missing.
+#[derive(Default)]
+struct Parameters<'a> {
+    credential: Option<&'a str>,
+    signed_headers: Option<&'a str>,
+    signature: Option<&'a str>,
+}
+
+impl<'a> Parameters<'a> {
+    fn parse(header: &'a str) -> Result<Self, Rejection> {
+        let header = header.trim();
+        let (algorithm, rest) = header.split_once([' ', '\t']).unwrap_or((header, ""));
+        if algorithm != ALGORITHM && rest.is_empty() {
+            return Err(Rejection::NoAlgorithm);
+        }
+        if algorithm != ALGORITHM {
+            // Do not quote the rest of the header: with another scheme it may be a password.
+            return Err(Rejection::UnsupportedAlgorithm(truncate_for_error(algorithm)));
+        }
+        let mut parameters = Self::default();
+        for part in rest.split(',').map(str::trim).filter(|part| !part.is_empty()) {
+            let (name, value) = part.split_once('=').ok_or(Rejection::NotKeyValue)?;
+            let slot = match name {
+                "Credential" => &mut parameters.credential,
+                "SignedHeaders" => &mut parameters.signed_headers,
+                "Signature" => &mut parameters.signature,
+                _ => return Err(Rejection::UnexpectedParameter(truncate_for_error(name))),
+            };
+            if slot.is_some() {
+                return Err(Rejection::UnexpectedParameter(truncate_for_error(name)));
+            }
+            // An empty value counts as missing, but the parameter still must not be repeated.
+            *slot = Some(value);
+        }
+        Ok(parameters.without_empty())
+    }
+
+    fn without_empty(self) -> Self {
+        let full = |value: Option<&'a str>| value.filter(|text| !text.is_empty());
+        Self {
+            credential: full(self.credential),
+            signed_headers: full(self.signed_headers),
+            signature: full(self.signature),
+        }
+    }
+
+    fn missing(&self, has_date: bool) -> Rejection {
+        let sentences = [
+            (self.credential.is_some(), "Authorization header requires 'Credential' parameter."),
+            (self.signature.is_some(), "Authorization header requires 'Signature' parameter."),
+            (
+                self.signed_headers.is_some(),
+                "Authorization header requires 'SignedHeaders' parameter.",
+            ),
+            (
+                has_date,
+                "Authorization header requires existence of either a 'X-Amz-Date' or a 'Date' \
+                 header.",
+            ),
+        ];
+        Rejection::Missing(
+            sentences.into_iter().filter(|(present, _)| !present).map(|(_, text)| text).collect(),
+        )
+    }
+}
+
+fn is_presigned(query: &str) -> bool {
+    query
+        .split('&')
+        .filter_map(|pair| pair.split('=').next())
+        .any(|name| name == "X-Amz-Signature" || name == "X-Amz-Algorithm")
+}
+
+/// Returns the text of a header that may occur at most once.
+fn single_header<'a>(
+    headers: &'a HeaderMap,
+    name: &'static str,
+    max_bytes: usize,
+) -> Result<Option<&'a str>, Rejection> {
+    let mut values = headers.get_all(name).iter();
+    let Some(value) = values.next() else { return Ok(None) };
+    if values.next().is_some() {
+        return Err(Rejection::RepeatedHeader(name));
+    }
+    match value.to_str() {
+        Ok(text) if text.len() <= max_bytes => Ok(Some(text)),
+        _ => Err(Rejection::UnreadableHeader(name)),
+    }
+}
+
+fn request_date(headers: &HeaderMap) -> Result<Option<AmzDate>, Rejection> {
+    let malformed = |text: &str| Rejection::MalformedDate(truncate_for_error(text));
+    if let Some(text) = single_header(headers, AmzDate::HEADER, MAX_HEADER_BYTES)? {
+        return AmzDate::from_amz_date(text).map(Some).ok_or_else(|| malformed(text));
+    }
+    match single_header(headers, "date", MAX_HEADER_BYTES)? {
+        Some(text) => AmzDate::from_http_date(text).map(Some).ok_or_else(|| malformed(text)),
+        None => Ok(None),
+    }
+}
+
+fn split_credential(credential: &str) -> Result<[&str; 5], Rejection> {
+    let parts: Vec<&str> = credential.splitn(6, '/').collect();
+    <[&str; 5]>::try_from(parts)
+        .ok()
+        .filter(|parts| parts.iter().all(|part| !part.is_empty()))
+        .ok_or(Rejection::MalformedCredential)
+}
+
+/// Splits `SignedHeaders`. Names must ascend strictly, so that each header is read only once.
+fn split_signed_headers(list: &str) -> Result<Vec<&str>, Rejection> {
+    let names: Vec<&str> = list.split(';').take(MAX_SIGNED_HEADERS + 1).collect();
+    let lower_case =
+        |name: &&str| !name.is_empty() && !name.bytes().any(|byte| byte.is_ascii_uppercase());
+    let ascending = names.windows(2).all(|pair| pair[0] < pair[1]);
+    match names.len() <= MAX_SIGNED_HEADERS && ascending && names.iter().all(lower_case) {
+        true => Ok(names),
+        false => Err(Rejection::MalformedSignedHeaders),
+    }
+}

@@ -1,0 +1,66 @@
+//! Signatures in the query string. `aws eks get-token` presigns GetCallerIdentity, and a server that
+//! sends this URL to STS learns the identity of the signer.
+
+use crate::date::AmzDate;
+use crate::{ALGORITHM, Rejection};
+use keystead_api::query::Params;
+
+/// The maximum lifetime of a presigned request, in seconds.
+const MAX_LIFETIME_SECONDS: i64 = 15 * 60;
+
+/// The action whose signature is valid for `MAX_LIFETIME_SECONDS` regardless of `X-Amz-Expires`. AWS behaves
+/// this way, and token generators rely on it.
+const GET_CALLER_IDENTITY: &str = "GetCallerIdentity";
+
+/// The signature parameters of a query string.
+#[derive(Clone)]
+pub struct Presigned {
+    pub(crate) credential: String,
+    pub(crate) signed_headers: String,
+    pub(crate) signature: String,
+    pub(crate) session_token: Option<String>,
+    pub(crate) date: AmzDate,
+    /// The lifetime of the signature, in seconds.
+    pub(crate) seconds: i64,
+}
+
+impl Presigned {
+    /// Parses the signature parameters. Returns `None` if there is no signature.
+    ///
+    /// # Errors
+    /// A signature parameter is missing or malformed.
+    pub fn read(params: &Params) -> Result<Option<Self>, Rejection> {
+        let Some(signature) = params.get("X-Amz-Signature") else { return Ok(None) };
+        let needed = |name: &'static str| params.get(name).ok_or(Rejection::MissingInQuery(name));
+        let algorithm = needed("X-Amz-Algorithm")?;
+        if algorithm != ALGORITHM {
+            return Err(Rejection::UnsupportedAlgorithm(super::rejection::truncate_for_error(
+                algorithm,
+            )));
+        }
+        let date = needed("X-Amz-Date")?;
+        let malformed = || Rejection::MalformedDate(super::rejection::truncate_for_error(date));
+        let asked = needed("X-Amz-Expires")?.parse().unwrap_or(0).clamp(0, MAX_LIFETIME_SECONDS);
+        let is_identity = params.get("Action") == Some(GET_CALLER_IDENTITY);
+        Ok(Some(Self {
+            credential: needed("X-Amz-Credential")?.to_owned(),
+            signed_headers: needed("X-Amz-SignedHeaders")?.to_owned(),
+            signature: signature.to_owned(),
+            session_token: params.get("X-Amz-Security-Token").map(str::to_owned),
+            date: AmzDate::from_amz_date(date).ok_or_else(malformed)?,
+            seconds: if is_identity { MAX_LIFETIME_SECONDS } else { asked },
+        }))
+    }
+
+    /// Returns the part of the credential at `index`. The access key id is at index 0.
+    pub fn scope_part(&self, index: usize) -> Option<&str> {
+        self.credential.split('/').nth(index)
+    }
+}
+
+/// Shows no fields, because a presigned request works like a password until it expires.
+impl std::fmt::Debug for Presigned {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Presigned").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,218 @@
+//! The reasons why authentication fails, with AWS's messages.
+
+use crate::TERMINATOR;
+use crate::canonical::AbsentHeader;
+use keystead_api::query::FaultCode;
+use keystead_api::{Error, ErrorCode};
+use thiserror::Error;
+
+/// The maximum number of signed headers, which is more than any client sends.
+pub(crate) const MAX_SIGNED_HEADERS: usize = 100;
+/// The maximum number of characters of client input that an error quotes.
+const MAX_QUOTED_CHARS: usize = 256;
+
+/// Why a request's signature is rejected. The `Display` text is sent to the client.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum Rejection {
+    /// No `Authorization` header.
+    #[error("Missing Authentication Token")]
+    MissingAuthentication,
+    /// Signed in a header and in the query string.
+    #[error("The request is signed in the Authorization header and in the query string.")]
+    SignedTwice,
+    /// A signature parameter is missing from the query string.
+    #[error(
+        "AWS query-string parameters must include '{0}'. Re-examine the query-string parameters."
+    )]
+    MissingInQuery(&'static str),
+    /// The request is presigned, which this endpoint does not accept.
+    #[error("Presigned requests are not supported. Sign the request with an Authorization header.")]
+    Presigned,
+    /// A header that affects the signature occurs more than once.
+    #[error("The '{0}' header must be present only once.")]
+    RepeatedHeader(&'static str),
+    /// A header that affects the signature is too long or not printable ASCII.
+    #[error("The '{0}' header is too long or not printable ASCII.")]
+    UnreadableHeader(&'static str),
+    /// Another authorisation scheme or signature version.
+    #[error("Unsupported AWS 'algorithm': '{0}'.")]
+    UnsupportedAlgorithm(String),
+    /// The header is a single word. The error omits the word, which may be a token or a secret.
+    #[error("Authorization header must be an algorithm, a space, and key=value pairs.")]
+    NoAlgorithm,
+    /// A part of the header lacks `=`. The error omits the header, which contains the signature.
+    #[error("Invalid key=value pair (missing equal-sign) in Authorization header.")]
+    NotKeyValue,
+    /// The same parameter twice, or one that does not exist.
+    #[error("Authorization header has a repeated or unknown parameter: '{0}'.")]
+    UnexpectedParameter(String),
+    /// Parameters or the date are missing. Holds one error sentence for each missing part.
+    #[error("{}", .0.join(" "))]
+    Missing(Vec<&'static str>),
+    /// The credential does not have five parts. The error omits it, because a common cause is a
+    /// secret access key, which may contain slashes, in place of the access key id.
+    #[error(
+        "Credential must have exactly 5 slash-delimited elements, e.g. \
+         keyid/date/region/service/term. Check that the access key id is not the secret access key."
+    )]
+    MalformedCredential,
+    /// A list of signed headers that is not lower case, sorted and free of repetitions.
+    #[error(
+        "SignedHeaders must be at most {limit} header names, in lower case, sorted, each once.",
+        limit = MAX_SIGNED_HEADERS
+    )]
+    MalformedSignedHeaders,
+    /// A date that cannot be read.
+    #[error(
+        "Date must be in ISO-8601 'basic format'. Got '{0}'. \
+         See http://en.wikipedia.org/wiki/ISO_8601"
+    )]
+    MalformedDate(String),
+    /// The last part of the scope is not `aws4_request`.
+    #[error("Credential should be scoped with a valid terminator: '{TERMINATOR}'.")]
+    WrongTerminator,
+    /// A Region that is not served here.
+    #[error("Credential should be scoped to a valid region.")]
+    WrongRegion,
+    /// The scope names another service. Holds the accepted services.
+    #[error("Credential should be scoped to correct service: '{}'.", .0.join("' or '"))]
+    WrongService(Vec<String>),
+    /// The scope's day differs from the request's date.
+    #[error(
+        "Date in Credential scope does not match YYYYMMDD from ISO-8601 version of date from \
+         HTTP: '{scope}' != '{day}', from '{date}'."
+    )]
+    WrongScopeDate {
+        /// The day in the scope.
+        scope: String,
+        /// The day of the request.
+        day: String,
+        /// The request's date and time.
+        date: String,
+    },
+    /// The signature is too old. The three dates are in ISO 8601 basic form.
+    #[error("Signature expired: {signed} is now earlier than {limit} ({now} - {})", format_duration(*.seconds))]
+    Expired {
+        /// The date of the signature.
+        signed: String,
+        /// The earliest accepted date.
+        limit: String,
+        /// The verifier's clock.
+        now: String,
+        /// The lifetime of the signature, in seconds.
+        seconds: i64,
+    },
+    /// The signature is dated in the future. The three dates are in ISO 8601 basic form.
+    #[error("Signature not yet current: {signed} is still later than {limit} ({now} + 5 min.)")]
+    NotYetCurrent {
+        /// The date of the signature.
+        signed: String,
+        /// The latest accepted date.
+        limit: String,
+        /// The verifier's clock.
+        now: String,
+    },
+    /// An unknown access key, or a session token that does not belong to the key.
+    #[error("The security token included in the request is invalid.")]
+    InvalidToken,
+    /// The session has expired.
+    #[error("The security token included in the request is expired")]
+    ExpiredToken,
+    /// `host` is not among the signed headers.
+    #[error("'Host' or ':authority' must be a 'SignedHeader' in the AWS Authorization.")]
+    HostNotSigned,
+    /// A header that must be signed is not.
+    #[error("'{0}' must be a 'SignedHeader' in the AWS Authorization.")]
+    HeaderNotSigned(String),
+    /// A header named as signed is not in the request.
+    #[error("'{0}' is a 'SignedHeader' in the AWS Authorization but not in the request.")]
+    SignedHeaderAbsent(String),
+    /// `UNSIGNED-PAYLOAD` or a chunked signature.
+    #[error("Unsigned and streaming payloads are not supported. Sign the whole body.")]
+    PayloadNotSigned,
+    /// The declared hash does not match the body.
+    #[error("The provided 'x-amz-content-sha256' header does not match what was computed.")]
+    ContentHashMismatch,
+    /// The secret is wrong, or the request was changed after signing.
+    #[error(
+        "The request signature we calculated does not match the signature you provided. Check \
+         your AWS Secret Access Key and signing method. Consult the service documentation for \
+         details."
+    )]
+    SignatureMismatch,
+}
+
+/// The code of one error in AWS JSON and in the query protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Codes {
+    /// For AWS JSON, always with status 400.
+    pub json: &'static str,
+    /// For the query protocol.
+    pub query: &'static str,
+    /// HTTP status that goes with `query`.
+    pub query_status: u16,
+}
+
+impl Rejection {
+    /// The error's code in each protocol.
+    pub fn codes(&self) -> Codes {
+        let (code, fault) = (self.code(), FaultCode::from(self.code()));
+        Codes { json: code.as_str(), query: fault.as_str(), query_status: fault.http_status() }
+    }
+
+    /// Returns the AWS JSON error code, from which the query protocol's code is derived.
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::MissingAuthentication => ErrorCode::MissingAuthenticationTokenException,
+            Self::Presigned
+            | Self::SignedTwice
+            | Self::MissingInQuery(_)
+            | Self::RepeatedHeader(_)
+            | Self::UnreadableHeader(_)
+            | Self::UnsupportedAlgorithm(_)
+            | Self::NoAlgorithm
+            | Self::NotKeyValue
+            | Self::UnexpectedParameter(_)
+            | Self::Missing(_)
+            | Self::MalformedCredential
+            | Self::MalformedSignedHeaders
+            | Self::MalformedDate(_) => ErrorCode::IncompleteSignatureException,
+            Self::WrongTerminator
+            | Self::WrongRegion
+            | Self::WrongService(_)
+            | Self::WrongScopeDate { .. }
+            | Self::Expired { .. }
+            | Self::NotYetCurrent { .. }
+            | Self::HostNotSigned
+            | Self::HeaderNotSigned(_)
+            | Self::SignedHeaderAbsent(_)
+            | Self::PayloadNotSigned
+            | Self::ContentHashMismatch
+            | Self::SignatureMismatch => ErrorCode::InvalidSignatureException,
+            Self::InvalidToken => ErrorCode::UnrecognizedClientException,
+            Self::ExpiredToken => ErrorCode::ExpiredTokenException,
+        }
+    }
+}
+
+impl From<Rejection> for Error {
+    fn from(rejection: Rejection) -> Self {
+        Self::new(rejection.code(), rejection.to_string())
+    }
+}
+
+impl From<AbsentHeader> for Rejection {
+    fn from(AbsentHeader(name): AbsentHeader) -> Self {
+        Self::SignedHeaderAbsent(truncate_for_error(&name))
+    }
+}
+
+/// Formats a duration as AWS does.
+fn format_duration(seconds: i64) -> String {
+    if seconds % 60 == 0 { format!("{} min.", seconds / 60) } else { format!("{seconds} sec.") }
+}
+
+/// Truncates client input for an error message. The input is always ASCII.
+pub(crate) fn truncate_for_error(text: &str) -> String {
+    text.chars().take(MAX_QUOTED_CHARS).collect()
+}

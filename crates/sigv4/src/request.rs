@@ -1,0 +1,52 @@
+//! The parts of an HTTP request that a signature covers.
+
+use bytes::Bytes;
+use http::request::Parts;
+use http::uri::Authority;
+use http::{HeaderMap, Version};
+
+use crate::Presigned;
+
+/// A request as it came from the wire.
+#[derive(Clone, Copy)]
+pub struct Request<'a> {
+    /// Method, as sent.
+    pub method: &'a str,
+    /// Path, as sent: not decoded.
+    pub path: &'a str,
+    /// Query string without the `?`, as sent: not decoded. Empty when there is none.
+    pub query: &'a str,
+    /// All headers.
+    pub headers: &'a HeaderMap,
+    /// The `:authority` of an HTTP/2 request, which replaces `host`.
+    pub authority: Option<&'a str>,
+    /// The signature in the query string, if the endpoint accepts presigned requests.
+    pub presigned: Option<&'a Presigned>,
+    /// The whole body.
+    pub body: &'a [u8],
+}
+
+/// A received request that owns its parts, so that it can be verified later.
+pub struct ReceivedRequest {
+    pub head: Parts,
+    pub presigned: Option<Presigned>,
+    pub body: Bytes,
+}
+
+impl ReceivedRequest {
+    pub fn as_request(&self) -> Request<'_> {
+        let Parts { method, uri, version, headers, .. } = &self.head;
+        Request {
+            method: method.as_str(),
+            path: uri.path(),
+            query: uri.query().unwrap_or_default(),
+            headers,
+            authority: uri
+                .authority()
+                .map(Authority::as_str)
+                .filter(|_| *version == Version::HTTP_2),
+            presigned: self.presigned.as_ref(),
+            body: &self.body,
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Verifies the signature of a request.
+
+use http::HeaderMap;
+use keystead_crypto::{constant_time_eq, digest};
+use keystead_types::{UnixMillis, lower_hex};
+
+use crate::{
+    Authorization, ExpectedScope, PathRule, Rejection, Request, SigningKey, canonical_request,
+    string_to_sign,
+};
+
+/// Verifies a signed request. It repeats [`Authorization::check`], which is cheap, and then checks
+/// that all required headers are signed and that the signature covers the actual body.
+///
+/// `key` must be derived from the secret of `authorization.access_key_id` for the scope's date,
+/// Region and service.
+///
+/// # Errors
+/// The first error, in the order that the crate's documentation gives.
+pub fn verify(
+    request: &Request<'_>,
+    authorization: &Authorization<'_>,
+    key: &SigningKey,
+    now: UnixMillis,
+    expect: &ExpectedScope<'_>,
+) -> Result<(), Rejection> {
+    authorization.check(now, expect)?;
+    require_signed(request, authorization)?;
+    let body_hash = lower_hex(&digest::sha256(request.body));
+    check_declared_hash(request.headers, &body_hash)?;
+    check_signature(request, authorization, key, &body_hash, expect.path)
+}
+
+/// Verifies the signature of a forwarded request whose body is not available. `payload` is the
+/// signed payload value: a hash, or an S3 placeholder such as `UNSIGNED-PAYLOAD`.
+///
+/// # Errors
+/// As [`verify`]; also if the payload value is missing, or the header and `payload` disagree.
+pub fn verify_forwarded(
+    request: &Request<'_>,
+    authorization: &Authorization<'_>,
+    key: &SigningKey,
+    payload: Option<&str>,
+    expect: &ExpectedScope<'_>,
+) -> Result<(), Rejection> {
+    require_signed(request, authorization)?;
+    let declared = request.headers.get(CONTENT_HASH).and_then(|value| value.to_str().ok());
+    let payload = match (declared, payload) {
+        (Some(declared), Some(payload)) if declared != payload => {
+            return Err(Rejection::ContentHashMismatch);
+        }
+        (declared, payload) => declared.or(payload).ok_or(Rejection::ContentHashMismatch)?,
+    };
+    check_signature(request, authorization, key, payload, expect.path)
+}
+
+fn check_signature(
+    request: &Request<'_>,
+    authorization: &Authorization<'_>,
+    key: &SigningKey,
+    payload: &str,
+    path: PathRule,
+) -> Result<(), Rejection> {
+    let canonical = canonical_request(request, &authorization.signed_headers, payload, path)?;
+    let text = string_to_sign(&authorization.date, &authorization.scope(), &canonical);
+    let expected = key.sign(text.as_bytes());
+    match constant_time_eq(expected.as_bytes(), authorization.signature.as_bytes()) {
+        true => Ok(()),
+        false => Err(Rejection::SignatureMismatch),
+    }
+}
+
+/// The header that declares the hash of the body.
+pub const CONTENT_HASH: &str = "x-amz-content-sha256";
+
+/// Checks that the host, the date and every `x-amz-*` header are signed: `x-amz-target` selects the
+/// operation, and `x-amz-security-token` selects the session.
+fn require_signed(
+    request: &Request<'_>,
+    authorization: &Authorization<'_>,
+) -> Result<(), Rejection> {
+    if !authorization.signs("host") {
+        return Err(Rejection::HostNotSigned);
+    }
+    let unsigned = request
+        .headers
+        .keys()
+        .map(|name| name.as_str())
+        .filter(|name| name.starts_with("x-amz-") || *name == authorization.date.header)
+        .find(|name| !authorization.signs(name));
+    match unsigned {
+        Some(name) => Err(Rejection::HeaderNotSigned(name.to_owned())),
+        None => Ok(()),
+    }
+}
+
+/// Checks that `x-amz-content-sha256`, if present, is the actual hash of the body.
+fn check_declared_hash(headers: &HeaderMap, body_hash: &str) -> Result<(), Rejection> {
+    for declared in headers.get_all(CONTENT_HASH) {
+        let declared = declared.as_bytes();
+        if declared.starts_with(b"UNSIGNED-PAYLOAD") || declared.starts_with(b"STREAMING-") {
+            return Err(Rejection::PayloadNotSigned);
+        }
+        if declared != body_hash.as_bytes() {
+            return Err(Rejection::ContentHashMismatch);
+        }
+    }
+    Ok(())
+}
